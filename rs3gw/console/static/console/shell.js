@@ -30,3 +30,10 @@ document.addEventListener("keydown", (event) => {
     filter.querySelector("summary").focus();
   }
 });
+
+// Offer the browser's time zone, and choose it where no time has been entered yet.
+for (const choice of document.querySelectorAll("select[data-zone]")) {
+  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  if (![...choice.options].some((option) => option.value === zone)) choice.add(new Option(zone));
+  if (choice.dataset.zone === "local") choice.value = zone;
+}

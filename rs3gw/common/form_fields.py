@@ -1,0 +1,131 @@
+"""Form fields for values as people type them; `typed_values` reads the text.
+
+An empty optional field gives None. Every field takes `min_value` and `max_value`.
+"""
+
+from collections.abc import Mapping
+from datetime import UTC, date, datetime
+from typing import Any
+
+from django import forms
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+
+from rs3gw.common import clock, typed_values
+from rs3gw.common.units import exact_duration, exact_number, exact_rate, exact_size
+
+TEXT_CHARS_MAX = 100
+
+
+class TypedField(forms.Field):
+    """Text that `read` turns into a value, and `write` turns back."""
+
+    read: Any
+    write: Any = str
+    largest: Any = 2**63 - 1
+
+    def __init__(self, *, min_value: Any = None, max_value: Any = None, **options: Any) -> None:
+        super().__init__(**options)
+        self.min_value = min_value
+        self.max_value = self.largest if max_value is None else max_value
+
+    def prepare_value(self, value: Any) -> Any:
+        return value if value is None or isinstance(value, str) else self.write(value)
+
+    def to_python(self, value: Any) -> Any:
+        text = self.prepare_value(value) or ""
+        if len(text) > TEXT_CHARS_MAX:
+            raise forms.ValidationError(f"Write at most {TEXT_CHARS_MAX} characters.")
+        try:
+            return self.read(text) if text.strip() else None
+        except typed_values.Unreadable as error:
+            raise forms.ValidationError(str(error), code="invalid") from None
+
+    def validate(self, value: Any) -> None:
+        super().validate(value)
+        if None not in (value, self.min_value) and value < self.min_value:
+            raise forms.ValidationError(f"The minimum is {self.write(self.min_value)}.")
+        if None not in (value, self.max_value) and value > self.max_value:
+            raise forms.ValidationError(f"The maximum is {self.write(self.max_value)}.")
+
+
+class CountField(TypedField):
+    """A whole number from 0 on."""
+
+    widget = forms.TextInput(attrs={"inputmode": "numeric"})
+    read = staticmethod(typed_values.count)
+
+
+class NumberField(TypedField):
+    """A float from 0 on."""
+
+    widget = forms.TextInput(attrs={"inputmode": "decimal"})
+    read = staticmethod(lambda text: float(typed_values.number(text)))
+    write = staticmethod(exact_number)
+
+
+class SizeField(TypedField):
+    """Bytes."""
+
+    read = staticmethod(typed_values.size)
+    write = staticmethod(exact_size)
+
+
+class RateField(TypedField):
+    """Bytes per second; 0 for no limit."""
+
+    read = staticmethod(typed_values.rate)
+    write = staticmethod(exact_rate)
+
+
+class DurationField(TypedField):
+    """Seconds, as a float."""
+
+    read = staticmethod(typed_values.duration)
+    write = staticmethod(exact_duration)
+    largest = 100 * 365 * 86_400
+
+
+class DayField(TypedField):
+    """A `date`."""
+
+    read = staticmethod(typed_values.day)
+    largest = date.max
+
+
+class _ZonedText(str):
+    """Typed text with the time zone that was chosen beside it."""
+
+    zone = "UTC"
+
+
+class MomentInput(forms.TextInput):
+    """A text box and a time zone; `shell.js` adds the browser's zone to the choice."""
+
+    def value_from_datadict(self, data: Mapping[str, Any], files: Any, name: str) -> str:
+        text = _ZonedText(data.get(name) or "")
+        text.zone = data.get(f"{name}_zone") or "UTC"
+        return text
+
+    def render(self, name: str, value: Any, attrs: Any = None, renderer: Any = None) -> SafeString:
+        zone = getattr(value, "zone", "UTC")
+        marks = {"aria-label": "Time zone", "data-zone": "keep" if value else "local"}
+        zones = forms.Select(marks, {"UTC": "UTC", zone: zone}.items())
+        box = super().render(name, value, attrs, renderer)
+        return format_html(
+            '<span class="moment">{}{}</span>', box, zones.render(f"{name}_zone", zone)
+        )
+
+
+class MomentField(TypedField):
+    """A `datetime` in UTC. It shows its time zone, so its label names none."""
+
+    widget = MomentInput(attrs={"placeholder": "2027-03-31 18:00", "autocomplete": "off"})
+    largest = None
+
+    def read(self, text: str) -> datetime:
+        where = typed_values.zone(getattr(text, "zone", "UTC"))
+        return typed_values.moment(text, now=clock.utcnow(), where=where)
+
+    def write(self, value: datetime) -> str:
+        return f"{value.astimezone(UTC):%Y-%m-%d %H:%M:%S}".removesuffix(":00")

@@ -1,0 +1,183 @@
+"""Read numbers, sizes, rates, durations and moments as people in any country type them.
+
+Text with two possible meanings, such as `1.500 GB` or `03/04/2027`, is refused and never guessed.
+"""
+
+import re
+import unicodedata
+from contextlib import suppress
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from decimal import Decimal
+from functools import cache
+from zoneinfo import ZoneInfo, available_timezones
+
+_NUMBER = r"[\d.,' _]{0,30}\d"
+_GROUPED = re.compile(r"[1-9]\d{0,2}([.,' _])(?:\d{3}\1)*\d{3}|[1-9]\d?(?:,\d\d)+,\d{3}")
+_SIGNS = str.maketrans("’ʼ٬٫–—−‑‐", "''_.-----")
+_SECONDS = {
+    name: Decimal(seconds)
+    for seconds, names in {
+        "0.001": "ms",
+        "1": "s sec secs second seconds",
+        "60": "m min mins minute minutes",
+        "3600": "h hr hrs hour hours",
+        "86400": "d day days",
+        "604800": "w week weeks",
+    }.items()
+    for name in names.split()
+}
+_MONTHS = "january february march april may june july august september october november december"
+TIME_OF_DAY = r"\d{1,2}(?:[:.h]\d\d){0,2} ?(?:[ap]\.?m\.?|h|uhr)?"
+_MOMENT_HINT = "Write a time like this: 2027-03-31 18:00, 31.03.2027 18:00 or tomorrow 06:00."
+
+
+class Unreadable(ValueError):
+    """Typed text cannot be read; the message gives an example."""
+
+
+def plain(text: str) -> str:
+    """Return text with ASCII digits, dashes and single spaces, and without invisible marks."""
+    text = unicodedata.normalize("NFKC", text).translate(_SIGNS)
+    visible = (str(unicodedata.decimal(c, c)) for c in text if unicodedata.category(c) != "Cf")
+    return " ".join("".join(visible).split())
+
+
+def count(text: str) -> int:
+    """Read a whole number: `20000`, `20,000`, `20.000`, `20 000`, `20'000` or `2,00,000`."""
+    text = plain(text)
+    if len(text) > 30 or not (text.isdecimal() or _GROUPED.fullmatch(text)):
+        raise Unreadable("Write a whole number, such as 20000 or 20,000.")
+    return int(re.sub(r"\D", "", text))
+
+
+def number(text: str) -> Decimal:
+    """Read a number with a decimal point or a decimal comma."""
+    text = plain(text)
+    if both := re.fullmatch(r"([1-9]\d{0,2})[.,](\d{3})", text):
+        fraction = both[2].rstrip("0") or "0"
+        raise Unreadable(
+            f"{text} has different meanings in different countries. Write {both[1]}{both[2]} "
+            f"or {both[1]}.{fraction}{'0' * (len(fraction) == 3)}."
+        )
+    with suppress(Unreadable):
+        return Decimal(count(text))
+    parts = re.fullmatch(r"(.*)([.,])(\d{1,12})", text)
+    with suppress(Unreadable):
+        if parts and parts[2] not in parts[1]:
+            return Decimal(f"{count(parts[1] or '0')}.{parts[3]}")
+    raise Unreadable("Write a number, such as 1500 or 1.5.")
+
+
+def size(text: str) -> int:
+    """Read bytes. As in settings, `1 GB` and `1 GiB` both mean 1024 MiB."""
+    found = re.fullmatch(rf"({_NUMBER}) ?(?:([kmgtp])i?)?(?:b|o|bytes?)?", plain(text).lower())
+    if not found:
+        raise Unreadable("Write a size such as 500 GiB or 1.5 TiB.")
+    if not found[2]:
+        return count(found[1])
+    return int(number(found[1]) * 1024 ** ("kmgtp".index(found[2]) + 1))
+
+
+def rate(text: str) -> int:
+    """Read bytes per second from `10 MB/s` or `100 Mbit/s`; `no limit` is 0."""
+    text = plain(text)
+    if text.lower() in {"no limit", "unlimited", "none"}:
+        return 0
+    amount = re.sub(r"(?i: ?(/ ?s(ec)?|per second))$|(?<=B)ps$", "", text)
+    if bits := re.fullmatch(rf"({_NUMBER}) ?([kmg])(?:bits?|bps)", amount.lower()):
+        return int(number(bits[1]) * 1000 ** ("kmg".index(bits[2]) + 1) / 8)
+    # "Mb/s" means bits to some people and bytes to others.
+    if not re.fullmatch(rf"{_NUMBER} ?(?![KMG]b$)(?i:([kmgt]i?)?(b|o|bytes?)?)", amount):
+        raise Unreadable("Write a rate such as 10 MB/s or 100 Mbit/s.")
+    return size(amount)
+
+
+def duration(text: str) -> float:
+    """Read seconds from `90`, `5 min`, `1,5 h` or `1 h 30 min`."""
+    text = plain(text).lower()
+    if re.fullmatch(_NUMBER, text):
+        return float(number(text))
+    part = rf"({_NUMBER}) ?([a-z]+)"
+    parts = re.findall(part, text)
+    if not parts or re.sub(part, "", text) or any(unit not in _SECONDS for _, unit in parts):
+        raise Unreadable("Write a duration such as 90 s, 5 min, 4 h or 2 days.")
+    return float(sum(number(amount) * _SECONDS[unit] for amount, unit in parts))
+
+
+def time_of_day(text: str) -> time:
+    """Read `18:30`, `18.30`, `18h30` or `6:30 pm`."""
+    text = plain(text).lower()
+    if re.fullmatch(TIME_OF_DAY, text):
+        hour, minute, second = [*map(int, re.findall(r"\d+", text)), 0, 0][:3]
+        if "m" in text:
+            hour = hour % 12 + 12 * ("p" in text) if 1 <= hour <= 12 else -1
+        with suppress(ValueError):
+            return time(hour, minute, second)
+    raise Unreadable("Write a time of day such as 08:00 or 6:30 pm.")
+
+
+def day(text: str) -> date:
+    """Read `2027-03-31`, `31.03.2027`, `3/31/2027`, `31 March 2027` or `2027年3月31日`."""
+    text = re.sub(r"(?<=\d)(st|nd|rd|th)\b", "", plain(text).lower())
+    parts = [part for part in re.split(r"[-./, 年月日년월일]+", text) if part]
+    names = {name[:n]: str(i) for i, name in enumerate(_MONTHS.split(), 1) for n in (3, 4, 9)}
+    with suppress(ValueError, OverflowError):
+        first, second, third = (int(names.get(part, part)) for part in parts)
+        if first >= 1970:
+            return date(first, second, third)
+        is_day_first = parts[0] not in names and (parts[1] in names or "." in text or first > 12)
+        if third >= 1970 and is_day_first:
+            return date(third, second, first)
+        if third >= 1970 and (parts[0] in names or second > 12 or first == second):
+            return date(third, first, second)
+    if re.fullmatch(r"((0?[1-9]|1[0-2])[-/ ]){2}\d{4}", text):
+        raise Unreadable(f"In {text} either number could be the month. Write it like 2027-03-31.")
+    raise Unreadable("Write a date such as 2027-03-31 or 31.03.2027.")
+
+
+@cache
+def zone_names() -> dict[str, str]:
+    """Return the names of all time zones by their lower-case form."""
+    return {n.lower(): n for n in sorted(available_timezones() - {"localtime", "Factory"})}
+
+
+def zone(name: str) -> ZoneInfo:
+    if name.lower() not in zone_names():
+        raise Unreadable("Write a time zone such as Europe/Berlin or UTC.")
+    return ZoneInfo(zone_names()[name.lower()])
+
+
+def moment(text: str, *, now: datetime, where: tzinfo = UTC) -> datetime:
+    """Read a date with a time, `18:00`, `tomorrow 06:00`, `in 2 h` or `3 days ago`, as UTC.
+
+    Args:
+        where: The time zone of a text that ends in none.
+    """
+    text = plain(text).lower()
+    try:
+        if span := re.fullmatch(r"in (.+)|(.+) ago", text):
+            return now + timedelta(seconds=duration(span[1]) if span[1] else -duration(span[2]))
+        rest, _, last = text.rpartition(" ")
+        if rest and (last == "utc" or re.match(r"[a-z]+/", last)):
+            text, where = rest, zone(last)
+        found = _wall_clock(text, today=now.astimezone(where).date())
+        if found.tzinfo is None:
+            found = found.replace(tzinfo=where)
+        if found.utcoffset() != found.replace(fold=1).utcoffset():
+            raise Unreadable(f"Clocks in {where} change at that hour. Write the time in UTC.")
+        return found.astimezone(UTC)
+    except OverflowError:
+        raise Unreadable(_MOMENT_HINT) from None
+
+
+def _wall_clock(text: str, *, today: date) -> datetime:
+    if re.fullmatch(r"\d{4}-\d\d-\d\d[t ]\d\d:\d\d(:\d\d(\.\d+)?)? ?(z|[-+][\d:]+)?", text):
+        with suppress(ValueError):
+            return datetime.fromisoformat(text.upper())
+    # A time has more than digits; "31.03" and "2 h" could be a date and a duration.
+    found = re.fullmatch(rf"(?:(.*?),? (?:at )?|(?=.*(?:[:mu]|h\d)))(?!\d+$)({TIME_OF_DAY})", text)
+    named, at = (found[1] or "today", time_of_day(found[2])) if found else (text, time())
+    days = {"yesterday": -1, "today": 0, "tomorrow": 1}.get(named)
+    if days is None and not re.search(r"\d{4}", named):
+        raise Unreadable(_MOMENT_HINT)
+    return datetime.combine(day(named) if days is None else today + timedelta(days=days), at)
