@@ -1,12 +1,13 @@
 """Bandwidth limits that depend on the time of day or are lifted for some time."""
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
+from zoneinfo import ZoneInfo
 
-from rs3gw.common.units import format_rate
+from rs3gw.common import typed_values
 
 DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 RATE_MIN = 1024
@@ -24,21 +25,42 @@ class BadLimit(ValueError):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Window:
-    """Hours of some days with another limit, in UTC.
+    """Hours of some days with another limit.
 
     Attributes:
         days: Days on which it begins, 0 for Monday.
         start_minute: Minute of the day at which it begins.
         end_minute: Minute at which it ends; on the next day if it is not after the start.
         bytes_per_second: The limit at that time; 0 for none.
+        zone: Time zone of the days and minutes.
     """
 
     days: frozenset[int]
     start_minute: int
     end_minute: int
     bytes_per_second: int
+    zone: str = "UTC"
+
+    def to_json(self) -> dict[str, Any]:
+        start, end = (f"{m // 60:02}:{m % 60:02}" for m in (self.start_minute, self.end_minute))
+        hours = {"days": [DAYS[day] for day in sorted(self.days)], "from": start, "to": end}
+        zone = {} if self.zone == "UTC" else {"zone": self.zone}
+        return {**hours, "bytes_per_second": self.bytes_per_second, **zone}
+
+    def in_utc(self, now: datetime) -> "Window":
+        """Return the same hours in UTC, right until the clocks of the zone change."""
+        offset = now.astimezone(ZoneInfo(self.zone)).utcoffset() or timedelta()
+        minutes = offset // timedelta(minutes=1)
+        days_later, start = divmod(self.start_minute - minutes, DAY_MINUTES)
+        return Window(
+            days=frozenset((day + days_later) % 7 for day in self.days),
+            start_minute=start,
+            end_minute=(self.end_minute - minutes) % DAY_MINUTES,
+            bytes_per_second=self.bytes_per_second,
+        )
 
     def covers(self, at: datetime) -> bool:
+        at = at.astimezone(ZoneInfo(self.zone))
         minute = at.hour * 60 + at.minute
         if self.start_minute < self.end_minute:
             return at.weekday() in self.days and self.start_minute <= minute < self.end_minute
@@ -91,8 +113,8 @@ def parse_schedule(windows: object) -> tuple[Window, ...]:
     """Read the schedule of a rule or limit.
 
     Args:
-        windows: A list of JSON objects with `days`, `from`, `to` and `bytes_per_second`. Days and
-            times are in UTC, and a window that ends at or before its start ends on the next day.
+        windows: A list of JSON objects with `days`, `from`, `to` and `bytes_per_second`, in UTC
+            or in a `zone`. A window that ends at or before its start ends on the next day.
 
     Raises:
         BadLimit: It has another form.
@@ -104,9 +126,14 @@ def parse_schedule(windows: object) -> tuple[Window, ...]:
 
 def _window(number: int, given: Any) -> Window:
     what = f"Window {number} of the schedule"
-    if not isinstance(given, Mapping) or set(given) != _FIELDS:
+    if not isinstance(given, Mapping) or set(given) - {"zone"} != _FIELDS:
         raise BadLimit(f"{what} has to look like {_EXAMPLE}.")
+    try:
+        zone = typed_values.zone(str(given["zone"])).key if "zone" in given else "UTC"
+    except typed_values.Unreadable as error:
+        raise BadLimit(f"{what}: {error}") from None
     return Window(
+        zone=zone,
         days=_days(what, given["days"]),
         start_minute=_minute(what, given["from"]),
         end_minute=_minute(what, given["to"]),
@@ -124,16 +151,5 @@ def _days(what: str, given: object) -> frozenset[int]:
 def _minute(what: str, given: object) -> int:
     found = _TIME.fullmatch(given) if isinstance(given, str) else None
     if found is None:
-        raise BadLimit(f"{what}: from and to are times of UTC such as 06:30, up to 23:59.")
+        raise BadLimit(f"{what}: from and to are times such as 06:30, up to 23:59.")
     return int(found[1]) * 60 + int(found[2])
-
-
-def names_of(days: Iterable[int]) -> str:
-    return ", ".join(DAYS[day].capitalize() for day in sorted(days))
-
-
-def in_words(window: Window) -> str:
-    """Return a window as text, such as `Mon 22:00–06:00: 1.0 MiB/s`."""
-    start, end = (f"{m // 60:02}:{m % 60:02}" for m in (window.start_minute, window.end_minute))
-    rate = format_rate(window.bytes_per_second) if window.bytes_per_second else "no limit"
-    return f"{names_of(window.days)} {start}–{end}: {rate}"

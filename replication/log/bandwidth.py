@@ -94,6 +94,10 @@ def _write(
     scope: str, name: str, value: dict[str, object], lifted_until_ms: int, author: str
 ) -> BandwidthLimit:
     value |= {"lifted_until_ms": lifted_until_ms, "changed_by": author}
+    windows = parse_schedule(value["schedule"])
+    # Older releases fail on a window with a time zone, so they get the same hours in UTC.
+    value["zoned_schedule"] = value["schedule"]
+    value["schedule"] = [window.in_utc(clock.utcnow()).to_json() for window in windows]
     put_register(scope=BANDWIDTH_SCOPE, name=f"{scope}/{name}", value=value, author=author)
     return BandwidthLimit.objects.get(scope=scope, name=name)
 

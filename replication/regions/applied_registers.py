@@ -108,7 +108,7 @@ def apply_limit(name: str, value: registers.Value) -> None:
             name=limited,
             defaults={
                 "bytes_per_second": int(str(value["bytes_per_second"])),
-                "schedule": value["schedule"],
+                "schedule": value.get("zoned_schedule", value["schedule"]),
                 "lifted_until": clock.from_ms(lifted_until_ms) if lifted_until_ms else None,
                 "changed_by": str(value.get("changed_by", "")),
             },

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from django.contrib import admin, messages
 from django.core.paginator import Paginator
-from django.db.models import Model
+from django.db.models import BigIntegerField, IntegerField, Model
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.urls import reverse
@@ -19,6 +19,7 @@ from django.utils.http import urlencode
 from django.utils.safestring import SafeString
 
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.form_fields import CountField
 
 COUNT_MAX = 10_000
 TONES = frozenset({"ok", "warn", "bad", "info", "off"})
@@ -141,6 +142,11 @@ class Rs3gwModelAdmin(_ModelAdmin):
     show_facets = admin.ShowFacets.NEVER
     list_per_page = 50
     list_title = ""
+    # A browser's number box takes 1.000 for 1.
+    formfield_overrides = {
+        kind: {"form_class": CountField, "widget": CountField.widget}
+        for kind in (IntegerField, BigIntegerField)
+    }
 
     def get_action_choices(
         self, request: HttpRequest, default_choices: Any = None

@@ -12,7 +12,7 @@ from django.conf import settings
 from django.contrib.auth.decorators import permission_required
 from django.http import HttpRequest, HttpResponse
 
-from replication.core.schedule import in_words
+from replication.core.schedule_text import in_words
 from replication.log import backlog
 from replication.models import BandwidthLimit, Register
 from rs3gw.common import clock

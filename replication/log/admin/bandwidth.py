@@ -8,16 +8,25 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
-from replication.core.schedule import in_words
+from replication.core.schedule_text import in_words
 from replication.log import bandwidth
+from replication.log.admin.schedule_field import ScheduleField
 from replication.models import BandwidthLimit, LimitScope
 from rs3gw.common import clock
 from rs3gw.common.admin import ServiceModelAdmin, badge
+from rs3gw.common.form_fields import RateField
 from rs3gw.common.units import format_rate
 
 
 class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
     """A limit for nodes, a region or a bucket."""
+
+    bytes_per_second = RateField(
+        label="Limit",
+        required=False,
+        help_text="Such as 10 MB/s or 100 Mbit/s. It applies outside the hours below.",
+    )
+    schedule = ScheduleField()
 
     class Meta:
         model = BandwidthLimit
@@ -29,12 +38,9 @@ class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
             # A rule's own limit is set in the rule.
             choices = [choice for choice in LimitScope.choices if choice[0] != LimitScope.RULE]
             self.fields["scope"].choices = choices  # type: ignore[attr-defined]
-        if "schedule" in self.fields:
-            self.fields["schedule"].help_text = (
-                "Other limits at certain hours, in UTC. By day on weekdays, for example: "
-                '[{"days": ["mon", "tue", "wed", "thu", "fri"], "from": "08:00", "to": "18:00", '
-                '"bytes_per_second": 1000000}]'
-            )
+
+    def clean_bytes_per_second(self) -> int:
+        return self.cleaned_data["bytes_per_second"] or 0
 
 
 @admin.register(BandwidthLimit)
@@ -69,7 +75,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
     def rate(self, limit: BandwidthLimit) -> str:
         return format_rate(limit.bytes_per_second) if limit.bytes_per_second else "–"
 
-    @admin.display(description="At certain hours (UTC)")
+    @admin.display(description="At certain hours")
     def hours(self, limit: BandwidthLimit) -> str:
         return "; ".join(map(in_words, limit.to_limit().schedule)) or "–"
 

@@ -60,8 +60,8 @@ class NewLimitSerializer(Serializer):
     )
     schedule = serializers.JSONField(
         required=False,
-        help_text='Limits at certain hours of UTC: [{"days": ["mon"], "from": "22:00", '
-        '"to": "06:00", "bytes_per_second": 0}].',
+        help_text='Limits at certain hours: [{"days": ["mon"], "from": "22:00", '
+        '"to": "06:00", "bytes_per_second": 0, "zone": "Europe/Berlin"}]. Without a zone, in UTC.',
     )
 
 

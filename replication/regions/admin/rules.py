@@ -1,5 +1,6 @@
 """Bucket rules, which lead to remote regions, in the admin."""
 
+import math
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -18,10 +19,10 @@ from django.views.decorators.http import require_POST
 from replication.core.filters import ReplicationFilter
 from replication.core.jobs import Order
 from replication.core.rules import OPTION_NAMES, Left
-from replication.core.schedule import BadLimit, parse_schedule
 from replication.jobs import steering
 from replication.jobs.admin import change_all
 from replication.log import bandwidth
+from replication.log.admin.schedule_field import ScheduleField
 from replication.models import BucketReplicationConfig, CopyKind
 from replication.regions import region_writes
 from replication.regions.admin.filter_field import FilterField
@@ -32,6 +33,7 @@ from replication.regions.insight import preview
 from replication.regions.insight.rule_states import states
 from rs3gw.common.admin import ServiceModelAdmin, badge, long_text
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.form_fields import DurationField, RateField
 from rs3gw.common.pages import back
 from rs3gw.common.undo import Undo, say_done
 from rs3gw.common.units import format_duration
@@ -137,7 +139,7 @@ class ListedRules(_ModelAdmin):
             raise PermissionDenied
         try:
             steer(rule, author=request.user.get_username())
-            done = "Paused {}; what it is about waits." if action == "pause" else "Resumed {}."
+            done = "Paused {}; its changes wait." if action == "pause" else "Resumed {}."
             reverse_action = "resume" if action == "pause" else "pause"
             url = reverse(f"admin:{_NAME}_steer", args=[rule_id, reverse_action])
             say_done(request, done.format(rule.name), Undo(url, "rule", rule.name))
@@ -151,6 +153,13 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
 
     bucket = forms.ChoiceField(help_text="Its objects are copied.")
     filter = FilterField(required=False)
+    bandwidth_bytes_per_second = RateField(
+        label="Bandwidth limit", help_text="Such as 10 MB/s or 100 Mbit/s."
+    )
+    schedule = ScheduleField()
+    rpo_seconds = DurationField(
+        label="RPO target", help_text="How long a change may wait, such as 15 min; 0 for no target."
+    )
     copies_existing = forms.BooleanField(
         required=False,
         initial=True,
@@ -169,19 +178,15 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
         ],
         required=False,
         label="Copies that no longer match",
-        help_text="When the rule is about fewer objects than before.",
+        help_text="When the rule matches fewer objects than before.",
     )
 
     class Meta:
         model = BucketReplicationConfig
         fields = ["name", "bucket", "region", *OPTION_NAMES]
-        widgets = {
-            name: forms.Textarea(attrs={"rows": 3, "spellcheck": "false"})
-            for name in ("transforms", "schedule")
-        }
+        widgets = {"transforms": forms.Textarea(attrs={"rows": 3, "spellcheck": "false"})}
         help_texts = {
             "transforms": 'Such as [{"kind": "recompress", "encoding": "zstd"}]; [] for none.',
-            "schedule": "Other limits at certain hours, in UTC; [] for none.",
         }
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
@@ -194,16 +199,11 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
             names = [bucket.name for bucket in selectors.list_buckets()]
             if self.instance.bucket and self.instance.bucket not in names:
                 names.append(self.instance.bucket)
-            self.fields["bucket"].choices = [(name, name) for name in names]  # type: ignore[attr-defined]
+            choices = [("", "Choose a bucket"), *((name, name) for name in names)]
+            self.fields["bucket"].choices = choices  # type: ignore[attr-defined]
 
-    def clean_schedule(self) -> Any:
-        """Check that the schedule can be kept."""
-        schedule = self.cleaned_data["schedule"] or []
-        try:
-            parse_schedule(schedule)
-        except BadLimit as error:
-            raise forms.ValidationError(str(error)) from None
-        return schedule
+    def clean_rpo_seconds(self) -> int:
+        return math.ceil(self.cleaned_data["rpo_seconds"] or 0)
 
     def clean(self) -> dict[str, Any]:
         """Take an option that was left empty for its default."""
@@ -243,7 +243,7 @@ class BucketReplicationConfigAdmin(PreviewedRules, RevisedRules, ListedRules, Se
             "Which objects",
             {"fields": ["copies_existing", "filter", "left", "priority", "on_exit", "forwards"]},
         ),
-        ("What of them", {"fields": ["delete_markers", "version_deletes", "replica_changes"]}),
+        ("Which changes", {"fields": ["delete_markers", "version_deletes", "replica_changes"]}),
         ("Changed on the way", {"fields": ["storage_class", "transforms"]}),
         ("On the wire", {"fields": ["compression", "compression_level", "encryption"]}),
         (
@@ -323,9 +323,9 @@ class BucketReplicationConfigAdmin(PreviewedRules, RevisedRules, ListedRules, Se
     def compare(self, request: HttpRequest, queryset: Rules) -> None:
         change_all(request, queryset, partial(_verify, is_dry_run=True), "being compared")
 
-    @admin.action(description="Compare and mend the copy", permissions=["operate"])
+    @admin.action(description="Compare and repair the copy", permissions=["operate"])
     def mend(self, request: HttpRequest, queryset: Rules) -> None:
-        change_all(request, queryset, partial(_verify, is_dry_run=False), "being mended")
+        change_all(request, queryset, partial(_verify, is_dry_run=False), "being repaired")
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         region_writes.delete_rule(rule=obj, author=request.user.get_username())

@@ -10,7 +10,8 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from replication.core.filters import PARTS_MAX, ReplicationFilter
-from rs3gw.common.units import exact_size, parse_size
+from rs3gw.common import typed_values
+from rs3gw.common.units import exact_size
 
 _ALL = ReplicationFilter()
 
@@ -94,9 +95,10 @@ def _read(item: Condition) -> ReplicationFilter:
         if not 0 < len(patterns) <= PARTS_MAX:
             raise BadCondition("Write a type as image/png or image/*, several with commas between.")
         return ReplicationFilter.content_type(*patterns)
-    size_bytes = parse_size(text)
-    if size_bytes is None:
-        raise BadCondition(f"{text!r} is no size. Write a number, or one like 16 KiB or 5 MiB.")
+    try:
+        size_bytes = typed_values.size(text)
+    except typed_values.Unreadable as error:
+        raise BadCondition(f"{text!r} is no size. {error}") from None
     if item.subject == Subject.SIZE_MIN:
         return ReplicationFilter.size(min_bytes=size_bytes)
     return ReplicationFilter.size(max_bytes=size_bytes)

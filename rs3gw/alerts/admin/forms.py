@@ -8,39 +8,18 @@ from rs3gw.alerts import selectors
 from rs3gw.alerts.core.measures import MEASURES, Unit
 from rs3gw.alerts.core.rules import Rule, Severity
 from rs3gw.alerts.errors import AlertError
-from rs3gw.common.env import parse_duration
+from rs3gw.common import typed_values
+from rs3gw.common.form_fields import DurationField, NumberField
+from rs3gw.common.units import exact_duration
 
-_UNITS = (("d", 86_400), ("h", 3600), ("m", 60))
 MUTES = ((3600, "1 hour"), (8 * 3600, "8 hours"), (86_400, "1 day"), (7 * 86_400, "7 days"))
 
 
-class AmountField(forms.CharField):
-    """A number or a duration such as `90s`, `5m`, `4h` or `1d`."""
+class AmountField(NumberField):
+    """A number, a percentage or a duration."""
 
-    def __init__(self, **options: Any) -> None:
-        super().__init__(max_length=20, **options)
-
-    def prepare_value(self, value: Any) -> Any:
-        return value if value is None or isinstance(value, str) else f"{value:g}"
-
-    def clean(self, value: Any) -> float | None:
-        text = str(super().clean(value)).removesuffix("%")
-        amount = parse_duration(text) if text else None
-        if text and amount is None:
-            raise forms.ValidationError("Enter a number, or a duration such as 90s, 5m, 4h or 1d.")
-        return amount
-
-
-class TimeField(AmountField):
-    """A duration, shown in the largest unit that needs no fraction."""
-
-    def prepare_value(self, value: Any) -> Any:
-        if value is None or isinstance(value, str):
-            return value
-        for unit, seconds in _UNITS:
-            if value and value % seconds == 0:
-                return f"{value / seconds:g}{unit}"
-        return f"{value:g}s"
+    widget = forms.TextInput()
+    read = staticmethod(lambda text: typed_values.duration(text.strip().removesuffix("%")))
 
 
 class RuleForm(forms.Form):
@@ -58,8 +37,8 @@ class RuleForm(forms.Form):
         required=False,
         help_text="The alert ends after a minute at or below this value. Empty: the same value.",
     )
-    for_seconds = TimeField(
-        label="Fires after", help_text="Duration above that value, such as 5m; 0 for at once."
+    for_seconds = DurationField(
+        label="Fires after", help_text="Duration above that value, such as 5 min; 0 for at once."
     )
     severity = forms.ChoiceField(
         choices=[
@@ -68,8 +47,8 @@ class RuleForm(forms.Form):
             (str(Severity.INFO), "info: no hurry"),
         ]
     )
-    repeat_seconds = TimeField(
-        label="Send a reminder every", help_text="While the alert fires, such as 4h; 0 for none."
+    repeat_seconds = DurationField(
+        label="Send a reminder every", help_text="While the alert fires, such as 4 h; 0 for none."
     )
     channels = forms.MultipleChoiceField(
         label="Notify",
@@ -86,7 +65,7 @@ class RuleForm(forms.Form):
             start = {field: getattr(rule, field) for field in Rule.__dataclass_fields__}
         if rule is not None and rule.watched.unit is Unit.SECONDS:
             times = ("threshold", "clears_at")
-            start |= {field: TimeField().prepare_value(start[field]) for field in times}
+            start |= {field: exact_duration(start[field]) for field in times}
         kwargs["initial"] = start
         super().__init__(*args, **kwargs)
         self.rule = rule
@@ -136,7 +115,7 @@ class MailForm(forms.Form):
     is_enabled = forms.BooleanField(label="Enabled", required=False, initial=True)
 
     def clean_recipients(self) -> list[str]:
-        given = self.cleaned_data["recipients"].split(",")
+        given = self.cleaned_data["recipients"].replace(";", ",").split(",")
         return [address.strip() for address in given if address.strip()]
 
 

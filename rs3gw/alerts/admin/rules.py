@@ -19,6 +19,7 @@ from rs3gw.alerts.core.rules import Rule
 from rs3gw.alerts.errors import AlertError, NoSuchAlert
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.form_fields import MomentField
 from rs3gw.common.pages import back, page, respond
 from rs3gw.common.undo import Undo, say_done
 from rs3gw.common.units import format_duration
@@ -59,6 +60,7 @@ def edit(request: HttpRequest) -> HttpResponse:
         "rule": rule,
         "state": state,
         "mutes": MUTES,
+        "mute_until": MuteForm()["until"],
         "may_change": request.user.has_perm(CHANGE),
         **_preview(form),
     }
@@ -125,7 +127,13 @@ def _preview(form: RuleForm) -> dict[str, Any]:
 class MuteForm(forms.Form):
     rule = forms.CharField(max_length=63)
     seconds = forms.IntegerField(min_value=0, required=False)
-    until = forms.DateTimeField(required=False)
+    until = MomentField(label="Or until", required=False)
+
+    def clean(self) -> None:
+        until = self.cleaned_data.get("until")
+        is_ahead = until is not None and until > clock.utcnow()
+        if not self.errors and self.cleaned_data["seconds"] is None and not is_ahead:
+            raise forms.ValidationError("Enter a time in the future, such as tomorrow 06:00.")
 
 
 @page("alerts/mute/", "alert-mute")
@@ -136,7 +144,7 @@ def mute(request: HttpRequest) -> HttpResponse:
     named, _, seconds = request.POST.get("mute", "").partition(":")
     form = MuteForm({"rule": named, "seconds": seconds} if named else request.POST)
     if not form.is_valid():
-        messages.error(request, "Enter the end of the mute as a date and time in UTC.")
+        messages.error(request, " ".join(str(errors[0]) for errors in form.errors.values()))
         return back(request, "admin:alerts")
     given = form.cleaned_data
     until = given["until"]

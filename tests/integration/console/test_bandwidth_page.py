@@ -28,7 +28,7 @@ def act(console, model, row, action):
 def test_the_page_says_what_holds_and_when(console, limit):
     page = console.get(reverse("admin:replication_bandwidthlimit_changelist")).content.decode()
     assert "eu-west-1" in page
-    assert "Mon, Fri 22:00–06:00: no limit" in page
+    assert "Mon, Fri 22:00-06:00, no limit (UTC)" in page
     assert "1.0 MiB/s" in page
 
 
@@ -69,7 +69,7 @@ def test_limits_are_read_set_and_lifted_by_rest(console, region):
     wish["schedule"] = [{**NIGHT, "from": "25:00"}]
     answer = console.put("/api/bandwidth", wish, content_type="application/json")
     assert answer.status_code == 400
-    assert "times of UTC" in answer.content.decode()
+    assert "times such as 06:30" in answer.content.decode()
 
 
 def test_the_metrics_say_how_long_transfers_waited(console, region):

@@ -1,9 +1,10 @@
 """Limits by the hour: which one holds when, and what cannot be meant."""
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from replication.core import schedule_text
 from replication.core.schedule import BadLimit, Limit, check_rate, parse_schedule
 
 NIGHT = {"days": ["fri"], "from": "22:00", "to": "06:00", "bytes_per_second": 0}
@@ -51,11 +52,11 @@ def test_of_windows_that_overlap_the_first_one_counts():
         ({"days": []}, "days is a list"),
         ({"days": ["someday"]}, "days is a list"),
         ({"days": [["mon"]]}, "days is a list"),
-        ({"from": "24:00"}, "times of UTC such as 06:30"),
-        ({"to": 6}, "times of UTC such as 06:30"),
+        ({"from": "24:00"}, "times such as 06:30"),
+        ({"to": 6}, "times such as 06:30"),
         ({"bytes_per_second": 100}, "from 1024"),
         ({"bytes_per_second": True}, "from 1024"),
-        ({"zone": "CET"}, "has to look like"),
+        ({"place": "CET"}, "has to look like"),
     ],
 )
 def test_what_cannot_be_meant_is_refused_with_its_number(change, why):
@@ -73,3 +74,48 @@ def test_a_schedule_is_a_short_list(given):
 def test_a_rate_that_nobody_could_keep_is_refused(rate):
     with pytest.raises(BadLimit):
         check_rate(rate)
+
+
+@pytest.mark.parametrize(
+    ("typed", "shown"),
+    [
+        ("Mon-Fri 08:00-18:00, 10 MB/s", "Mon-Fri 08:00-18:00, 10 MiB/s"),
+        ("Mo.–Fr. 8.00 – 18.00 Uhr 1,5 MB/s\r\n", "Mon-Fri 08:00-18:00, 1536 KiB/s"),
+        ("weekdays 8am to 6:30 pm: 100 Mbit/s", "Mon-Fri 08:00-18:30, 100 Mbit/s"),
+        ("Saturday and Sunday, no limit", "Sat-Sun 00:00-24:00, no limit"),
+        (
+            "Sat-Mon, Wed 22-6 2048 (asia/tokyo)",
+            "Mon, Wed, Sat-Sun 22:00-06:00, 2 KiB/s (Asia/Tokyo)",
+        ),
+        ("18h-24h 1 Mo/s", "Mon-Sun 18:00-24:00, 1 MiB/s"),
+    ],
+)
+def test_a_schedule_is_read_as_people_say_it(typed, shown):
+    (window,) = schedule_text.read(typed)
+    assert schedule_text.in_words(window, "UTC") == shown
+    assert schedule_text.read(shown) == [window] == list(parse_schedule([window.to_json()]))
+
+
+@pytest.mark.parametrize(
+    "typed",
+    ["Mon 08:00-18:00", "Di 8-18 1 MB/s", "Mon 8-24:30 1 MB/s", "Mon 8-18 10", "Mon 1 MB/s (Mars)"],
+)
+def test_a_line_that_cannot_be_read_is_named(typed):
+    with pytest.raises(BadLimit, match="Write") as refusal:
+        schedule_text.read(f"Sun 1 MB/s\n{typed}")
+    assert typed in str(refusal.value)
+
+
+def test_office_hours_follow_summer_time():
+    (window,) = schedule_text.read("Mon-Fri 8-18 1 MB/s", "Europe/Berlin")
+    assert window.covers(datetime(2027, 7, 1, 6, 30, tzinfo=UTC))
+    assert not window.covers(datetime(2027, 2, 1, 6, 30, tzinfo=UTC))
+
+
+@pytest.mark.parametrize("zone", ["Asia/Tokyo", "America/Los_Angeles", "Asia/Kolkata"])
+def test_older_releases_get_the_same_hours_in_utc(zone):
+    now = datetime(2027, 7, 1, tzinfo=UTC)
+    for window in schedule_text.read("Mon-Fri 8-18 1M; Sun 22-6 1M; Mon 1M", zone):
+        assert "zone" not in window.in_utc(now).to_json()
+        for at in (now + timedelta(minutes=30 * step) for step in range(7 * 48)):
+            assert window.in_utc(now).covers(at) == window.covers(at)

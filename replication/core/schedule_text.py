@@ -1,0 +1,86 @@
+"""Bandwidth schedules as people say them: `Mon-Fri 08:00-18:00, 10 MB/s`."""
+
+import re
+from itertools import groupby
+
+from replication.core.schedule import DAYS, RATE_MAX, RATE_MIN, WINDOWS_MAX, BadLimit, Window
+from rs3gw.common import typed_values
+from rs3gw.common.typed_values import TIME_OF_DAY, Unreadable
+from rs3gw.common.units import exact_rate
+
+HINT = "Write hours like this: Mon-Fri 08:00-18:00, 10 MB/s"
+LINE_CHARS_MAX = 200
+_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_GROUPS = {"weekdays?": "mon-fri", "weekends?": "sat-sun", "daily|every day|^$": "mon-sun"}
+_LINE = re.compile(
+    rf"(\D*?)[ ,:]*(?:({TIME_OF_DAY}) ?(?:-|to) ?({TIME_OF_DAY})(?: ?,|:? ) ?)?"
+    r"(\d[^-:]*|no limit|unlimited)",
+    re.IGNORECASE,
+)
+
+
+def read(text: str, zone: str = "UTC") -> list[Window]:
+    """Read one window from each line; a line may end in a time zone of its own, in brackets.
+
+    Raises:
+        BadLimit: The message names the line and gives an example.
+    """
+    lines = [typed_values.plain(line) for line in re.split(r"[\n;]", text) if line.strip()]
+    if len(lines) > WINDOWS_MAX:
+        raise BadLimit(f"A schedule has at most {WINDOWS_MAX} lines.")
+    windows = []
+    for line in lines:
+        try:
+            windows.append(_window(line, zone))
+        except Unreadable as error:
+            raise BadLimit(f"“{line[:LINE_CHARS_MAX]}”: {error}") from None
+    return windows
+
+
+def _window(line: str, zone: str) -> Window:
+    words, _, own_zone = line.removesuffix(")").partition(" (")
+    found = _LINE.fullmatch(words) if len(line) <= LINE_CHARS_MAX else None
+    if found is None:
+        raise Unreadable(HINT)
+    rate = typed_values.rate(found[4])
+    if rate and not RATE_MIN <= rate <= RATE_MAX:
+        raise Unreadable("Write a rate from 1 KiB/s to 1 TiB/s, or “no limit”.")
+    return Window(
+        days=_days(found[1].lower()),
+        start_minute=_minute(found[2] or "0"),
+        end_minute=_minute(re.sub(r"^24(?![:.h]0?[1-9])", "0", found[3] or "0")),
+        bytes_per_second=rate,
+        zone=typed_values.zone(own_zone or zone).key,
+    )
+
+
+def _minute(text: str) -> int:
+    at = typed_values.time_of_day(text)
+    return at.hour * 60 + at.minute
+
+
+def _days(text: str) -> frozenset[int]:
+    for words, span in _GROUPS.items():
+        text = re.sub(words, span, text)
+    days: set[int] = set()
+    for part in re.split(r" and |[ ,]+", re.sub(r" ?- ?| to ", "-", text.replace(".", ""))):
+        start, _, end = part.partition("-")
+        first, last = _day(start), _day(end or start)
+        days.update((first + step) % 7 for step in range((last - first) % 7 + 1))
+    return frozenset(days)
+
+
+def _day(word: str) -> int:
+    found = [day for day, name in enumerate(_NAMES) if name.startswith(word)]
+    if len(found) != 1 or len(word) < 2:
+        raise Unreadable(f"The days are {', '.join(DAYS).title()}. {HINT}")
+    return found[0]
+
+
+def in_words(window: Window, zone: str = "") -> str:
+    """Return a window as `read` takes it, with its time zone unless that is `zone`."""
+    runs = [list(run) for is_in, run in groupby(range(7), window.days.__contains__) if is_in]
+    days = ", ".join("-".join(DAYS[day] for day in sorted({run[0], run[-1]})) for run in runs)
+    hours = "{from}-{to}".format_map(window.to_json()).replace("-00:00", "-24:00")
+    where = "" if window.zone == zone else f" ({window.zone})"
+    return f"{days.title()} {hours}, {exact_rate(window.bytes_per_second)}{where}"

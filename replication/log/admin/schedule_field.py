@@ -1,0 +1,81 @@
+"""The form field of a bandwidth schedule: lines of text, a time zone, and a week to click on."""
+
+import json
+from collections.abc import Mapping
+from datetime import timedelta
+from typing import Any, NamedTuple
+
+from django import forms
+from django.http import HttpRequest, HttpResponse, JsonResponse
+from django.template.loader import render_to_string
+from django.utils.safestring import SafeString
+
+from replication.core import schedule_text
+from replication.core.schedule import parse_schedule
+from rs3gw.common import clock, typed_values
+from rs3gw.common.pages import page
+from rs3gw.common.units import exact_rate
+
+
+class Typed(NamedTuple):
+    text: str
+    zone: str
+
+
+class ScheduleInput(forms.Textarea):
+    class Media:
+        css = {"all": ["console/week.css"]}
+        js = ["console/week.js"]
+
+    def value_from_datadict(self, data: Mapping[str, Any], files: Any, name: str) -> Typed:
+        return Typed(data.get(name, ""), data.get(f"{name}_zone") or "UTC")
+
+    def render(self, name: str, value: Any, attrs: Any = None, renderer: Any = None) -> SafeString:
+        box = super().render(name, value.text, attrs, renderer)
+        zones = typed_values.zone_names().values()
+        context = {"name": name, "box": box, "typed": value, "zones": zones}
+        return render_to_string("replication/_schedule.html", context)
+
+
+class ScheduleField(forms.Field):
+    """Gives the windows as the REST API takes them. Their JSON may be pasted too."""
+
+    widget = ScheduleInput({"rows": 3, "spellcheck": "false"})
+
+    def __init__(self) -> None:
+        text = f"{schedule_text.HINT}. One limit a line; where hours overlap, the first one counts."
+        super().__init__(label="Limits at certain hours", required=False, help_text=text)
+
+    def prepare_value(self, value: Any) -> Typed:
+        if isinstance(value, Typed):
+            return value
+        windows = parse_schedule(value or [])
+        zone = windows[0].zone if windows else "UTC"
+        return Typed("\n".join(schedule_text.in_words(window, zone) for window in windows), zone)
+
+    def to_python(self, value: Any) -> list[dict[str, Any]]:
+        try:
+            if value.text.lstrip().startswith("["):
+                return [window.to_json() for window in parse_schedule(json.loads(value.text))]
+            return [window.to_json() for window in schedule_text.read(*value)]
+        except (json.JSONDecodeError, RecursionError):
+            raise forms.ValidationError(schedule_text.HINT) from None
+        except ValueError as error:
+            raise forms.ValidationError(str(error)) from None
+
+
+@page("week/", "week")
+def week(request: HttpRequest) -> HttpResponse:
+    """Return the limit in the middle of each hour of this week, for a schedule being typed."""
+    typed = ScheduleInput().value_from_datadict(request.GET, None, "schedule")
+    try:
+        windows = parse_schedule(ScheduleField().clean(typed))
+        now = clock.utcnow().astimezone(typed_values.zone(typed.zone))
+    except (forms.ValidationError, ValueError) as error:
+        return JsonResponse({"hours": [], "error": error.args[0]})
+    monday = now.replace(hour=0, minute=30) - timedelta(days=now.weekday())
+    hours = [
+        next((exact_rate(w.bytes_per_second) for w in windows if w.covers(at)), "")
+        for at in (monday + timedelta(hours=hour) for hour in range(7 * 24))
+    ]
+    return JsonResponse({"hours": hours, "error": ""})
