@@ -23,7 +23,15 @@ os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
 
 BROKER_TIMEOUT_SECONDS = 2.0
 MAIN = "rs3gw"
-APPS = ["cluster", "replication", "rs3gw.alerts", "rs3gw.audit", "rs3gw.storage", "rs3gw.s3"]
+APPS = [
+    "cluster",
+    "replication",
+    "rs3gw.alerts",
+    "rs3gw.audit",
+    "rs3gw.storage",
+    "rs3gw.s3",
+    "rs3gw.usage",
+]
 
 
 def _tick(task: str, queue: str, interval_seconds: float) -> dict[str, object]:
@@ -140,6 +148,8 @@ def _schedule() -> dict[str, object]:
         "collect-bodies": _tick("rs3gw.storage.tasks.collect_unused_blobs", "maintain", 300.0),
         "tend-conflicts": _tick("rs3gw.storage.tasks.tend_conflicts", "maintain", 10.0),
         "measure-buckets": _tick("rs3gw.storage.tasks.measure_buckets", "maintain", 30.0),
+        "update-usage": _tick("rs3gw.usage.tasks.update_history", "maintain", 30.0),
+        "deliver-access-logs": _tick("rs3gw.s3.tasks.deliver_access_logs", "maintain", 60.0),
         "expire-objects": _tick(
             "rs3gw.s3.tasks.expire_objects",
             "maintain",

@@ -2,7 +2,10 @@
 
 from django.urls import include, path
 
+from rs3gw.usage import history
+
 urlpatterns = [
     path("_cluster/", include("cluster.peer.urls")),
     path("_cluster/", include("replication.peer_urls")),
+    path("_cluster/usage", history.answer_peer),
 ]

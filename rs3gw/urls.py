@@ -17,6 +17,7 @@ urlpatterns = [
     path("api/", include("replication.urls")),
     path("api/", include("rs3gw.alerts.api.urls")),
     path("api/", include("rs3gw.s3.api.urls")),
+    path("api/", include("rs3gw.usage.api")),
     path("api/", include("rs3gw.config.api.urls")),
     path("api/", include("rs3gw.people.api.urls")),
     path("api/", include("rs3gw.audit.api.urls")),

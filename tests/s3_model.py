@@ -60,7 +60,7 @@ GetBucketInventoryConfiguration no
 GetBucketLifecycle yes the older name of GetBucketLifecycleConfiguration
 GetBucketLifecycleConfiguration yes
 GetBucketLocation yes
-GetBucketLogging yes off
+GetBucketLogging yes
 GetBucketMetadataConfiguration no
 GetBucketMetadataTableConfiguration no
 GetBucketMetricsConfiguration no
@@ -114,7 +114,7 @@ PutBucketInventoryConfiguration no
 PutBucketLifecycle yes the older name of PutBucketLifecycleConfiguration
 PutBucketLifecycleConfiguration yes expiry, noncurrent versions, delete markers, incomplete
     uploads; transitions change the label
-PutBucketLogging partly only off
+PutBucketLogging partly into a bucket of the same account
 PutBucketMetricsConfiguration no
 PutBucketNotification partly the older name of PutBucketNotificationConfiguration
 PutBucketNotificationConfiguration partly only none
@@ -153,7 +153,10 @@ AccessControlPolicy: Grants Owner
 AccessControlTranslation: Owner
 BlockedEncryptionTypes: EncryptionType!SSE-C
 BucketLifecycleConfiguration: Rules
-BucketLoggingStatus: LoggingEnabled!
+BucketLoggingStatus: LoggingEnabled
+LoggingEnabled: TargetBucket TargetPrefix TargetGrants! TargetObjectKeyFormat
+TargetObjectKeyFormat: SimplePrefix PartitionedPrefix!
+SimplePrefix:
 CORSConfiguration: CORSRules
 CORSRule: ID AllowedHeaders AllowedMethods AllowedOrigins ExposeHeaders MaxAgeSeconds
 CompleteMultipartUploadRequest: MultipartUpload UploadId $checksums ChecksumType MpuObjectSize

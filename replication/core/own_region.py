@@ -19,6 +19,8 @@ _SETTINGS = {
     "delete_guard": "how many deletes a bucket believes is decided in each region",
     # Each region has disks of its own.
     "quota": "how much a bucket may hold is decided in each region",
+    # This setting names another bucket of the region.
+    "logging": "access logs are set up in each region",
     # This setting describes the rules, which lead elsewhere in another region.
     "replication": "what a document says of rules stays with the rules",
 }

@@ -185,6 +185,7 @@ SECTIONS = {
                 "admin:storage_multipartupload_changelist",
             ),
         ),
+        Entry("Usage", "admin:usage", "history"),
         Entry(
             "Access keys",
             "admin:access",

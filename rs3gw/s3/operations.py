@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 
 from django.http.response import HttpResponseBase
 
-from rs3gw.s3 import cors, encryption
+from rs3gw.s3 import cors, encryption, traffic
 from rs3gw.s3.buckets import operations as buckets
 from rs3gw.s3.buckets import permissions
 from rs3gw.s3.buckets.settings import delete_setting
@@ -40,7 +40,7 @@ OPERATIONS: Mapping[str, Operation] = {
     "GetBucketEncryption": encryption.get_encryption,
     "GetBucketLifecycleConfiguration": lifecycle.get_lifecycle,
     "GetBucketLocation": buckets.get_location,
-    "GetBucketLogging": buckets.get_logging,
+    "GetBucketLogging": traffic.get_logging,
     "GetBucketNotificationConfiguration": buckets.get_notification,
     "GetBucketOwnershipControls": permissions.get_ownership,
     "GetBucketPolicy": permissions.get_policy,
@@ -71,7 +71,7 @@ OPERATIONS: Mapping[str, Operation] = {
     "PutBucketCors": cors.put_cors,
     "PutBucketEncryption": encryption.put_encryption,
     "PutBucketLifecycleConfiguration": lifecycle.put_lifecycle,
-    "PutBucketLogging": buckets.put_logging,
+    "PutBucketLogging": traffic.put_logging,
     "PutBucketNotificationConfiguration": buckets.put_notification,
     "PutBucketOwnershipControls": permissions.put_ownership,
     "PutBucketPolicy": permissions.put_policy,

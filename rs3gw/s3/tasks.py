@@ -2,6 +2,7 @@
 
 from celery import shared_task
 
+from rs3gw.s3 import traffic
 from rs3gw.s3.lifecycle import run
 
 
@@ -12,3 +13,8 @@ from rs3gw.s3.lifecycle import run
 )
 def expire_objects(**_: object) -> None:
     run.run()
+
+
+@shared_task(name="rs3gw.s3.tasks.deliver_access_logs", ignore_result=True, time_limit=600)
+def deliver_access_logs(**_: object) -> None:
+    traffic.deliver_logs()

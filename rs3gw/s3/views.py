@@ -16,7 +16,7 @@ from replication.repair import catch_up, index_repair
 from rs3gw.common import access_log, clock, identity, reading_only, request_ids, spans
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.reading_only import NotHere
-from rs3gw.s3 import authentication, authorization, cors, encryption, metrics
+from rs3gw.s3 import authentication, authorization, cors, encryption, metrics, traffic
 from rs3gw.s3.core import names, routes, signature_v4
 from rs3gw.s3.core.errors import S3Error, error_xml, status_of
 from rs3gw.s3.operations import OPERATIONS
@@ -83,7 +83,7 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
     if s3_request.lag_seconds:
         headers[LAG_HEADER] = s3_request.lag_seconds
     add_headers(response, headers)
-    metrics.count(operation, response.status_code, clock.monotonic() - started)
+    traffic.count(s3_request, operation, response, clock.monotonic() - started)
     _log_when_sent(s3_request, operation, response, started, written)
     return response
 

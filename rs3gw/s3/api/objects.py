@@ -236,12 +236,12 @@ class RestoreBucketView(APIView):
 
     @extend_schema(
         operation_id="buckets_restore",
-        request=serializers.RestoreSerializer,
+        request=serializers.RestoreObjectsSerializer,
         responses={201: CopyJobSerializer},
     )
     def post(self, request: Request, name: str) -> Response:
         """Start a job that brings back what was deleted, or objects as they were at some moment."""
-        form = serializers.RestoreSerializer(data=request.data)
+        form = serializers.RestoreObjectsSerializer(data=request.data)
         form.is_valid(raise_exception=True)
         bucket, author = selectors.get_bucket(name), request.user.get_username()
         job = restoring.start(bucket=bucket, **form.validated_data, author=author)

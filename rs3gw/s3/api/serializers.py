@@ -62,7 +62,7 @@ class PrefixSerializer(Serializer):
     )
 
 
-class RestoreSerializer(PrefixSerializer):
+class RestoreObjectsSerializer(PrefixSerializer):
     """What to restore: give one of the two moments."""
 
     since = serializers.DateTimeField(

@@ -204,8 +204,6 @@ def _only_empty(name: str, feature: str) -> Callable[[S3Request], HttpResponse]:
 
 
 get_accelerate = _always("AccelerateConfiguration")
-get_logging = _always("BucketLoggingStatus")
-put_logging = _only_empty("BucketLoggingStatus", "Server access logging")
 get_notification = _always("NotificationConfiguration")
 put_notification = _only_empty("NotificationConfiguration", "Event notification")
 get_request_payment = _always("RequestPaymentConfiguration", "<Payer>BucketOwner</Payer>")

@@ -39,6 +39,7 @@ STATUSES = {
     "InvalidRetentionPeriod": 400,
     "InvalidStorageClass": 400,
     "InvalidTag": 400,
+    "InvalidTargetBucketForLogging": 400,
     "KeyTooLongError": 400,
     "MalformedACLError": 400,
     "MalformedPOSTRequest": 400,

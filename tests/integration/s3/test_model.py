@@ -46,7 +46,9 @@ SOUND = {
             "Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}]
         }
     },
-    "PutBucketLogging": {"BucketLoggingStatus": {}},
+    "PutBucketLogging": {
+        "BucketLoggingStatus": {"LoggingEnabled": {"TargetBucket": "asked", "TargetPrefix": ""}}
+    },
     "PutBucketNotification": {"NotificationConfiguration": {}},
     "PutBucketNotificationConfiguration": {"NotificationConfiguration": {}},
     "PutBucketReplication": {"ReplicationConfiguration": {"Role": "", "Rules": [RULE]}},

@@ -131,6 +131,7 @@ def test_what_cannot_be_turned_on_is_refused(s3, bucket):
     assert code == "NotImplemented"
     s3.put_bucket_logging(Bucket=bucket, BucketLoggingStatus={})
     target = {"LoggingEnabled": {"TargetBucket": bucket, "TargetPrefix": "log/"}}
+    target["LoggingEnabled"]["TargetObjectKeyFormat"] = {"PartitionedPrefix": {}}
     code = code_of(s3.put_bucket_logging, Bucket=bucket, BucketLoggingStatus=target)
     assert code == "NotImplemented"
 

@@ -1,0 +1,187 @@
+"""Count each request for the usage history, and write S3's server access logs."""
+
+import json
+import logging
+import re
+import secrets
+from collections import defaultdict
+from urllib.parse import quote
+
+from django.db import DatabaseError
+from django.http import HttpResponse
+from django.http.response import HttpResponseBase
+
+from replication.log import bucket_writes
+from replication.log.errors import WriteIndeterminate
+from rs3gw.common import clock, identity
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.s3 import authorization, bucket_settings, metrics
+from rs3gw.s3.body import read_document
+from rs3gw.s3.buckets.settings import put_json_setting
+from rs3gw.s3.core import xml
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.objects import admin_actions
+from rs3gw.s3.request import S3Request
+from rs3gw.s3.response import Answer, xml_answer
+from rs3gw.storage import selectors
+from rs3gw.storage.models import Bucket
+from rs3gw.usage import spool
+
+logger = logging.getLogger(__name__)
+SETTING = "logging"
+PREFIX_BYTES_MAX = 900
+_SECRET_PARAMETER = re.compile("signature|token|customer-key", re.IGNORECASE)
+_RESOURCES = {"partNumber": "PART", "uploadId": "UPLOAD", "delete": "MULTI_OBJECT_DELETE"} | {
+    name: name.upper()
+    for name in ("acl", "cors", "encryption", "lifecycle", "location", "logging", "policy",
+                 "replication", "retention", "tagging", "uploads", "versioning", "versions")
+}  # fmt: skip
+_PRINTABLE = " !#$%&'()*+,/:;<=>?@[]^{|}"
+
+
+def count(request: S3Request, operation: str, response: HttpResponseBase, seconds: float) -> None:
+    """Count an answered request in the metrics, and as usage if it got as far as its bucket."""
+    metrics.count(operation, response.status_code, seconds)
+    bucket = vars(request).get("bucket")
+    if bucket is None:
+        return
+    bytes_in = bytes_out = 0
+    if request.method == "GET":
+        bytes_out = int(response.get("Content-Length") or len(getattr(response, "content", b"")))
+    elif response.status_code < 300:
+        headers = request.headers
+        is_framed = headers.get("x-amz-content-sha256", "").startswith("STREAMING-")
+        size = headers.get("x-amz-decoded-content-length" if is_framed else "content-length", "")
+        bytes_in = int(size) if size.isdecimal() and len(size) < 14 else 0
+    try:
+        is_logged = SETTING in request.settings.texts
+    except DatabaseError:
+        is_logged = False
+    line = _line(request, response.status_code, bytes_in, bytes_out, seconds) if is_logged else ""
+    caller = request.caller
+    spool.count(bucket.name, caller.user_id or caller.owner, bytes_in, bytes_out, line)
+
+
+def _line(request: S3Request, status: int, bytes_in: int, bytes_out: int, seconds: float) -> str:
+    """Return a line with the fields of Amazon's format; "-" for what is unknown."""
+    headers, key, caller = request.headers, request.target.key, request.caller
+    query = "&".join(
+        f"{_word(name)}={'hidden' if _SECRET_PARAMETER.search(name) else _word(value)}"
+        for name, value in request.query.items()
+    )
+    named = [_RESOURCES[name] for name in _RESOURCES if name in request.query]
+    method = "COPY" if "x-amz-copy-source" in headers else request.method
+    fields = (
+        request.bucket.owner,
+        request.bucket.name,
+        f"[{clock.utcnow():%d/%b/%Y:%H:%M:%S} +0000]",
+        _word(request.client.address),
+        caller.user_id or caller.owner,
+        request.request_id,
+        f"REST.{method}.{named[0] if named else 'OBJECT' if key else 'BUCKET'}",
+        _word(key),
+        _quoted(f"{request.method} {request.raw_path}{'?' if query else ''}{query} HTTP/1.1"),
+        status,
+        request.error_code,
+        bytes_out,
+        key and status == 200 and (bytes_in or bytes_out),
+        str(round(seconds * 1000)),
+        "",
+        _quoted(headers.get("referer", "-").partition("?")[0]),
+        _quoted(headers.get("user-agent", "-")),
+        _word(request.query.get("versionId", "")),
+        identity.load().node_id,
+        caller.access_key_id and ("SigV4" if caller.claim.scope else "SigV2"),
+        "",
+        caller.access_key_id and ("AuthHeader" if "authorization" in headers else "QueryString"),
+        _word(headers.get("host", "")),
+        *[""] * 3,
+    )
+    return " ".join(str(field or "-") for field in fields) + "\n"
+
+
+def _word(text: str) -> str:
+    return quote(text[:1024], safe="/:", errors="replace")
+
+
+def _quoted(text: str) -> str:
+    return f'"{quote(text[:4096], safe=_PRINTABLE, errors="replace")}"'
+
+
+def target_of(bucket: Bucket) -> dict[str, str]:
+    """Return `bucket` and `prefix` of the place for a bucket's logs; nothing if it has none."""
+    return dict(json.loads(bucket_settings.of(bucket).texts.get(SETTING, "{}")))
+
+
+def logging_xml(target: dict[str, str]) -> bytes:
+    place = xml.tags(TargetBucket=target.get("bucket"), TargetPrefix=target.get("prefix"))
+    names = xml.element("TargetObjectKeyFormat", "<SimplePrefix/>" * ("format" in target))
+    return xml.document("BucketLoggingStatus", xml.element("LoggingEnabled", place, names))
+
+
+def get_logging(request: S3Request) -> HttpResponse:
+    return xml_answer(logging_xml(target_of(request.bucket)))
+
+
+def put_logging(request: S3Request) -> HttpResponse:
+    root = xml.parse(read_document(request))
+    xml.expect(root, "BucketLoggingStatus")
+    enabled = xml.children(root, "LoggingEnabled").get("LoggingEnabled")
+    if enabled is None:
+        author = request.caller.access_key_id
+        bucket_writes.delete_bucket_setting(bucket=request.bucket, name=SETTING, author=author)
+        return Answer()
+    xml.children(enabled, "TargetBucket TargetPrefix TargetGrants TargetObjectKeyFormat")
+    formats = {element.tag for element in enabled.findall("TargetObjectKeyFormat/*")}
+    if enabled.findall("TargetGrants/*") or formats - {"SimplePrefix"}:
+        raise S3Error("NotImplemented", "TargetGrants and PartitionedPrefix are not supported.")
+    target = selectors.find_bucket(enabled.findtext("TargetBucket", ""))
+    prefix = enabled.findtext("TargetPrefix", "")
+    if target is None or target.owner != request.bucket.owner:
+        message = "The bucket for the logs must exist and belong to the same account."
+        raise S3Error("InvalidTargetBucketForLogging", message)
+    if len(prefix.encode()) > PREFIX_BYTES_MAX:
+        raise S3Error("InvalidArgument", f"TargetPrefix has at most {PREFIX_BYTES_MAX} bytes.")
+    authorization.require(request, "s3:PutObject", authorization.Target(target, prefix + "log"))
+    named = {"format": "simple"} if formats else {}
+    return put_json_setting(request, SETTING, {"bucket": target.name, "prefix": prefix, **named})
+
+
+def deliver_logs() -> None:
+    """Store the waiting lines of each bucket as an object; try again later where that may help."""
+    later: list[tuple[str, str]] = []
+    with spool.alone(spool.ACCESS_LOGS) as is_alone:
+        while is_alone and not later:
+            with spool.taken(spool.ACCESS_LOGS) as items:
+                if not items:
+                    return
+                lines = defaultdict(list)
+                for name, line in items:
+                    lines[name].append(line)
+                for name, found in lines.items():
+                    if not _deliver(name, found):
+                        later += [(name, line) for line in found]
+                spool.put(spool.ACCESS_LOGS, later)
+
+
+def _deliver(name: str, lines: list[str]) -> bool:
+    """Return whether the lines are done with."""
+    source = selectors.find_bucket(name)
+    if source is None or not (place := target_of(source)):
+        return True
+    key = f"{place['prefix']}{clock.utcnow():%Y-%m-%d-%H-%M-%S}-{secrets.token_hex(8).upper()}"
+    try:
+        target = selectors.get_bucket(place["bucket"])
+        # A line starts with the owner. Another account may have taken over a bucket's name.
+        body = "".join(line for line in lines if line.startswith(f"{target.owner} ")).encode()
+        if not body:
+            raise S3Error("AccessDenied", f"{target.name} belongs to another account.")
+        admin_actions.store_object(
+            bucket=target, key=key, chunks=[body], content_type="text/plain", is_new=False
+        )
+    except WriteIndeterminate:
+        pass
+    except Rs3gwError as error:
+        logger.warning("access logs of %s were not delivered: %s", name, error)
+        return not error.retryable
+    return True

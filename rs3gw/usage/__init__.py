@@ -1,0 +1,1 @@
+"""Size and traffic of buckets and users, day by day, for the whole region."""

@@ -1,0 +1,84 @@
+"""The page "Usage": who uses the space, what grew, and who causes the traffic."""
+
+from dataclasses import asdict
+from datetime import timedelta
+from typing import Any
+
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse
+from django.utils.http import urlencode
+
+from rs3gw.common import clock
+from rs3gw.common.pages import page, respond
+from rs3gw.common.units import format_bytes
+from rs3gw.usage.report import Report
+
+ROWS_SHOWN = 100
+PERIODS = {"7": "7 days", "30": "30 days", "90": "3 months", "365": "1 year", "730": "2 years"}
+COLUMNS = {
+    "size_bytes": "Size",
+    "growth_bytes": "Growth",
+    "object_count": "Objects",
+    "bytes_in": "Uploaded",
+    "bytes_out": "Downloaded",
+    "requests": "Requests",
+}
+
+
+@page("usage/", "usage")
+def show(request: HttpRequest) -> HttpResponse:
+    if not request.user.has_perm("storage.view_bucket"):
+        raise PermissionDenied
+    asked, today = request.GET.dict(), clock.utcnow().date()
+    days = str(asked["days"]) if asked.get("days") in PERIODS else "30"
+    shown = str(asked["show"]) if asked.get("show") in COLUMNS else "size_bytes"
+    report = Report(
+        since=today - timedelta(int(days) - 1),
+        until=today,
+        by="user" if asked.get("by") == "user" else "bucket",
+        bucket=request.GET.get("bucket"),
+        user=request.GET.get("user"),
+    )
+    rows = sorted(report.rows(), key=lambda row: (-row[shown], -row["requests"]))
+    context = {
+        "title": "Usage",
+        "report": report,
+        "days": days,
+        "shown": shown,
+        "periods": PERIODS,
+        "columns": COLUMNS,
+        "rows": [(row[report.by], _cells(row)) for row in rows[:ROWS_SHOWN]],
+        "hidden_count": max(0, len(rows) - ROWS_SHOWN),
+        "totals": _cells({name: sum(row[name] for row in rows) for name in COLUMNS}),
+        "chart": _chart(report, shown),
+        "csv_query": urlencode({k: v for k, v in asdict(report).items() if v is not None}),
+    }
+    return respond(request, "usage/usage.html", context)
+
+
+def _text(name: str, number: int) -> str:
+    sign = "+" if name == "growth_bytes" and number > 0 else ""
+    return sign + (format_bytes(number) if "bytes" in name else f"{number:,}")
+
+
+def _cells(row: dict[str, int]) -> list[tuple[str, str]]:
+    return [(label, _text(name, row[name])) for name, label in COLUMNS.items()]
+
+
+def _chart(report: Report, name: str) -> dict[str, Any]:
+    """Return a bar for each day, in a box that is 100 high."""
+    values = report.by_day(name)
+    top, bottom = max([0, *values.values()]), min([0, *values.values()])
+    scale = 100 / (top - bottom or 1)
+    bars = [
+        {
+            "x": (day - report.since).days,
+            "y": f"{(top - max(0, value)) * scale:.2f}",
+            "height": f"{abs(value) * scale:.2f}",
+            "text": f"{day}: {_text(name, value)}",
+            "is_negative": value < 0,
+        }
+        for day, value in values.items()
+    ]
+    ends = {"top": _text(name, top), "bottom": _text(name, bottom)}
+    return {"label": COLUMNS[name], "bars": bars, **ends}

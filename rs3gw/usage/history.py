@@ -1,0 +1,133 @@
+"""Write the usage history: this node's traffic, bucket sizes, and what other nodes have counted.
+
+Only its own node raises a traffic count, so the higher of two is the newer one. Nodes pass on each
+other's rows, and the history survives the loss of a node.
+"""
+
+import json
+from collections import Counter, defaultdict
+from datetime import date, timedelta
+from functools import partial
+from typing import Any
+
+from django.db.models import Max
+from django.http import HttpRequest, JsonResponse
+
+from cluster import selectors as cluster
+from cluster import transport
+from cluster.core.node import NodeInfo
+from cluster.peer.auth import signed
+from rs3gw.common import clock, identity
+from rs3gw.common.units import parse_count
+from rs3gw.storage import commit, selectors
+from rs3gw.usage import spool
+from rs3gw.usage.models import KEY_FIELDS, SIZE_FIELDS, SIZES, TRAFFIC_FIELDS, PeerCursor, UsageDay
+
+KEPT_DAYS = 800
+PAGE_ROWS = 1000
+FETCH_SECONDS_MAX = 5.0
+_FIELDS = (*KEY_FIELDS, *TRAFFIC_FIELDS, *SIZE_FIELDS)
+
+
+def update() -> None:
+    today = clock.utcnow().date()
+    with spool.alone(spool.TRAFFIC) as is_alone:
+        if not is_alone:
+            return
+        with spool.taken(spool.TRAFFIC) as counts:
+            if counts:
+                commit.run(partial(_add_traffic, counts))
+        for peer in cluster.routable():
+            if peer.node_id != identity.load().node_id:
+                _fetch(peer, today)
+        for row in _changed_sizes(today):
+            commit.run(partial(_replace, row))
+        old = UsageDay.objects.filter(day__lt=today - timedelta(KEPT_DAYS))
+        if old.exists():
+            commit.run(old.delete)
+
+
+def _stored(row: dict[str, Any]) -> Any:
+    return UsageDay.objects.filter(**{name: row[name] for name in KEY_FIELDS})
+
+
+def _replace(row: dict[str, Any]) -> None:
+    _stored(row).delete()
+    UsageDay.objects.create(**row)
+
+
+def _add_traffic(counts: list[Any]) -> None:
+    sums: dict[tuple[str, int, str, str], Counter[str]] = defaultdict(Counter)
+    for day, bucket, user, *numbers in counts:
+        added = dict(zip(TRAFFIC_FIELDS, numbers, strict=True))
+        sums[day, identity.load().actor, bucket, user].update(added)
+    for key, traffic in sums.items():
+        row = dict(zip(KEY_FIELDS, key, strict=True))
+        traffic.update(_stored(row).values(*TRAFFIC_FIELDS).first())
+        _replace({**row, **traffic})
+
+
+def _changed_sizes(today: date) -> list[dict[str, Any]]:
+    """Return today's rows of sizes that are missing or out of date."""
+    sizes = UsageDay.objects.filter(source=SIZES)
+    last_day = sizes.filter(day__lt=today).aggregate(day=Max("day"))["day"]
+    known = {(row["bucket"], row["user"]): row for row in sizes.filter(day=today).values(*_FIELDS)}
+    before = {name: row["size_bytes"] - row["growth_bytes"] for name, row in known.items()}
+    for last in sizes.filter(day=last_day):
+        before[last.bucket, last.user] = last.size_bytes
+    # A deleted bucket gets a last row, in which it shrinks to nothing.
+    now = {name: (0, 0) for name, size_bytes in before.items() if size_bytes or name in known}
+    for bucket in selectors.list_measured_buckets():
+        name, usage = (bucket.name, bucket.owner), selectors.usage_of(bucket)
+        if usage is None:
+            now.pop(name, None)
+            continue
+        now[name] = usage.object_count, usage.size_bytes
+        # What a bucket held before the history began is no growth.
+        is_new = bucket.created_at.date() >= (last_day or today)
+        before.setdefault(name, 0 if is_new else usage.size_bytes)
+    rows = (
+        dict(
+            zip(_FIELDS, (today, SIZES, *name, 0, 0, 0, n, size, size - before[name]), strict=True)
+        )
+        for name, (n, size) in now.items()
+    )
+    return [row for row in rows if row != known.get((row["bucket"], row["user"]))]
+
+
+@signed(body="hash", scopes=("cluster",))
+def answer_peer(request: HttpRequest) -> JsonResponse:
+    """Answer the rows after an id; from the first one if that id was of another disk."""
+    source = identity.load().actor
+    is_same = request.GET.get("source") == str(source)
+    after = (parse_count(request.GET.get("after", "")) or 0) if is_same else 0
+    rows = UsageDay.objects.filter(pk__gt=after).order_by("pk").values("id", *_FIELDS)
+    return JsonResponse({"source": source, "rows": list(rows[:PAGE_ROWS])})
+
+
+def _fetch(peer: NodeInfo, today: date) -> None:
+    cursor = PeerCursor.objects.filter(node_id=peer.node_id).first()
+    cursor = cursor or PeerCursor(node_id=peer.node_id)
+    deadline = clock.monotonic() + FETCH_SECONDS_MAX
+    while clock.monotonic() < deadline:
+        path = f"/_cluster/usage?source={cursor.source}&after={cursor.row_id}"
+        try:
+            answer = transport.client(peer).request("GET", path, timeout_seconds=FETCH_SECONDS_MAX)
+        except transport.PeerError:
+            # It is down, or runs an older release. Its rows wait there.
+            return
+        page = json.loads(answer.body)
+        if not page["rows"]:
+            return
+        for row in page["rows"]:
+            if _is_news(row, today):
+                commit.run(partial(_replace, {name: row[name] for name in _FIELDS}))
+        cursor.source, cursor.row_id = page["source"], page["rows"][-1]["id"]
+        commit.run(cursor.save)
+
+
+def _is_news(row: dict[str, Any], today: date) -> bool:
+    if row["source"] == SIZES:
+        # Each node measures sizes itself, and takes those of days that it has missed.
+        return row["day"] < today.isoformat() and not _stored(row).exists()
+    return not _stored(row).filter(requests__gte=row["requests"]).exists()

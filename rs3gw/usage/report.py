@@ -1,0 +1,72 @@
+"""Sum the usage history up by bucket or user, and by day, month or the whole period."""
+
+import csv
+from dataclasses import dataclass
+from datetime import date
+from typing import Any
+
+from django.db.models import Q, QuerySet, Sum
+from django.http import HttpResponse
+
+from rs3gw.usage.models import SIZE_FIELDS, SIZES, TRAFFIC_FIELDS, UsageDay
+
+NUMBERS = (*SIZE_FIELDS, *TRAFFIC_FIELDS)
+# These are not added up over time: the last measured day counts.
+LEVELS = ("object_count", "size_bytes")
+Row = dict[str, Any]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Report:
+    """Which days to sum up; only of one `bucket` or `user` unless that is None."""
+
+    since: date
+    until: date
+    by: str = "bucket"
+    bucket: str | None = None
+    user: str | None = None
+
+    def rows(self, step: str = "all") -> list[Row]:
+        """Return a row for each bucket or user and each `day`, `month` or `all` days."""
+        periods: dict[str, list[date]] = {}
+        days = UsageDay.objects.filter(day__range=(self.since, self.until))
+        for day in days.order_by("day").values_list("day", flat=True).distinct():
+            names = {"day": str(day), "month": f"{day:%Y-%m}", "all": f"{self.since}/{self.until}"}
+            periods.setdefault(names[step], []).append(day)
+        measured, found = self.measured_days(), []
+        for period, inside in periods.items():
+            last = Q(day=max(measured.intersection(inside), default=inside[-1]))
+            sums = {
+                f"sum_{n}": Sum(n, filter=last if n in LEVELS else None, default=0) for n in NUMBERS
+            }
+            rows = self._chosen().filter(day__range=(inside[0], inside[-1])).values_list(self.by)
+            for name, *numbers in rows.annotate(**sums).order_by(self.by):
+                named = dict(zip(NUMBERS, map(int, numbers), strict=True))
+                found.append({"period": period, self.by: name, **named})
+        return found
+
+    def by_day(self, number: str) -> dict[date, int]:
+        """Return the total of a number for each day on which it was measured."""
+        rows = self._chosen().filter(source=SIZES) if number in SIZE_FIELDS else self._chosen()
+        return {day: int(total) for day, total in rows.values_list("day").annotate(Sum(number))}
+
+    def measured_days(self) -> set[date]:
+        sizes = UsageDay.objects.filter(source=SIZES, day__range=(self.since, self.until))
+        return set(sizes.values_list("day", flat=True).distinct())
+
+    def csv(self, step: str) -> HttpResponse:
+        response = HttpResponse(content_type="text/csv; charset=utf-8")
+        name = f"usage-by-{self.by}-{self.since}-{self.until}.csv"
+        response["Content-Disposition"] = f'attachment; filename="{name}"'
+        writer = csv.DictWriter(response, ["period", self.by, *NUMBERS])
+        writer.writeheader()
+        for row in self.rows(step):
+            if row[self.by].startswith(tuple("=+-@")):
+                # Spreadsheets would run it as a formula.
+                row[self.by] = f"'{row[self.by]}"
+            writer.writerow(row)
+        return response
+
+    def _chosen(self) -> QuerySet[UsageDay]:
+        only = {name: v for name in ("bucket", "user") if (v := getattr(self, name)) is not None}
+        return UsageDay.objects.filter(day__range=(self.since, self.until), **only)

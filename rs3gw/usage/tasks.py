@@ -1,0 +1,10 @@
+"""Background work of the usage history."""
+
+from celery import shared_task
+
+from rs3gw.usage import history
+
+
+@shared_task(name="rs3gw.usage.tasks.update_history", ignore_result=True, time_limit=600)
+def update_history(**_: object) -> None:
+    history.update()
