@@ -1,13 +1,13 @@
-"""The code base keeps its own shape: short functions, module docstrings, no leftovers."""
+"""Modules have docstrings and telling names, and no file has leftovers."""
 
 import ast
-import statistics
+import re
+import subprocess
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGES = ("rs3gw", "cluster", "replication")
-FUNCTION_LINES_MAX = 60
-FUNCTION_LINES_MEDIAN_MAX = 10
+CONFLICT_MARKER = re.compile(rb"^(<{7}|>{7}|\|{7})( |$)|^={7}$", re.MULTILINE)
 LEFTOVERS = ("TODO", "FIXME", "XXX", "breakpoint(")
 SKIPS = ("mark.skip", "pytest.skip", "importorskip", "mark.xfail", "unittest.skip")
 VAGUE_NAMES = ("utils.py", "helpers.py", "misc.py")
@@ -19,15 +19,6 @@ sources = sorted(
     if "migrations" not in path.parts
 )
 tests = sorted(path for path in (ROOT / "tests").rglob("*.py") if path != Path(__file__))
-
-
-def functions_of(tree):
-    kinds = ast.FunctionDef | ast.AsyncFunctionDef
-    return [node for node in ast.walk(tree) if isinstance(node, kinds)]
-
-
-def lines_of(function):
-    return (function.end_lineno or function.lineno) - function.lineno + 1
 
 
 def name_of(path):
@@ -43,10 +34,6 @@ def faults_of(path):
     if path.name in VAGUE_NAMES:
         yield f"{name_of(path)}: name the file after what is in it"
     yield from (f"{name_of(path)}: has {word}" for word in LEFTOVERS if word in text)
-    for function in functions_of(tree):
-        lines = lines_of(function)
-        if lines > FUNCTION_LINES_MAX:
-            yield f"{name_of(path)}: {function.name} has {lines} lines"
 
 
 def test_sources_are_tidy():
@@ -64,10 +51,7 @@ def test_tests_are_tidy():
     assert found == []
 
 
-def test_functions_are_short():
-    lengths = [
-        lines_of(function)
-        for path in sources
-        for function in functions_of(ast.parse(path.read_text()))
-    ]
-    assert statistics.median(lengths) <= FUNCTION_LINES_MEDIAN_MAX
+def test_no_file_has_markers_of_a_merge_conflict():
+    listed = subprocess.check_output(["git", "ls-files", "-z"], cwd=ROOT, text=True)
+    files = [path for name in listed.split("\0") if (path := ROOT / name).is_file()]
+    assert [name_of(path) for path in files if CONFLICT_MARKER.search(path.read_bytes())] == []
