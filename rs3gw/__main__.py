@@ -1,5 +1,6 @@
 """The command `rs3gw`, which `manage.py` is as well: every command starts here."""
 
+import gc
 import os
 import signal
 import sys
@@ -28,6 +29,8 @@ def main() -> None:
         return
     machine_node.adopt(sys.argv[1] if len(sys.argv) > 1 else "help")
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
+    # Imports make no garbage, yet collections took a third of a start. See `ServerConfig.ready`.
+    gc.disable()
     from django.core.management import execute_from_command_line
 
     from rs3gw.audit.commands import logged

@@ -1,5 +1,7 @@
 """Django application of the processes of a node."""
 
+import gc
+
 from django.apps import AppConfig
 from django.core.checks import Tags, register
 
@@ -20,3 +22,6 @@ class ServerConfig(AppConfig):
         background.follow_celery()
         register(resealing.check, Tags.database)
         register(checks.check_names, "server")
+        # This is the last app. What is loaded now stays, so no collection needs to walk it.
+        gc.freeze()
+        gc.enable()
