@@ -1,5 +1,6 @@
 """What all tests share."""
 
+import gc
 import shutil
 
 import pytest
@@ -15,6 +16,11 @@ settings.register_profile(
     "new", settings.get_profile("same"), derandomize=False, max_examples=500, print_blob=True
 )
 settings.load_profile("same")
+
+
+def pytest_collection_finish():
+    # Modules and tests stay until the run ends: the garbage collector need not walk them.
+    gc.freeze()
 
 
 @pytest.fixture(autouse=True, scope="session")

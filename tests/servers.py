@@ -1,5 +1,6 @@
 """Throw-away servers for the tests: started on free ports, stopped with the run."""
 
+import functools
 import os
 import shutil
 import signal
@@ -21,6 +22,25 @@ def python_path():
     """Return the PYTHONPATH of a process that imports the project, with what the run has on it."""
     places = [str(Path(__file__).resolve().parents[1]), os.environ.get("PYTHONPATH", "")]
     return os.pathsep.join(filter(None, places))
+
+
+@functools.cache
+def _migrated_sqlite():
+    with tempfile.TemporaryDirectory() as directory:
+        env = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
+        subprocess.run(
+            [sys.executable, "-m", "rs3gw", "migrate", "-v0"],
+            env=env | {"RS3GW_DATA_DIR": directory, "PYTHONPATH": python_path()},
+            check=True,
+        )
+        return Path(directory, "rs3gw.sqlite3").read_bytes()
+
+
+def write_empty_database(path):
+    """Write a SQLite file with all tables. The migrations take seconds, so a run does them once."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.touch(mode=0o600, exist_ok=False)
+    path.write_bytes(_migrated_sqlite())
 
 
 def free_port():

@@ -8,7 +8,7 @@ import urllib.request
 from pathlib import Path
 
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
-from tests.servers import ENDS_WITH_US, free_port, python_path, wait_until
+from tests.servers import ENDS_WITH_US, free_port, python_path, wait_until, write_empty_database
 
 ROOT = Path(__file__).resolve().parents[2]
 COLLECT = (
@@ -54,6 +54,10 @@ class CrashNode:
 
     def migrate(self):
         """Make the tables."""
+        database = self.directory / "rs3gw.sqlite3"
+        if not self.database_url and not database.exists():
+            write_empty_database(database)
+            return
         command = [*self._manage, "migrate", "-v0"]
         subprocess.run(command, env=self._env, check=True, capture_output=True, cwd=ROOT)
 

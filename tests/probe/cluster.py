@@ -19,7 +19,7 @@ from botocore.exceptions import ClientError
 
 from rs3gw.server.devcluster import control, state
 from rs3gw.server.devcluster.calls import call
-from tests.servers import patience
+from tests.servers import patience, write_empty_database
 
 ROOT = Path(__file__).resolve().parents[2]
 MANAGE = ROOT / "manage.py"
@@ -68,13 +68,24 @@ def _is_free(port):
     return True
 
 
+def _reserve(port):
+    """Keep other test runs from a node's ports, also while the node is down."""
+    with socket.socket(socket.AF_UNIX) as claim:
+        try:
+            claim.bind(f"\0rs3gw-tests-{port}")
+        except OSError:
+            return False
+        claim.detach()  # The name stays taken until this process ends.
+    return True
+
+
 def free_base_port(nodes):
     """Return a port from which the ports of so many nodes are free."""
     rng = random.SystemRandom()
     for _ in range(200):
         base = rng.randrange(BASE_PORT_MIN, BASE_PORT_MAX, PORTS_PER_NODE)
         wanted = [base + PORTS_PER_NODE * i + j for i in range(nodes) for j in range(3)]
-        if all(map(_is_free, wanted)):
+        if all(map(_is_free, wanted)) and all(map(_reserve, wanted[::3])):
             return base
     raise AssertionError("no free ports")
 
@@ -116,6 +127,8 @@ class DevCluster:
         started = time.monotonic()
         base = str(free_base_port(self.node_count))
         try:
+            if self.manage_file == MANAGE:
+                write_empty_database(self.directory / "template.sqlite3")
             self.command("up", *self.options, "--base-port", base, "--detach")
         except BaseException:
             self.__exit__(None, None, None)
@@ -124,8 +137,8 @@ class DevCluster:
         return self
 
     def __exit__(self, *_):
-        with contextlib.suppress(AssertionError, subprocess.TimeoutExpired):
-            self.command("kill")
+        with contextlib.suppress(state.NoClusterError):
+            self.kill()
         if not KEEP:
             shutil.rmtree(self.directory, ignore_errors=True)
 
@@ -188,9 +201,19 @@ class DevCluster:
         """Return the nodes of a region."""
         return [node for node in self.nodes if node["region"] == region]
 
-    def kill(self, node_id):
-        """Kill every process of a node."""
-        self.command("kill", "--node", node_id)
+    def kill(self, node_id=None):
+        """Kill every process of a node, or of all nodes."""
+        nodes = state.load(self.directory)["nodes"]
+        chosen = [node for node in nodes if node_id in (None, node["node_id"])]
+        assert chosen, f"there is no node {node_id}"
+        pids = [pid for node in chosen for pid in self.status_of(node["node_id"])["pids"].values()]
+        for node in chosen:
+            control.send_signal(node, signal.SIGKILL)
+        for pid in filter(is_running, pids):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: not any(map(is_running, pids)), 20, "the processes end")
+        self._report = None
 
     def restart(self, node_id):
         """Start a node again and wait until it is a member."""
@@ -249,10 +272,17 @@ class DevCluster:
             ),
         )
 
+    def request(self, node, method, path, body=None):
+        """Send a request as the admin, with a token: each check of a password is slow."""
+        if node["node_id"] not in self._known:
+            # `devcluster` has logged in already, and kept its tokens.
+            started = {found["node_id"]: found for found in state.load(self.directory)["nodes"]}
+            self._known[node["node_id"]] = started.get(node["node_id"], {}) | node
+        return call(self.report, self._known[node["node_id"]], method, path, body)
+
     def api(self, node, method, path, body=None):
-        """Call the REST API of a node as the admin."""
-        known = self._known.setdefault(node["node_id"], dict(node))
-        answer = call(self.report, known, method, path, body)
+        """Call the REST API of a node as the admin, and return the JSON of its answer."""
+        answer = self.request(node, method, path, body)
         return answer.json() if answer.content else None
 
     def steer_lanes(self, node, action):

@@ -23,9 +23,7 @@ def pair(clusters):
 
 def questions(cluster, node):
     """Return how often a node has asked others for a key."""
-    auth = cluster.report["admin_user"], cluster.report["admin_password"]
-    page = requests.get(f"{node['s3_url']}/metrics", auth=auth, timeout=15)
-    page.raise_for_status()
+    page = cluster.request(node, "GET", "/metrics")
     return sum(float(count) for count in ASKED.findall(page.text))
 
 

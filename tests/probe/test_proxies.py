@@ -273,7 +273,7 @@ def pretended(name, *, are_dying):
     for _ in range(2):
         server = ThreadingHTTPServer(("127.0.0.1", 0), _Node)
         server.taken, server.is_dying = taken, are_dying
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         servers.append(server)
     nodes = [{"s3_url": f"http://127.0.0.1:{server.server_port}"} for server in servers]
     try:

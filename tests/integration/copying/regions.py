@@ -5,6 +5,7 @@ from inspect import unwrap
 from types import SimpleNamespace
 
 from django.conf import settings
+from django.db import connection
 
 from cluster import conf, selectors
 from cluster import transport as cluster_transport
@@ -52,6 +53,21 @@ VIEWS = {
 EAST, WEST = "us-east-1", "eu-west-1"
 
 
+def _swap_rows(new):
+    """Replace the rows of all `TABLES`, and return the old ones. The ORM is much slower."""
+    old = {}
+    with connection.cursor() as cursor:
+        for table in (model._meta.db_table for model in TABLES):
+            cursor.execute(f"SELECT * FROM {table}")
+            old[table] = cursor.fetchall()
+            if old[table]:
+                cursor.execute(f"DELETE FROM {table}")
+            if found := new.get(table):
+                marks = ", ".join(["%s"] * len(found[0]))
+                cursor.executemany(f"INSERT INTO {table} VALUES ({marks})", found)
+    return old
+
+
 class Regions:
     """A region in the east, where a test begins, and one in the west."""
 
@@ -67,11 +83,8 @@ class Regions:
             clock_shards.init_clock()
 
     def _enter(self, name):
-        self._kept[settings.RS3GW_REGION] = {m: list(m.objects.order_by("pk")) for m in TABLES}
-        for model in reversed(TABLES):
-            model.objects.all().delete()
-        for model, found in self._kept.pop(name, {}).items():
-            model.objects.bulk_create(found)
+        if name != settings.RS3GW_REGION:
+            self._kept[settings.RS3GW_REGION] = _swap_rows(self._kept.pop(name, {}))
         settings.RS3GW_REGION = name
         settings.RS3GW_DATA_DIR = self._directory / name
         settings.RS3GW_DATA_DIR.mkdir(exist_ok=True)

@@ -13,7 +13,7 @@ import boto3
 import pytest
 from botocore.config import Config
 
-from tests.servers import free_port, python_path, wait_until
+from tests.servers import free_port, python_path, wait_until, write_empty_database
 
 ROOT = Path(__file__).resolve().parents[3]
 ACCESS_KEY, SECRET_KEY = "RSTESTACCESSKEY", "test-secret-key-of-the-run"
@@ -35,6 +35,8 @@ class Node:
         self.url = f"{'https' if certificate else 'http'}://127.0.0.1:{self.port}"
         own = f"sqlite:///{self.directory}/rs3gw.sqlite3"
         self.database = {} if uses_lane_database else {"RS3GW_DATABASE_URL": own}
+        if not uses_lane_database:
+            write_empty_database(self.directory / "rs3gw.sqlite3")
         self._trust = certificate and ssl.create_default_context(cafile=certificate.ca)
         self.process = None
 

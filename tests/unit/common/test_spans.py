@@ -40,7 +40,7 @@ def collector():
     bodies = []
     server = HTTPServer(("127.0.0.1", 0), Handler)
     server.bodies = bodies
-    threading.Thread(target=server.serve_forever, daemon=True).start()
+    threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
     yield server
     server.shutdown()
     server.server_close()

@@ -35,7 +35,7 @@ def node():
     """A stand-in on loopback: put answers into `answers`, read requests in `asked`."""
     with ThreadingHTTPServer(("127.0.0.1", 0), _Handler) as server:
         server.asked, server.tokens, server.answers = [], [], []
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         yield server
         server.shutdown()
 
