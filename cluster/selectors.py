@@ -22,7 +22,7 @@ from cluster.core.node import (
 )
 from cluster.core.removal import Removal, Removals
 from cluster.models import Node, NodeTransition, PeerView, RemovedNode, SeedContact
-from rs3gw.common import clock, database, identity
+from rs3gw.common import clock, database, identity, shared
 
 SNAPSHOT_SECONDS = 0.5
 # What a node reports of itself, as columns of its row and as fields of `Facts` and `NodeInfo`.
@@ -96,10 +96,14 @@ class _Cache:
         self._snapshot: Snapshot | None = None
         self._known: tuple[object, Snapshot] | None = None
         self._lock = threading.Lock()
+        # Changes when any web process has changed the table.
+        self._version = shared.numbers()
+        self._read_version = 0
 
     def get(self) -> Snapshot:
         now = clock.monotonic()
-        snapshot = self._snapshot
+        version = self._version[0]
+        snapshot = self._snapshot if version == self._read_version else None
         if snapshot is not None and 0 <= now - snapshot.read_at < SNAPSHOT_SECONDS:
             return snapshot
         # One thread reads; the others go on with what was true a moment ago.
@@ -108,6 +112,7 @@ class _Cache:
             return snapshot
         try:
             self._snapshot = fresh = self._read(now)
+            self._read_version = version
             return fresh
         finally:
             self._lock.release()
@@ -130,6 +135,7 @@ class _Cache:
 
     def clear(self) -> None:
         self._snapshot = self._known = None
+        shared.renew(self._version)
 
 
 _cache = _Cache()

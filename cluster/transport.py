@@ -19,7 +19,7 @@ from cluster.core import protocol
 from cluster.core.node import NodeInfo
 from cluster.errors import PeerError, PeerRefused, PeerUnreachable
 from cluster.signals import refused_as_removed
-from rs3gw.common import clock, identity, reading_only, request_ids
+from rs3gw.common import clock, identity, request_ids
 from rs3gw.common.errors import SettingError
 from rs3gw.common.signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
 
@@ -114,7 +114,6 @@ class PeerClient:
         secret: str | None = None,
         node_id: str = "",
     ) -> None:
-        reading_only.leave()
         self.address = address
         self._scope = scope or conf.cluster_id()
         self._secret = secret

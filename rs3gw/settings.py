@@ -4,6 +4,7 @@ Every variable is read by a typed helper, so a bad value stops the start with a 
 names it. `docs/settings.md` describes each one.
 """
 
+import math
 import secrets as _secrets
 import sys
 from datetime import timedelta
@@ -13,6 +14,7 @@ from urllib.parse import quote
 from rs3gw.common import env_file, own_key
 from rs3gw.common.body_endpoint import body_endpoint
 from rs3gw.common.broker_url import broker_url
+from rs3gw.common.cores import PROCESSES_MAX, default_web_processes
 from rs3gw.common.database_url import database_of
 from rs3gw.common.env import (
     envbool,
@@ -34,7 +36,6 @@ from rs3gw.common.forwarded import THIS_MACHINE, networks
 from rs3gw.common.grant import load as load_grant
 from rs3gw.common.installation import HOME, IS_INSTALLED
 from rs3gw.common.mail_server import mail_server
-from rs3gw.common.reading_only import usual_readers_max
 from rs3gw.framework import *  # noqa: F403  (Django reads them here)
 from rs3gw.framework import logging_at, single_sign_on
 from rs3gw.people.core.roles import Role
@@ -67,9 +68,17 @@ RS3GW_TRUSTED_PROXIES = RS3GW_NAMED_PROXIES or networks("", _usual_proxies)
 RS3GW_SIGNATURE_V2_URLS = envbool("RS3GW_SIGNATURE_V2_URLS", default=True)
 RS3GW_SSE_C_OVER_HTTP = envbool("RS3GW_SSE_C_OVER_HTTP", default=False)
 RS3GW_DRAIN_SECONDS = envduration("RS3GW_DRAIN_SECONDS", 3, minimum=0, maximum=300)
-RS3GW_HTTP_THREADS = envint("RS3GW_HTTP_THREADS", 32, minimum=2, maximum=512)
+RS3GW_DATABASE_URL = envstr(
+    "RS3GW_DATABASE_URL", f"sqlite://{quote(str(RS3GW_DATA_DIR / 'rs3gw.sqlite3'))}"
+)
+_processes = default_web_processes(has_postgresql=RS3GW_DATABASE_URL.startswith("postgres"))
+# Release 0.1.0 had one web process and so many readers.
+RS3GW_READERS_MAX = envint("RS3GW_READERS_MAX", PROCESSES_MAX, minimum=0, maximum=PROCESSES_MAX)
+RS3GW_WEB_PROCESSES = envint(
+    "RS3GW_WEB_PROCESSES", min(_processes, RS3GW_READERS_MAX + 1), minimum=1, maximum=PROCESSES_MAX
+)
 RS3GW_HOME_CORE = envbool("RS3GW_HOME_CORE", default=True)
-RS3GW_READERS_MAX = envint("RS3GW_READERS_MAX", usual_readers_max(), minimum=0, maximum=64)
+RS3GW_HTTP_THREADS = envint("RS3GW_HTTP_THREADS", 32, minimum=2, maximum=512)
 RS3GW_PEER_THREADS = envint("RS3GW_PEER_THREADS", 16, minimum=2, maximum=512)
 _most_threads = RS3GW_HTTP_THREADS - max(1, RS3GW_HTTP_THREADS // 8)
 RS3GW_REQUESTS_MAX = envint("RS3GW_REQUESTS_MAX", _most_threads, minimum=1, maximum=511)
@@ -81,6 +90,14 @@ if RS3GW_REQUESTS_MAX >= RS3GW_HTTP_THREADS:
         "for health checks and the admin",
     )
 RS3GW_REQUESTS_QUEUE_MAX = envint("RS3GW_REQUESTS_QUEUE_MAX", 128, minimum=0, maximum=60_000)
+# A limit that was set is for the whole node; without one, each web process has the default.
+RS3GW_PROCESS_REQUESTS_MAX, RS3GW_PROCESS_QUEUE_MAX = (
+    math.ceil(limit / RS3GW_WEB_PROCESSES) if is_set(name) else limit
+    for name, limit in [
+        ("RS3GW_REQUESTS_MAX", RS3GW_REQUESTS_MAX),
+        ("RS3GW_REQUESTS_QUEUE_MAX", RS3GW_REQUESTS_QUEUE_MAX),
+    ]
+)
 RS3GW_CONNECTIONS_MAX = envint("RS3GW_CONNECTIONS_MAX", 1000, minimum=10, maximum=60_000)
 RS3GW_WORKER_THREADS = envint("RS3GW_WORKER_THREADS", 4, minimum=1, maximum=64)
 RS3GW_CARRY_THREADS = envint("RS3GW_CARRY_THREADS", 8, minimum=1, maximum=64)
@@ -368,10 +385,10 @@ if RS3GW_CLUSTER_ENABLED and not RS3GW_CLUSTER_SECRET and _is_needed:
 
 # --- database -------------------------------------------------------------------------------
 RS3GW_DATABASE_CONNECTIONS_MAX = envint(
-    "RS3GW_DATABASE_CONNECTIONS_MAX", 24, minimum=2, maximum=500
-)
-RS3GW_DATABASE_URL = envstr(
-    "RS3GW_DATABASE_URL", f"sqlite://{quote(str(RS3GW_DATA_DIR / 'rs3gw.sqlite3'))}"
+    "RS3GW_DATABASE_CONNECTIONS_MAX",
+    min(24, max(8, 64 // RS3GW_WEB_PROCESSES)) if sys.argv[1:2] == ["serve"] else 24,
+    minimum=2,
+    maximum=500,
 )
 DATABASES = {
     "default": database_of(
@@ -380,7 +397,7 @@ DATABASES = {
         # The worker writes cursors and heartbeats, which may be lost at power loss: the receiver
         # knows what it has. Only the web process answers clients.
         is_relaxed=sys.argv[1:2] == ["worker"],
-        is_read_only=sys.argv[1:2] in (["reader"], ["check"]),
+        is_read_only=sys.argv[1:2] == ["check"],
     )
 }
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
@@ -391,6 +408,7 @@ CELERY_BROKER_URL = RS3GW_BROKER_URL or broker_url(RS3GW_DATA_DIR)
 
 # --- Django ---------------------------------------------------------------------------------
 DEBUG = False
+CACHES = {"default": {"BACKEND": "rs3gw.common.shared_cache.SharedCache"}}
 ALLOWED_HOSTS = envlist("RS3GW_ALLOWED_HOSTS") or ["*"]
 CSRF_TRUSTED_ORIGINS = envlist("RS3GW_CSRF_TRUSTED_ORIGINS", pattern=r"https?://\S+")
 if RS3GW_PUBLIC_URL:

@@ -19,7 +19,7 @@ from cluster import certificates, conf, selectors
 from cluster.core import certificate_names, protocol
 from cluster.core.node import Lifecycle
 from cluster.core.removal import Removal
-from rs3gw.common import clock, request_ids, signing
+from rs3gw.common import clock, request_ids, shared, signing
 from rs3gw.common.errors import Rs3gwError, SignatureError
 from rs3gw.common.signing import NonceCache, PeerRequest, body_sha256
 
@@ -34,7 +34,7 @@ EMPTY_SHA256 = body_sha256(b"")
 
 PeerView = Callable[..., HttpResponseBase]
 _resolvers: dict[str, Callable[[str], Sequence[str]]] = {}
-_nonces = NonceCache()
+_nonces = shared.in_supervisor(__name__, NonceCache())
 
 
 class WrongCluster(SignatureError):

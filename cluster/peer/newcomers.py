@@ -12,7 +12,7 @@ from django.views.decorators.http import require_POST
 from cluster.core.membership import MalformedMessage
 from cluster.peer.auth import PeerView, problem, signed
 from cluster.services import ClusterConflict, NotNow, token_admission
-from rs3gw.common import clock
+from rs3gw.common import clock, shared
 from rs3gw.common.errors import Rs3gwError
 
 SCOPE = "join"
@@ -44,7 +44,7 @@ class Allowance:
         return True
 
 
-_allowance = Allowance(ASKED_PER_MINUTE)
+_allowance = shared.in_supervisor(__name__, Allowance(ASKED_PER_MINUTE))
 _counting = threading.Lock()
 
 

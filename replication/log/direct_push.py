@@ -23,7 +23,6 @@ from replication.log.bodies import is_inline
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.consistency import AckTracker
 from rs3gw.common import clock, request_ids
-from rs3gw.common.home_core import home_core
 from rs3gw.storage.core.siblings import Dot, Newer
 
 logger = logging.getLogger(__name__)
@@ -257,9 +256,7 @@ class Pusher:
     def __init__(self) -> None:
         self._peers: dict[str, PeerPusher] = {}
         self._lock = threading.Lock()
-        self._bodies = ThreadPoolExecutor(
-            max_workers=16, thread_name_prefix="push-body", initializer=home_core.roam
-        )
+        self._bodies = ThreadPoolExecutor(max_workers=16, thread_name_prefix="push-body")
 
     def peer(self, node_id: str) -> PeerPusher:
         with self._lock:

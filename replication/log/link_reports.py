@@ -18,7 +18,7 @@ from replication.log import selectors
 from replication.log.core.link_reports import ReportedLink, Way, links_from_json
 from replication.log.selectors import LaneStatus
 from replication.models import DestinationKind, LaneState, ToldLinks
-from rs3gw.common import clock
+from rs3gw.common import clock, shared
 
 logger = logging.getLogger(__name__)
 OWN_FRESH_SECONDS = 10.0
@@ -70,7 +70,7 @@ class _Own:
 
 
 _own = _Own()
-_written: dict[str, tuple[float, list[ReportedLink]]] = {}
+_written: dict[str, tuple[float, list[ReportedLink]]] = shared.in_supervisor(__name__, {})
 
 
 def forget() -> None:
@@ -146,7 +146,7 @@ def save(kind: str, name: str, words: list[ReportedLink], nodes: tuple[int, int]
     # An empty report needs no row.
     if clock.monotonic() - written_at < rest_seconds or not (words or known or any(nodes)):
         return
-    _written[teller] = clock.monotonic(), words
+    _written.update({teller: (clock.monotonic(), words)})
     ToldLinks.objects.update_or_create(
         kind=kind,
         name=name,

@@ -14,7 +14,7 @@ from django.db import connection
 from cluster import transport
 from cluster.core.node import NodeInfo
 from replication.log.direct_push import pusher
-from rs3gw.common import clock, reading_only
+from rs3gw.common import clock
 
 logger = logging.getLogger(__name__)
 THREADS_MAX = 32
@@ -62,13 +62,9 @@ def ask(
         is_enough: Returns whether these answers are enough. If none are needed, nobody is asked.
         timeout_seconds: Longest wait, > 0.
         spares_failed: Leave out members that have just failed.
-
-    Raises:
-        NotHere: This is a reader process, which does not know who has failed.
     """
     if is_enough({}):
         return {}
-    reading_only.leave()
     asked = [
         node for node in members if not (spares_failed and pusher.peer(node.node_id).is_cooling())
     ]

@@ -25,7 +25,7 @@ from replication.log.core.envelope import Batch, decode_batch, encode_batch
 from replication.log.errors import KeyClaimed, ReadRefused
 from replication.log.selectors import frontiers
 from replication.log.session_tokens import Token
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, shared
 from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -278,4 +278,4 @@ class Claims:
         self._held = {name: held for name, held in self._held.items() if held.expires_at > now}
 
 
-claims = Claims()
+claims = shared.in_supervisor(__name__, Claims())

@@ -37,7 +37,7 @@ from replication.regions.core.replication_status import (
     told_from_json,
     told_to_json,
 )
-from rs3gw.common import clock, hlc, identity, reading_only
+from rs3gw.common import clock, hlc, identity, shared
 from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
 
@@ -107,11 +107,7 @@ def is_replica(entry: Entry) -> bool:
 
 
 def of_version(bucket_name: str, entry: Entry) -> Arrival | None:
-    """Return where a version stands; None when no rule sends it anywhere.
-
-    Raises:
-        NotHere: This is a reader, and the version has not arrived as far as it knows.
-    """
+    """Return where a version stands; None when no rule sends it anywhere."""
     if is_replica(entry):
         return Arrival(ArrivalStatus.REPLICA)
     rules = _rules.get().get(bucket_name)
@@ -126,9 +122,6 @@ def of_version(bucket_name: str, entry: Entry) -> Arrival | None:
                 entry.seq, rule_since_ms=rule.selects_since_ms
             )
     status = overall(regions.values())
-    if status not in (None, ArrivalStatus.COMPLETED):
-        # A reader knows what others told by their rows alone; the newest word is in memory.
-        reading_only.leave()
     return None if status is None else Arrival(status, regions)
 
 
@@ -224,7 +217,7 @@ class _ToldByOthers:
         self._lock = threading.Lock()
         self._words: dict[int, Told] | None = None
         self._stored: dict[int, tuple[float, Told]] = {}
-        self._read_at = 0.0
+        self._version = 0
 
     def find(self, region: str, actor: int) -> Progress | None:
         """Return how far a writer's changes were sent to a region, None when nobody said."""
@@ -238,8 +231,10 @@ class _ToldByOthers:
     def note(self, disk: int, word: Told) -> None:
         """Take in what the node with a disk says of its own lanes."""
         known = self._known()
+        if known.get(disk) != word:
+            _newest.update({disk: word})
+            shared.renew(_newest_version)
         with self._lock:
-            self._words = {**known, disk: word}
             stored_at, stored = self._stored.get(disk, (float("-inf"), known.get(disk, {})))
             now = clock.monotonic()
             if stored == word or now - stored_at < STORE_INTERVAL_SECONDS:
@@ -250,23 +245,25 @@ class _ToldByOthers:
         )
 
     def _known(self) -> Mapping[int, Told]:
-        now, words = clock.monotonic(), self._words
-        # Nobody tells a reader anything.
-        is_old = reading_only.is_on() and now - self._read_at > STORE_INTERVAL_SECONDS
-        if words is None or is_old:
-            self._read_at = now
-            found = {row.disk: told_from_json(row.regions) for row in ToldArrival.objects.all()}
+        words, version = self._words, _newest_version[0]
+        if words is None or version != self._version:
+            if words is None:
+                words = {row.disk: told_from_json(row.regions) for row in ToldArrival.objects.all()}
             with self._lock:
-                newer = {} if is_old else self._words or {}
-                words = self._words = {**found, **newer}
+                words = self._words = {**words, **_newest.copy()}
+                self._version = version
         return words
 
     def forget(self) -> None:
         """Begin with the rows again."""
         with self._lock:
             self._words, self._stored = None, {}
+            _newest.clear()
 
 
+# Gossip reaches one web process, and clients ask any.
+_newest: dict[int, Told] = shared.in_supervisor(__name__, {})
+_newest_version = shared.numbers()
 _told = _ToldByOthers()
 
 

@@ -4,8 +4,7 @@ A node that starts, or goes on after a pause, holds what it held before. Until i
 others wrote meanwhile, it is not ready, looks up keys at the others, and lets listings wait. A
 node that was cut off does the same but stays ready: it may be the only one that clients reach.
 
-Each process that answers S3 watches over itself. A reader can ask nobody, so it leaves all requests
-to the web process for a while.
+Each web process watches over itself. After a start, the first that has caught up speaks for all.
 """
 
 import hashlib
@@ -24,7 +23,7 @@ from replication.log.core.applied import AppliedRanges
 from replication.log.errors import ReadRefused
 from replication.log.transport import FRONTIER_PATH
 from replication.repair.core.catch_up import Applied, CatchUp, count, lack_of, still_lacking
-from rs3gw.common import clock, identity, reading_only
+from rs3gw.common import clock, identity, shared
 from rs3gw.common.database import release_connections
 from rs3gw.storage.models import Bucket
 
@@ -34,7 +33,6 @@ LOOK_AGAIN_SECONDS = 0.05
 # If a thread sleeps for longer than this, its process or machine was stopped meanwhile.
 PAUSE_SECONDS = 2.0
 ASK_SECONDS = 1.0
-READER_SECONDS = 10.0
 WAIT_SECONDS_MAX = 2.0
 NOT_CURRENT = (
     "This node was away and does not have everything yet that the other nodes have. Retry in a "
@@ -55,18 +53,25 @@ class _Watch:
         # The thread runs again by then, unless the process or the machine was stopped.
         self._due_at = float("inf")
         self._is_cut_off = False
+        self._after_start: CatchUp | None = None
+        self._is_node_current = shared.numbers()
 
     def start(self) -> None:
         """Assume that this process was away until now, and watch over it."""
         now = clock.monotonic()
         self._due_at = now + LOOK_SECONDS
-        self._catch_up = None if reading_only.is_on() else _begin(now)
+        self._catch_up = self._after_start = _begin(now)
         threading.Thread(target=self._run, name="catch-up", daemon=True).start()
 
     def current(self) -> CatchUp | None:
         """Return what this node has to catch up with; None when there is nothing."""
         if clock.monotonic() - self._due_at > PAUSE_SECONDS:
             self._notice_pause()
+        if self._catch_up is not None and self._is_node_current[0]:
+            with self._changed:
+                if self._catch_up is self._after_start:
+                    self._catch_up = None
+                    self._changed.notify_all()
         return self._catch_up
 
     def wait(self, seconds: float) -> bool:
@@ -97,10 +102,12 @@ class _Watch:
     def _look(self) -> None:
         self.current()
         known, now = self._catch_up, clock.monotonic()
+        is_after_start = known is not None and known is self._after_start
         self._due_at = now + ASK_SECONDS
         if cluster_selectors.is_copying():
             # The node is still copying from a member; catching up begins afterwards.
-            self._catch_up = _begin(now)
+            self._is_node_current[0] = False
+            self._catch_up = self._after_start = _begin(now)
             return
         peers = cluster_selectors.registered_peers()
         was_cut_off, self._is_cut_off = (
@@ -112,7 +119,7 @@ class _Watch:
             if self._is_cut_off:
                 # Ask those that were silent: an answer shows earlier than a
                 # heartbeat that they are back.
-                peers = [] if reading_only.is_on() else [n for n in peers if not n.is_routable]
+                peers = [n for n in peers if not n.is_routable]
         if known is None:
             return
         _go_on(known, peers)
@@ -120,6 +127,8 @@ class _Watch:
             # A request may have noticed another pause meanwhile.
             if self._catch_up is None or self._catch_up is known:
                 self._catch_up = None if known.is_over else known
+                if known.is_over or not is_after_start:
+                    self._is_node_current[0] = known.is_over
                 self._changed.notify_all()
 
 
@@ -127,8 +136,6 @@ def _go_on(known: CatchUp, peers: Sequence[NodeInfo]) -> None:
     """Ask the others what they have, or look what has arrived since."""
     if not peers:
         known.is_over = True
-    elif reading_only.is_on():
-        known.is_over = clock.monotonic() - known.began_at >= READER_SECONDS
     elif known.has_to_ask:
         theirs = _ask(
             peers, selectors.applied(), is_enough=lambda answers: len(answers) >= len(peers)
@@ -152,14 +159,9 @@ def is_current() -> bool:
 
 
 def wait_until_current() -> bool:
-    """Wait up to `WAIT_SECONDS_MAX` until `is_current`; return whether it is.
-
-    Raises:
-        NotHere: It is not, and this process is a reader.
-    """
+    """Wait up to `WAIT_SECONDS_MAX` until `is_current`; return whether it is."""
     if _watch.current() is None:
         return True
-    reading_only.leave()
     return _watch.wait(WAIT_SECONDS_MAX)
 
 

@@ -23,7 +23,7 @@ from replication.log.errors import ReadRefused
 from replication.log.selectors import frontiers
 from replication.repair import catch_up
 from replication.repair.core.missing_changes import Shortfall
-from rs3gw.common import clock, reading_only
+from rs3gw.common import clock, shared
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
@@ -38,7 +38,7 @@ _asked = Counter(
 
 
 # The changes that this node lacks; threads of both ports use it.
-_shortfall = Shortfall(clock.monotonic())
+_shortfall = shared.in_supervisor(__name__, Shortfall(clock.monotonic()))
 _lock = threading.Lock()
 
 
@@ -56,16 +56,10 @@ def hear(node_id: str, theirs: Mapping[int, int]) -> None:
 
 
 def _whom_to_ask() -> list[NodeInfo]:
-    """Return the members that can be reached if this node is behind, else nobody.
-
-    Raises:
-        NotHere: This process is a reader, and there are members.
-    """
+    """Return the members that can be reached if this node is behind, else nobody."""
     peers = [node for node in cluster_selectors.routable() if not node.is_self]
     if not peers or cluster_selectors.self_info().lifecycle in _ON_THE_WAY:
         return peers
-    # A reader process does not receive gossip.
-    reading_only.leave()
     if not _is_behind(peers):
         return []
     # Missing changes may have arrived since the last gossip, so look again before asking others.

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from prometheus_client import REGISTRY, CollectorRegistry, generate_latest
+from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
@@ -13,6 +13,7 @@ from replication.log import backlog, failures, rpo_targets
 from replication.log import selectors as replication
 from replication.repair.healing import report
 from rs3gw.alerts.measuring import disk_used_share
+from rs3gw.console import process_metrics
 from rs3gw.console.states import link_facts
 from rs3gw.storage import quota_usage
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
@@ -39,13 +40,14 @@ class NodeCollector(Collector):
         yield from _flow()
         yield from _buckets()
         yield from _quotas()
+        yield from process_metrics.collect()
 
 
 def page() -> bytes:
-    """Return the metrics from the database, then those of this process."""
+    """Return the metrics from the database, then those of the web processes."""
     registry = CollectorRegistry(auto_describe=False)
     registry.register(NodeCollector())
-    return generate_latest(registry) + generate_latest(REGISTRY)
+    return generate_latest(registry)
 
 
 def _gauge(name: str, text: str, value: float) -> Metric:

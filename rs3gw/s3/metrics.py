@@ -1,6 +1,5 @@
-"""Counters of the S3 endpoint, which lives in one process."""
+"""Counters of the S3 endpoint."""
 
-from collections.abc import Callable
 from functools import cache
 
 from prometheus_client import Counter, Gauge, Histogram
@@ -29,13 +28,7 @@ for _action in ("delayed", "refused"):
 _requests = cache(REQUESTS.labels)
 _seconds = cache(SECONDS.labels)
 
-# Reader processes send their counts to the web process.
-counted_elsewhere: Callable[[tuple[str, int, float]], object] | None = None
-
 
 def count(operation: str, status: int, seconds: float) -> None:
-    if counted_elsewhere is not None:
-        counted_elsewhere((operation, status, seconds))
-        return
     _requests(operation, status).inc()
     _seconds(operation).observe(seconds)

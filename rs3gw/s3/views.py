@@ -13,9 +13,8 @@ from replication.log.core.backpressure import decide
 from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefused
 from replication.log.session_tokens import Token
 from replication.repair import catch_up, index_repair
-from rs3gw.common import access_log, clock, identity, reading_only, request_ids, spans
+from rs3gw.common import access_log, clock, identity, request_ids, spans
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.reading_only import NotHere
 from rs3gw.s3 import authentication, authorization, cors, encryption, metrics, traffic
 from rs3gw.s3.core import names, routes, signature_v4
 from rs3gw.s3.core.errors import S3Error, error_xml, status_of
@@ -39,11 +38,7 @@ WRITES = DELAYED | {"DeleteObject", "DeleteObjects", "UploadPart", "UploadPartCo
 
 
 def endpoint(request: HttpRequest) -> HttpResponseBase:
-    """Answer one S3 request; every failure becomes an S3 error.
-
-    Raises:
-        NotHere: This process is a reader, and the web process has to answer.
-    """
+    """Answer one S3 request; every failure becomes an S3 error."""
     started = clock.monotonic()
     session_tokens.begin_request()
     ids = request_ids.begin(request.META.get(request_ids.ENVIRON_KEY, ""))
@@ -56,10 +51,7 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
             response = cors.preflight(s3_request)
         else:
             operation = s3_request.operation
-            run = _run_in_reader if reading_only.is_on() else _run_mended
-            response = run(s3_request, operation)
-    except NotHere:
-        raise
+            response = _run_mended(s3_request, operation)
     except Rs3gwError as error:
         response = _failure(s3_request, error)
     except OperationalError:
@@ -117,23 +109,6 @@ def _run_mended(request: S3Request, operation: str) -> HttpResponseBase:
     return _run(request, operation)
 
 
-def _run_in_reader(request: S3Request, operation: str) -> HttpResponseBase:
-    """Run an operation; the web process repeats one that fails, as it can repair and write.
-
-    Raises:
-        Rs3gwError: The client made a mistake.
-        NotHere: Anything else failed.
-    """
-    try:
-        return _run(request, operation)
-    except Rs3gwError as error:
-        if status_of(error) >= 500:
-            raise NotHere from error
-        raise
-    except Exception as error:
-        raise NotHere from error
-
-
 def _run(request: S3Request, operation: str) -> HttpResponseBase:
     is_read, key = request.method in routes.READS, request.target.key
     # Before anything else: access keys and policies too may have changed while this node was down.
@@ -177,7 +152,6 @@ def _catch_up(request: S3Request) -> None:
 
     If they do not arrive in time, a request for one key asks the other nodes for it.
     """
-    reading_only.leave()
     try:
         seen = session_tokens.parse_token(request.headers[SESSION_HEADER])
         is_here = quorum_reads.wait_for(seen)

@@ -15,7 +15,7 @@ from pathlib import Path
 from rs3gw.common import clock
 from rs3gw.common.broker_url import socket_path
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.server.children import die_with_parent
+from rs3gw.server.supervisor import die_with_parent
 
 logger = logging.getLogger(__name__)
 START_SECONDS = 10.0

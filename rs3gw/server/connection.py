@@ -4,10 +4,9 @@ import enum
 import logging
 import socket
 from http import HTTPStatus
-from typing import Any, Protocol
+from typing import Any
 
 from rs3gw.common import clock
-from rs3gw.common.reading_only import NotHere
 from rs3gw.server.admission import Admission, Door
 from rs3gw.server.channel import RECEIVE_BYTES_MAX, Channel, HandshakeError, NothingYetError
 from rs3gw.server.exchange import Exchange
@@ -34,17 +33,6 @@ class Verdict(enum.Enum):
     QUEUE = enum.auto()
     CLOSE = enum.auto()
     CLOSE_GENTLY = enum.auto()
-    PASS_ON = enum.auto()
-
-
-class Neighbour(Protocol):
-    """Another process, or several, to which connections are passed on with their next request."""
-
-    def is_for(self, connection: "Connection", request: Request) -> bool:
-        """Return whether a request is to be answered there."""
-
-    def take(self, connection: "Connection") -> bool:
-        """Give a connection away; return False when it has to stay."""
 
 
 class Host:
@@ -52,11 +40,9 @@ class Host:
 
     Attributes:
         admission: Which requests may run; None when all may.
-        neighbour: The process that answers a part of the requests; None when there is none.
     """
 
     admission: Admission | None = None
-    neighbour: Neighbour | None = None
 
     def is_stopping(self) -> bool:
         """Return whether the server is going down."""
@@ -74,17 +60,12 @@ class Connection:
     """A client's connection while it is open.
 
     Attributes:
-        heard: What the client has said since its last answer, for a neighbour to go on with; None
-            when it was already saying more before that answer.
-        reads: How many requests in a row a reader could have answered.
         waits_since: Since when (monotonic seconds) it waits for a request, for the rest of a
             request's head, or for a place.
         door: What was decided for its request while that waited for a place.
     """
 
     door: Door | None = None
-    heard: bytes | None = b""
-    reads = 0
 
     def __init__(
         self, channel: Channel, peer: tuple[str, int], base: dict[str, Any], limits: ServerLimits
@@ -96,21 +77,9 @@ class Connection:
         self._base = base
         self._parser = RequestParser(limits)
 
-    @property
-    def client_socket(self) -> socket.socket:
-        """The socket, to be watched or given away."""
-        return self._channel.socket
-
     def fileno(self) -> int:
         """Return the descriptor, for a selector."""
         return self._channel.socket.fileno()
-
-    def go_on(self, heard: bytes) -> None:
-        """Take what the client has said to another process, which has answered nothing of it."""
-        self.heard = heard
-        # Another process had its reason to leave the first request to this one.
-        self.reads = -1
-        self._parser.feed(heard)
 
     @property
     def is_overdue(self) -> bool:
@@ -175,8 +144,6 @@ class Connection:
             if not data:
                 return Verdict.CLOSE
             parser.feed(data)
-            if host.neighbour is not None and self.heard is not None:
-                self.heard += data
             if not was_inside:
                 self.waits_since = clock.monotonic()
             elif self.is_overdue:
@@ -188,9 +155,6 @@ class Connection:
 
     def _admit_and_answer(self, app: WsgiApp, request: Request, host: Host) -> Verdict | None:
         """Answer one request when it may run, or send it away; None when the next may follow."""
-        neighbour = host.neighbour
-        if neighbour is not None and self.door is None and neighbour.is_for(self, request):
-            return Verdict.PASS_ON
         admission = host.admission
         door = Door.FREE if admission is None else admission.ask(self, request)
         if door is Door.WAIT:
@@ -207,13 +171,10 @@ class Connection:
             if not keeps_alive or not (request.is_complete or self._drain(request)):
                 is_quiet = request.is_complete and self._parser.failure is None
                 return Verdict.CLOSE if is_quiet else Verdict.CLOSE_GENTLY
-        except NotHere:
-            return Verdict.PASS_ON
         finally:
             if door is Door.IN:
                 host.leave()
         self._parser.requests.popleft()
-        self.heard = None if self._parser.requests else b""
         self.waits_since = clock.monotonic()
         return None
 

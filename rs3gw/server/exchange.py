@@ -14,15 +14,11 @@ from typing import Any, Protocol
 from urllib.parse import unquote_to_bytes
 
 from rs3gw.common import clock
-from rs3gw.common.home_core import home_core
-from rs3gw.common.reading_only import NotHere
 from rs3gw.server.file_slice import FileSlice, file_wrapper
 from rs3gw.server.protocol import ClientGoneError, Request, ServerLimits, WsgiApp
 
 logger = logging.getLogger(__name__)
 COALESCE_BYTES_MAX = 64 * 1024
-# Who moves more than that may use all cores.
-LARGE_BYTES = 512 * 1024
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 FAILURE = b"500 Internal Server Error\n"
 KNOWN_NAMES_MAX = 1000
@@ -168,29 +164,19 @@ class Exchange:
     # --- the answer ----------------------------------------------------------------------------
 
     def run(self, app: WsgiApp, base: dict[str, Any], is_stopping: Callable[[], bool]) -> bool:
-        """Call the application and send its answer; return whether the connection may go on.
-
-        Raises:
-            NotHere: Another process is to answer; nothing was sent.
-        """
+        """Call the application and send its answer; return whether the connection may go on."""
         answer: Iterable[bytes] = ()
-        length = self._request.content_length
-        if length is None or length > LARGE_BYTES:
-            home_core.roam()
         try:
             answer = app(self._environ(base), self._start)
             self._keeps_alive = self._keeps_alive and not is_stopping()
             self._send_answer(answer)
         except ClientGoneError:
             self._keeps_alive = False
-        except NotHere:
-            raise
         except Exception:
             logger.exception("the application failed")
             self._answer_failure()
         finally:
             self._end(answer)
-            home_core.back()
         return self._keeps_alive
 
     def _end(self, answer: Iterable[bytes]) -> None:
@@ -291,8 +277,6 @@ class Exchange:
         elif self._request.version == "1.0":
             lines.append("Connection: keep-alive")
         self._is_head_sent = True
-        if (self._left_bytes or 0) > LARGE_BYTES:
-            home_core.roam()
         return ("\r\n".join(lines) + "\r\n\r\n").encode("latin-1", "replace")
 
     def _frame(self, lines: list[str], declared: int | None, length: int | None) -> None:
@@ -339,14 +323,14 @@ class Exchange:
             logger.debug("the client left", exc_info=True)
 
 
-def base_environ(scheme: str, host: str, port: int, errors: Any) -> dict[str, Any]:
+def base_environ(scheme: str, host: str, port: int, *, is_forked: bool) -> dict[str, Any]:
     """Return what the environments of all requests of a port have in common."""
     return {
         "wsgi.version": (1, 0),
         "wsgi.url_scheme": scheme,
-        "wsgi.errors": errors,
+        "wsgi.errors": sys.stderr,
         "wsgi.multithread": True,
-        "wsgi.multiprocess": False,
+        "wsgi.multiprocess": is_forked,
         "wsgi.run_once": False,
         "wsgi.input_terminated": True,
         "wsgi.file_wrapper": file_wrapper,

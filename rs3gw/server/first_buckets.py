@@ -7,7 +7,7 @@ from django.conf import settings
 
 from replication.log import bucket_writes
 from replication.log.errors import WriteIndeterminate, WriteRefused
-from rs3gw.common import clock, stopping
+from rs3gw.common import clock, shared, stopping
 from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError, SettingError
 from rs3gw.storage.core.names import check_new_bucket_name
@@ -17,6 +17,8 @@ logger = logging.getLogger(__name__)
 RETRY_SECONDS = 0.5
 # A node that joins a large region copies its index first.
 WAIT_SECONDS_MAX = 3600.0
+# A web process that replaces another one must not bring back a bucket that was deleted since.
+_is_done = shared.numbers()
 
 
 def check() -> None:
@@ -30,17 +32,13 @@ def check() -> None:
             raise SettingError("RS3GW_INIT_BUCKETS", name, problem)
 
 
+def make_in_region() -> None:
+    """Make the missing buckets in the background: a node of a region may not write at once."""
+    if settings.RS3GW_INIT_BUCKETS and settings.RS3GW_CLUSTER_ENABLED and not _is_done[0]:
+        threading.Thread(target=make, name="first-buckets", daemon=True).start()
+
+
 def make() -> None:
-    """Make the missing buckets, on a node of a region as soon as it may write."""
-    if not settings.RS3GW_INIT_BUCKETS:
-        return
-    if settings.RS3GW_CLUSTER_ENABLED:
-        threading.Thread(target=_make_all, name="first-buckets", daemon=True).start()
-    else:
-        _make_all()
-
-
-def _make_all() -> None:
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
     for name in settings.RS3GW_INIT_BUCKETS:
         try:
@@ -53,6 +51,7 @@ def _make_all() -> None:
             logger.error("bucket %s was not made: %s", name, error)  # noqa: TRY400
         finally:
             release_connections()
+    _is_done[0] = True
 
 
 def _is_made(name: str) -> bool:

@@ -1,4 +1,4 @@
-"""A threaded WSGI server for several ports in one process.
+"""A threaded WSGI server for several ports, which forked processes can share.
 
 Each listener has threads of its own, so that S3 clients and peers cannot starve each other: a
 write on one node waits for the cluster port of another. A thread stays with a connection while
@@ -14,14 +14,12 @@ import threading
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from rs3gw.common import clock
+from rs3gw.common import clock, shared
 from rs3gw.server.admission import Admission, Waiter
 from rs3gw.server.channel import Channel
-from rs3gw.server.connection import Connection, Host, Neighbour, Verdict
-from rs3gw.server.error_log import ErrorLog
+from rs3gw.server.connection import Connection, Host, Verdict
 from rs3gw.server.exchange import base_environ
 from rs3gw.server.protocol import ServerLimits, WsgiApp
-from rs3gw.server.relay import Passed
 from rs3gw.server.tls import Encryption
 
 logger = logging.getLogger(__name__)
@@ -29,6 +27,8 @@ BACKLOG = 1024
 SWEEP_SECONDS_MAX = 5.0
 CLOSING_CONNECTIONS_MAX = 256
 ACCEPT_REST_SECONDS = 0.05
+# How long a process leaves a new connection to one that has fewer.
+YIELD_SECONDS = 0.005
 POLL_SECONDS = 0.01
 JOIN_SECONDS = 1.0
 BUSY = (
@@ -48,8 +48,7 @@ class ListenerConfig:
     Attributes:
         certificate: What the port encrypts with; without one, it does not.
         admission: Which requests may run at once; without one, all that find a thread.
-        is_open: Clients can connect; otherwise connections come from another process only.
-        neighbour: The other process that connections may go to.
+        processes: How many processes share the port; each has `threads`.
         on_thread_end: Called in each thread when it ends, to give back what it holds.
     """
 
@@ -61,17 +60,8 @@ class ListenerConfig:
     limits: ServerLimits = ServerLimits()
     certificate: Encryption | None = None
     admission: Admission | None = None
-    is_open: bool = True
-    neighbour: Neighbour | None = None
+    processes: int = 1
     on_thread_end: Callable[[], None] = _nothing
-
-
-def listening_socket(host: str, port: int) -> socket.socket:
-    """Return the socket of a port; the one place where sockets are made."""
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    sock = socket.create_server((host, port), family=family, backlog=BACKLOG)
-    sock.setblocking(False)
-    return sock
 
 
 class Listener(Host):
@@ -79,13 +69,17 @@ class Listener(Host):
 
     def __init__(self, config: ListenerConfig) -> None:
         self._config = config
-        self._socket = listening_socket(config.host, config.port) if config.is_open else None
-        self.port: int = self._socket.getsockname()[1] if self._socket else config.port
+        family = socket.AF_INET6 if ":" in config.host else socket.AF_INET
+        address = config.host, config.port
+        self._socket = socket.create_server(address, family=family, backlog=BACKLOG)
+        self._socket.setblocking(False)
+        self.port: int = self._socket.getsockname()[1]
+        self._open_counts = shared.numbers(config.processes)
+        # While this process leaves a connection to others: until when, and `_accepted` then.
+        self._yielded: tuple[float, int] | None = None
+        self._accepted = shared.numbers()
         self._ready: queue.SimpleQueue[Connection | None] = queue.SimpleQueue()
         self._served: queue.SimpleQueue[tuple[Connection, Verdict]] = queue.SimpleQueue()
-        self._wake_in, self._wake_out = socket.socketpair()
-        self._wake_in.setblocking(False)
-        self._wake_out.setblocking(False)
         self._parked: set[Connection] = set()
         self._busy: set[Connection] = set()
         self._closing: set[Connection] = set()
@@ -94,10 +88,9 @@ class Listener(Host):
         self._retiring = threading.Event()
         self._threads: list[threading.Thread] = []
         scheme = "https" if config.certificate else "http"
-        self._base = base_environ(scheme, config.host, self.port, ErrorLog())
+        self._base = base_environ(scheme, config.host, self.port, is_forked=config.processes > 1)
         self._new_channel = config.certificate.channel if config.certificate else Channel
         self.admission = config.admission
-        self.neighbour = config.neighbour
         limits = config.limits
         shortest = min(
             limits.idle_timeout_seconds, limits.head_timeout_seconds, limits.closing_seconds * 4
@@ -106,8 +99,13 @@ class Listener(Host):
             shortest = min(shortest, config.admission.config.wait_seconds)
         self._sweep_seconds = min(SWEEP_SECONDS_MAX, max(POLL_SECONDS, shortest / 4))
 
-    def start(self) -> None:
-        """Start the selector and the worker threads."""
+    def start(self, process: int = 0) -> None:
+        """Start the selector and the worker threads, in the process with this number."""
+        self._process = process
+        self._open_counts[process] = 0
+        self._wake_in, self._wake_out = socket.socketpair()
+        self._wake_in.setblocking(False)
+        self._wake_out.setblocking(False)
         targets = [self._select, *[self._work] * self._config.threads]
         for number, target in enumerate(targets):
             name = f"{self._config.name}-{number}"
@@ -149,6 +147,10 @@ class Listener(Host):
         self._wake_in.close()
         self._wake_out.close()
 
+    def close(self) -> None:
+        """Let go of the port in a process that did not `start`."""
+        self._socket.close()
+
     def _close_unserved(self) -> None:
         """Close the connections that still waited for a thread when the last one ended."""
         if any(thread.is_alive() for thread in self._threads):
@@ -178,27 +180,12 @@ class Listener(Host):
         assert isinstance(waiter, Connection)
         self._ready.put(waiter)
 
-    @property
-    def busy_count(self) -> int:
-        """Return how many connections are served, or wait for a thread."""
-        return len(self._busy)
-
-    def adopt(self, passed: Passed) -> None:
-        """Go on with a connection that another process gives away."""
-        try:
-            limits = self._config.limits
-            channel = self._new_channel(passed.socket, limits.progress_timeout_seconds)
-            connection = Connection(channel, passed.peer, self._base, limits)
-        except OSError:
-            passed.socket.close()
-            return
-        connection.go_on(passed.heard)
-        self._hand_over(connection)
-
     def open_count(self) -> int:
-        """Return how many connections are open."""
+        """Return how many connections this process has, and let the others know."""
         with self._lock:
-            return len(self._parked) + len(self._busy) + self._served.qsize()
+            count = len(self._parked) + len(self._busy) + self._served.qsize()
+            self._open_counts[self._process] = count
+        return count
 
     def _wake(self) -> None:
         try:
@@ -210,20 +197,22 @@ class Listener(Host):
 
     def _select(self) -> None:
         with selectors.DefaultSelector() as selector:
-            if self._socket is not None:
-                selector.register(self._socket, selectors.EVENT_READ, self._accept)
+            selector.register(self._socket, selectors.EVENT_READ, self._accept_or_yield)
             selector.register(self._wake_out, selectors.EVENT_READ, self._take_back)
             sweep_at = clock.monotonic() + self._sweep_seconds
             while not self._stopping.is_set():
-                self._turn(selector, max(0.0, sweep_at - clock.monotonic()))
+                wake_at = self._yielded[0] if self._yielded else sweep_at
+                self._turn(selector, max(0.0, wake_at - clock.monotonic()))
+                if self._yielded and clock.monotonic() >= self._yielded[0]:
+                    self._listen_again(selector)
                 if clock.monotonic() >= sweep_at:
                     self._sweep(selector)
                     sweep_at = clock.monotonic() + self._sweep_seconds
-            if self._socket is not None:
-                # What has arrived by now is still served.
-                self._accept(selector)
+            # What has arrived by now is still served.
+            self._accept_all(selector)
+            if not self._yielded:
                 selector.unregister(self._socket)
-                self._socket.close()
+            self._socket.close()
             self._turn(selector, 0)
             for connection in self._parked | self._closing:
                 connection.close()
@@ -252,29 +241,55 @@ class Listener(Host):
         self._closing.discard(connection)
         connection.close()
 
-    def _accept(self, selector: selectors.BaseSelector) -> None:
-        assert self._socket is not None
-        while True:
-            try:
-                sock, peer = self._socket.accept()
-            except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+    def _accept_or_yield(self, selector: selectors.BaseSelector) -> None:
+        """Accept a connection, unless another process has clearly fewer.
+
+        Clients keep their connections, so left to the kernel one process would often get most work.
+        """
+        if self.open_count() <= min(self._open_counts) + 1:
+            self._accept(selector)
+        else:
+            selector.unregister(self._socket)
+            self._yielded = clock.monotonic() + YIELD_SECONDS, self._accepted[0]
+
+    def _listen_again(self, selector: selectors.BaseSelector) -> None:
+        assert self._yielded is not None
+        if self._yielded[1] == self._accepted[0]:
+            # The other process is dead, frozen or too busy.
+            self._accept_all(selector)
+        self._yielded = None
+        selector.register(self._socket, selectors.EVENT_READ, self._accept_or_yield)
+
+    def _accept_all(self, selector: selectors.BaseSelector) -> None:
+        for _ in range(BACKLOG):
+            if not self._accept(selector):
                 return
-            except OSError:
-                # Out of descriptors, mostly; the next attempt may find one.
-                logger.exception("a connection cannot be accepted")
-                clock.sleep(ACCEPT_REST_SECONDS)
-                return
-            try:
-                limits = self._config.limits
-                channel = self._new_channel(sock, limits.progress_timeout_seconds)
-                connection = Connection(channel, peer[:2], self._base, limits)
-            except OSError:
-                sock.close()
-                continue
-            if self.open_count() >= self._config.limits.connections_max:
-                self._dismiss(selector, connection, connection.say_last(BUSY))
-            else:
-                self._park(selector, connection)
+
+    def _accept(self, selector: selectors.BaseSelector) -> bool:
+        """Accept one connection; return False if none waits."""
+        try:
+            sock, peer = self._socket.accept()
+        except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+            return False
+        except OSError:
+            # Out of descriptors, mostly; the next attempt may find one.
+            logger.exception("a connection cannot be accepted")
+            clock.sleep(ACCEPT_REST_SECONDS)
+            return False
+        self._accepted[0] += 1
+        limits = self._config.limits
+        try:
+            channel = self._new_channel(sock, limits.progress_timeout_seconds)
+        except OSError:
+            sock.close()
+            return True
+        connection = Connection(channel, peer[:2], self._base, limits)
+        if sum(self._open_counts) >= limits.connections_max:
+            self._dismiss(selector, connection, connection.say_last(BUSY))
+        else:
+            self._park(selector, connection)
+            self.open_count()
+        return True
 
     def _park(self, selector: selectors.BaseSelector, connection: Connection) -> None:
         selector.register(connection, selectors.EVENT_READ, connection)
@@ -283,6 +298,7 @@ class Listener(Host):
     def _dismiss(
         self, selector: selectors.BaseSelector, connection: Connection, verdict: Verdict
     ) -> None:
+        self.open_count()
         is_gentle = verdict is Verdict.CLOSE_GENTLY and not self._stopping.is_set()
         if len(self._closing) >= CLOSING_CONNECTIONS_MAX or not is_gentle:
             connection.close()
@@ -312,11 +328,7 @@ class Listener(Host):
         for connection in [c for c in self._parked if c.is_overdue]:
             selector.unregister(connection)
             self._parked.discard(connection)
-            if not self._config.is_open and self.neighbour and self.neighbour.take(connection):
-                # Who rests does so where it came from.
-                connection.close()
-            else:
-                self._dismiss(selector, connection, connection.give_up())
+            self._dismiss(selector, connection, connection.give_up())
 
     # --- the worker threads ------------------------------------------------------------------
 
@@ -338,19 +350,13 @@ class Listener(Host):
         if verdict in (Verdict.AGAIN, Verdict.QUEUE):
             self._ready.put(connection)
             return
-        if verdict is Verdict.PASS_ON:
-            if self.neighbour is None or not self.neighbour.take(connection):
-                # It is answered here, then.
-                connection.heard = None
-                self._ready.put(connection)
-                return
-            verdict = Verdict.CLOSE
         with self._lock:
             self._busy.discard(connection)
             is_over = verdict is Verdict.CLOSE or self._stopping.is_set()
             if not is_over:
                 self._served.put((connection, verdict))
         if is_over:
+            self.open_count()
             connection.close()
         else:
             self._wake()
@@ -362,10 +368,14 @@ class HttpServer:
     def __init__(self, configs: list[ListenerConfig]) -> None:
         self.listeners = [Listener(config) for config in configs]
 
-    def start(self) -> None:
-        """Start serving; returns at once."""
+    def start(self, process: int = 0) -> None:
+        """Start serving in the process with this number; returns at once."""
         for listener in self.listeners:
-            listener.start()
+            listener.start(process)
+
+    def close(self) -> None:
+        for listener in self.listeners:
+            listener.close()
 
     def retire(self) -> None:
         """Let clients leave: see `Listener.retire`."""

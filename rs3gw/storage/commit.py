@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 from django.db import OperationalError, connection, transaction
 
-from rs3gw.common import reading_only, trail
+from rs3gw.common import trail
 from rs3gw.storage.errors import StorageBusy
 
 T = TypeVar("T")
@@ -153,9 +153,7 @@ def run(change: Callable[[], T]) -> T:
 
     Raises:
         StorageBusy: The change could not be made durable in time.
-        NotHere: This is a reader.
     """
-    reading_only.leave()
     if connection.in_atomic_block:
         with transaction.atomic():
             return change()
@@ -168,11 +166,7 @@ def run_soon(change: Callable[[], Any]) -> None:
     """Run a small `change` that nobody waits for; where too much waits already, it is dropped.
 
     `change` must touch nothing but the database, and may run more than once.
-
-    Raises:
-        NotHere: This is a reader.
     """
-    reading_only.leave()
     if connection.vendor == "sqlite" and not connection.in_atomic_block:
         _committer.give(change)
     else:

@@ -41,10 +41,10 @@ def _profiled(app):
 
 def _install():
     from rs3gw.server import app
-    from rs3gw.server.management.commands import serve
     from rs3gw.storage import commit
 
-    serve.s3_port_app = lambda: _profiled(app.s3_port_app())
+    make_app = app.s3_port_app
+    app.s3_port_app = lambda: _profiled(make_app())
     commit_group = commit._commit_group
 
     def profiled_commit(group):

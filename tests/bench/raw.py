@@ -166,10 +166,8 @@ def main():
     """Serve until killed."""
     os.environ.setdefault("RS3GW_SECRET_KEY", "b" * 40)
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
-    from rs3gw.common.home_core import home_core
     from rs3gw.server.http import HttpServer, ListenerConfig
 
-    home_core.settle_down()
     port, directory = sys.argv[1:]
     application = Store(directory).application
     config = ListenerConfig(

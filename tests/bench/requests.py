@@ -19,8 +19,7 @@ PARTS = 3
 UPLOADS_A_CONNECTION = 2
 BUCKET, LIST_BUCKET = "bench", "listed"
 LISTED_KEYS, PAGE_KEYS = 1000, 100
-# A node that is busy for so long has started its readers.
-WARM_SECONDS = 6.0
+WARM_SECONDS = 1.0
 # More than any server answers in a round: each body is new.
 PUTS_A_SECOND_MAX = 600
 

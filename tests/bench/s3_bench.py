@@ -83,7 +83,7 @@ def profile(seconds):
 
     One connection: with more, threads that wait for each other would count as work.
     """
-    node = Node(is_profiled=True)
+    node = Node(is_profiled=True, processes=1)
     try:
         prepare(node.port)
         Round(node, seconds, 0, connections=1).run()

@@ -27,8 +27,9 @@ class Node(CrashNode):
         is_profiled: Whether it collects what its requests cost; see `profiled_manage`.
     """
 
-    def __init__(self, *, is_profiled=False):
-        super().__init__(tempfile.mkdtemp(prefix="rs3gw-bench-"))
+    def __init__(self, *, is_profiled=False, processes=0):
+        settings = {"RS3GW_WEB_PROCESSES": str(processes)} if processes else {}
+        super().__init__(tempfile.mkdtemp(prefix="rs3gw-bench-"), settings=settings)
         if is_profiled:
             self._manage = [sys.executable, "-m", "tests.bench.profiled_manage"]
         self.migrate()

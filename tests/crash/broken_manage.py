@@ -113,9 +113,9 @@ def _break_when_it_serves(fault):
 
     start = HttpServer.start
 
-    def broken_start(self):
+    def broken_start(self, process):
         fault()
-        start(self)
+        start(self, process)
 
     HttpServer.start = broken_start
 

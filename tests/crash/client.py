@@ -87,6 +87,11 @@ class Client:
         self._connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout_seconds)
         self._on_sent = on_sent
 
+    def connect(self):
+        """Open the connection, and wait until a web process has taken it."""
+        self._connection.request("GET", "/healthz/live")
+        self._connection.getresponse().read()
+
     def close(self):
         """Close the connection."""
         self._connection.close()

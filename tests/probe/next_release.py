@@ -107,9 +107,10 @@ def _write_a_mood():
                 time.sleep(0.1)
         release_connections()
 
-    def start_and_write(self):
-        start(self)
-        threading.Thread(target=write, daemon=True).start()
+    def start_and_write(self, process):
+        start(self, process)
+        if process == 0:
+            threading.Thread(target=write, daemon=True).start()
 
     HttpServer.start = start_and_write
 

@@ -10,6 +10,7 @@ import os
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import psutil
 import pytest
 from boto3.s3.transfer import TransferConfig
 
@@ -64,7 +65,11 @@ def _digest_of(body):
 
 
 def _web_pids(cluster):
-    return {node["node_id"]: node["pids"]["web"] for node in cluster.nodes}
+    return {
+        f"{node['node_id']}/{child.pid}": child.pid
+        for node in cluster.nodes
+        for child in psutil.Process(node["pids"]["web"]).children()
+    }
 
 
 def _forget_peaks(cluster):

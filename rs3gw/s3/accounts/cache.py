@@ -1,17 +1,16 @@
 """Users and access keys as requests need them, remembered for a second.
 
-A change in this process is seen at once; one that another process made, after at most
+A change by any web process is seen at once; one by the worker or a command, after at most
 `FRESH_SECONDS`.
 """
 
 import json
-import threading
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TypeVar
 
-from rs3gw.common import clock
+from rs3gw.common import clock, shared
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.core.policies.acl_documents import Directory
 from rs3gw.storage import rows
@@ -80,38 +79,34 @@ class KeyFacts:
 
 
 T = TypeVar("T")
-_Memory = dict[str, tuple[float, T]]
+_Memory = dict[str, tuple[float, int, T]]
 _ROOT_FACTS = UserFacts(ROOT, ROOT, ROOT, "", is_enabled=True, policies=())
 _known: _Memory[UserFacts | None] = {}
 _known_keys: _Memory[KeyFacts | None] = {}
-_lock = threading.Lock()
-_generation = 0
+_version = shared.numbers()
 
 
 def user(user_id: str) -> UserFacts | None:
-    remembered = _known.get(user_id)
-    if remembered is not None and clock.monotonic() - remembered[0] < FRESH_SECONDS:
-        return remembered[1]
+    read_at, version, found = _known.get(user_id, (0.0, -1, None))
+    if version == _version[0] and clock.monotonic() - read_at < FRESH_SECONDS:
+        return found
     return _remember(_known, user_id, _read)
 
 
 def key(access_key_id: str) -> KeyFacts | None:
-    asked_at, found = _known_keys.get(access_key_id, (0.0, None))
+    read_at, version, found = _known_keys.get(access_key_id, (0.0, -1, None))
     # A missing key is not cached, so that a new one works at once.
-    if found is not None and clock.monotonic() - asked_at < FRESH_SECONDS:
+    if found is not None and version == _version[0] and clock.monotonic() - read_at < FRESH_SECONDS:
         return found
     return _remember(_known_keys, access_key_id, _read_key)
 
 
 def _remember(memory: _Memory[T], name: str, read: Callable[[str], T]) -> T:
-    generation, asked_at = _generation, clock.monotonic()
+    read_at, version = clock.monotonic(), _version[0]
     facts = read(name)
-    with _lock:
-        # Do not cache what was read before a change.
-        if generation == _generation:
-            if len(memory) >= ENTRIES_MAX:
-                memory.clear()
-            memory[name] = (asked_at, facts)
+    if len(memory) >= ENTRIES_MAX:
+        memory.clear()
+    memory[name] = read_at, version, facts
     return facts
 
 
@@ -142,11 +137,7 @@ DIRECTORY = Directory(known=is_known, resolve=find_by_email)
 
 def forget() -> None:
     """Read all users and keys again, because one has changed."""
-    global _generation
-    with _lock:
-        _generation += 1
-        _known.clear()
-        _known_keys.clear()
+    shared.renew(_version)
 
 
 def _read_key(access_key_id: str) -> KeyFacts | None:

@@ -3,17 +3,18 @@
 A user is one register: of two changes made on different nodes at the same time, the later counts.
 """
 
-import threading
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
 
+from django.conf import settings
 from django.db import transaction
 from django.db.models import Count, Max, Q
 
 from replication.log import publishing, registers
 from replication.models import Register
-from rs3gw.common import clock, ids
+from rs3gw.common import clock, ids, shared
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.accounts import cache
 from rs3gw.s3.accounts.core import checks
@@ -49,8 +50,10 @@ def next_revision(revision: int) -> int:
 
 NAMED_MAX = 3
 
-# Changes read a register and write it back, so threads must take turns.
-_changing = threading.Lock()
+
+def _changing() -> AbstractContextManager[None]:
+    """Changes read a register and write it back, so they must take turns."""
+    return shared.locked(settings.RS3GW_DATA_DIR / "users.lock")
 
 
 class UserError(Rs3gwError):
@@ -125,7 +128,7 @@ def create_user(
     wanted = ids.new_canonical_id() if user_id is None else user_id
     _refuse(checks.user_id_problem(wanted))
     account = account_id or wanted
-    with _changing:
+    with _changing():
         if wanted == checks.ROOT or S3User.objects.filter(user_id=wanted).exists():
             raise UserConflict(f"The user {wanted} exists already.")
         if account != wanted:
@@ -158,7 +161,7 @@ def update_user(
         UserError: A value cannot be used.
         UserConflict: The e-mail address is another user's.
     """
-    with _changing:
+    with _changing():
         value = _current(user)
         if display_name is not None:
             value["display_name"] = _display_name(display_name or user.user_id)
@@ -213,7 +216,7 @@ def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> 
     """
     _refuse(checks.policy_name_problem(name))
     checks.check_user_policy(text)
-    with _changing:
+    with _changing():
         value = _current(user)
         policies = {**_policies(value), name: text}
         if len(policies) > checks.POLICIES_MAX:
@@ -223,7 +226,7 @@ def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> 
 
 
 def delete_user_policy(user: S3User, name: str, *, author: str = "") -> S3User:
-    with _changing:
+    with _changing():
         value = _current(user)
         policies = _policies(value)
         if policies.pop(name, None) is None:

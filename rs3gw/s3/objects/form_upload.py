@@ -98,7 +98,7 @@ def post_object(request: S3Request) -> HttpResponse:
 
 @lru_cache(maxsize=1)
 def _places() -> threading.BoundedSemaphore:
-    return threading.BoundedSemaphore(max(1, settings.RS3GW_REQUESTS_MAX // FORMS_SHARE))
+    return threading.BoundedSemaphore(max(1, settings.RS3GW_PROCESS_REQUESTS_MAX // FORMS_SHARE))
 
 
 @contextmanager

@@ -8,7 +8,6 @@ from django.http.response import HttpResponseBase
 
 from replication.log import bodies
 from replication.regions.importing import read_through
-from rs3gw.common import reading_only
 from rs3gw.s3 import encryption
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.conditions import READ_CONDITIONS, check_read, is_range_wanted
@@ -37,7 +36,6 @@ RENEWED_HEADERS = ("ETag", "Last-Modified", "Cache-Control", "Expires")
 def get_object(request: S3Request) -> HttpResponseBase:
     entry = request.get_entry()
     if read_through.is_away(entry):
-        reading_only.leave()
         entry = read_through.fetch(request.bucket, entry)
     return _answer(request, entry, with_body=True)
 
@@ -116,9 +114,6 @@ def _with_bytes(
     """Return an answer with a range of an object; the kernel sends a range of one local file."""
     if read_through.is_away(entry):
         return StreamingHttpResponse(read_through.open_away(request.bucket, entry, *span))
-    if entry.size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
-        # The kernel sends large bodies, so a reader process has no advantage.
-        reading_only.leave()
     slice_of = request.environ.get("rs3gw.file_slice")
     file = bodies.local_file(entry, *span) if slice_of is not None else None
     if file is None or slice_of is None:

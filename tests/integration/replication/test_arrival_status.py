@@ -1,7 +1,5 @@
 """Whether an object has arrived in other regions, as HEAD says it on every node."""
 
-from dataclasses import replace
-
 import pytest
 from django.conf import settings
 
@@ -19,8 +17,7 @@ from replication.models import (
 )
 from replication.regions import region_writes, replication_status
 from replication.regions.core.replication_status import ArrivalStatus, Progress, told_to_json
-from rs3gw.common import clock, reading_only
-from rs3gw.common.reading_only import NotHere
+from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ClockShard
 
@@ -83,30 +80,6 @@ def test_it_is_pending_until_all_regions_have_it(region, photos):
     pass_all("ap-south-1")
     assert status(entry) is COMPLETED
     assert status(region.put(photos, "b")) is PENDING
-
-
-def test_a_reader_answers_for_what_has_arrived_and_leaves_the_rest(region, photos, monkeypatch):
-    add_rule("eu-west-1")
-    entry = region.put(photos, "a")
-    monkeypatch.setattr(reading_only, "_is_on", True)
-    with pytest.raises(NotHere):
-        status(entry)
-    pass_all("eu-west-1")
-    assert status(entry) is COMPLETED
-
-
-def test_what_others_told_reaches_a_reader_by_their_rows(region, photos, monkeypatch):
-    add_rule("eu-west-1")
-    entry = replace(region.put(photos, "a"), actor=MEMBER)
-    monkeypatch.setattr(reading_only, "_is_on", True)
-    with pytest.raises(NotHere):
-        status(entry)
-    word = {"eu-west-1": {MEMBER: Progress(entry.seq, rules_at_ms=2**50)}}
-    ToldArrival.objects.create(disk=MEMBER, regions=told_to_json(word), told_at=clock.utcnow())
-    later = clock.monotonic() + replication_status.STORE_INTERVAL_SECONDS + 1
-    monkeypatch.setattr(clock, "monotonic", lambda: later)
-    found = replication_status.of_version("photos", entry)
-    assert found.status is COMPLETED
 
 
 def test_what_stands_beside_its_lane_has_not_arrived(region, photos):

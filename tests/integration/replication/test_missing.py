@@ -9,8 +9,7 @@ from cluster.models import Node
 from replication.log import backfill, bodies, bucket_writes, polling, quorum_reads
 from replication.repair import reads
 from replication.repair.core.missing_changes import MOMENT_SECONDS
-from rs3gw.common import clock, reading_only
-from rs3gw.common.reading_only import NotHere
+from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectVersion
 
@@ -53,15 +52,6 @@ def forget_key(bucket, key):
 def asked(what, outcome):
     labels = {"what": what, "outcome": outcome}
     return REGISTRY.get_sample_value("rs3gw_missing_asked_total", labels) or 0
-
-
-def test_a_reader_leaves_what_is_missing_to_the_process_that_hears_the_others(
-    region, others, bucket, monkeypatch
-):
-    is_up_to_date()
-    monkeypatch.setattr(reading_only, "_is_on", True)
-    with pytest.raises(NotHere):
-        reads.seek_missing_key(bucket, "k")
 
 
 def test_a_node_that_lacks_nothing_asks_nobody(region, others, bucket, django_assert_num_queries):

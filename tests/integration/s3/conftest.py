@@ -17,9 +17,7 @@ from tests.servers import free_port, python_path, wait_until, write_empty_databa
 
 ROOT = Path(__file__).resolve().parents[3]
 ACCESS_KEY, SECRET_KEY = "RSTESTACCESSKEY", "test-secret-key-of-the-run"
-# In one of the two lanes a reader answers what it can; both ways have to give the same.
-IS_EAGER = not os.environ.get("RS3GW_DATABASE_URL", "").startswith("postgres")
-MANAGE = ROOT / ("tests/crash/eager_manage.py" if IS_EAGER else "manage.py")
+MANAGE = ROOT / "manage.py"
 
 
 class Node:
@@ -47,7 +45,7 @@ class Node:
             "RS3GW_INIT_ACCESS_KEY": ACCESS_KEY,
             "RS3GW_INIT_SECRET_KEY": SECRET_KEY,
             "RS3GW_S3_DOMAIN": "s3.localhost",
-            "RS3GW_READERS_MAX": "1",
+            "RS3GW_WEB_PROCESSES": "2",
             "PYTHONPATH": python_path(),
             **self.database,
         }

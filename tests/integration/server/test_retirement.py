@@ -9,7 +9,7 @@ from django.test import RequestFactory
 from rs3gw.common import stopping
 from rs3gw.common.stopping import StopSignals
 from rs3gw.console import health
-from rs3gw.server import retirement
+from rs3gw.server import web_process
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, Recorder
 from tests.integration.server.test_listener import GET, Gate
 
@@ -38,14 +38,14 @@ class Told:
 @pytest.fixture
 def words(monkeypatch):
     said = []
-    monkeypatch.setattr(retirement.cluster_services, "say_stopping", lambda: said.append("tell"))
+    monkeypatch.setattr(web_process.cluster_services, "say_stopping", lambda: said.append("tell"))
     return said
 
 
 def test_peers_are_told_before_the_ports_close(words, settings):
     settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_DRAIN_SECONDS = True, 0
 
-    retirement.retire(Told(words), StopSignals())
+    web_process.retire(Told(words), StopSignals())
 
     assert words == ["retire", "tell", "stop"]
     answer = health.ready(RequestFactory().get("/healthz/ready"))
@@ -55,7 +55,7 @@ def test_peers_are_told_before_the_ports_close(words, settings):
 def test_a_node_that_is_alone_waits_for_nobody(words, settings):
     settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_DRAIN_SECONDS = False, LONG_SECONDS
 
-    retirement.retire(Told(words), StopSignals())
+    web_process.retire(Told(words), StopSignals())
 
     assert words == ["retire", "stop"]
 
@@ -66,7 +66,7 @@ def test_a_second_signal_ends_the_quiet_time(words, settings):
     signals.receive()
     signals.receive()
 
-    retirement.retire(Told(words), signals)
+    web_process.retire(Told(words), signals)
 
     assert words == ["retire", "tell", "stop at once"]
 
@@ -75,10 +75,10 @@ def test_a_failure_to_tell_the_peers_does_not_keep_it(words, settings, monkeypat
     settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_DRAIN_SECONDS = True, 0
 
     def fail():
-        raise retirement.DatabaseError("gone")
+        raise web_process.DatabaseError("gone")
 
-    monkeypatch.setattr(retirement.cluster_services, "say_stopping", fail)
-    retirement.retire(Told(words), StopSignals())
+    monkeypatch.setattr(web_process.cluster_services, "say_stopping", fail)
+    web_process.retire(Told(words), StopSignals())
 
     assert words == ["retire", "stop"]
 

@@ -1,0 +1,113 @@
+"""What the web processes of a node have in common, apart from the database.
+
+Short-lived state, such as claims and nonces, must work with a full disk and without a broker, and
+must survive a web process that dies. So it lives in the supervisor that forks the web processes,
+or in memory that they inherit. In a worker, a command or a test it is simply local.
+"""
+
+import fcntl
+import importlib
+import mmap
+import os
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from multiprocessing.connection import Connection
+from pathlib import Path
+from typing import Any, TypeVar, cast
+
+from rs3gw.common.errors import Rs3gwError
+
+T = TypeVar("T")
+CALL_SECONDS_MAX = 10.0
+_objects: dict[tuple[str, str], object] = {}
+
+
+class SupervisorSilent(Rs3gwError):
+    code = "ServiceUnavailable"
+    retryable = True
+    default_message = "The main process of this node does not answer. Retry in a moment."
+
+
+class _Supervisor:
+    """A web process's pipe to the supervisor."""
+
+    pipe: Connection | None = None
+    lock = threading.Lock()
+    calls = 0
+
+
+def connect(pipe: Connection) -> None:
+    """Send the calls of this process to the supervisor from now on."""
+    _Supervisor.pipe = pipe
+
+
+def in_supervisor(module: str, value: T) -> T:
+    """Return a stand-in whose methods run on the supervisor's copy of `value`, one at a time.
+
+    Call it at the top level of `module`, once for each class. The methods must be quick and must
+    not use the database; arguments and results are pickled.
+    """
+    name = module, type(value).__name__
+    assert name not in _objects, name
+    _objects[name] = value
+    return cast("T", _StandIn(name))
+
+
+class _StandIn:
+    def __init__(self, name: tuple[str, str]) -> None:
+        self._name = name
+
+    def __getattr__(self, method: str) -> Any:
+        if _Supervisor.pipe is None:
+            return getattr(_objects[self._name], method)
+        return partial(_call, _Supervisor.pipe, self._name, method)
+
+
+def _call(pipe: Connection, name: tuple[str, str], method: str, /, *args: Any, **named: Any) -> Any:
+    if not _Supervisor.lock.acquire(timeout=CALL_SECONDS_MAX):
+        raise SupervisorSilent
+    try:
+        _Supervisor.calls += 1
+        pipe.send((_Supervisor.calls, name, method, args, named))
+        while pipe.poll(CALL_SECONDS_MAX):
+            call, result, error = pipe.recv()
+            # Skip late answers to calls that timed out.
+            if call == _Supervisor.calls:
+                if error is not None:
+                    raise error
+                return result
+        raise SupervisorSilent
+    finally:
+        _Supervisor.lock.release()
+
+
+def answer_call(pipe: Connection) -> None:
+    """Answer one call of a web process, in the supervisor."""
+    call, name, method, args, named = pipe.recv()
+    try:
+        if name not in _objects:
+            importlib.import_module(name[0])
+        pipe.send((call, getattr(_objects[name], method)(*args, **named), None))
+    except Exception as error:  # noqa: BLE001  (the caller raises it)
+        pipe.send((call, None, error))
+
+
+def numbers(count: int = 1) -> memoryview:
+    """Return 64-bit integers that all web processes see at once; reading them costs nothing."""
+    assert _Supervisor.pipe is None, "import this module before the web processes are forked"
+    return memoryview(mmap.mmap(-1, 8 * count)).cast("q")
+
+
+def renew(version: memoryview) -> None:
+    """Give the first of some `numbers` a new value, so that all processes drop what they cached."""
+    version[0] = int.from_bytes(os.urandom(7))
+
+
+@contextmanager
+def locked(path: Path) -> Iterator[None]:
+    """Keep other threads and processes out; the lock ends with a process that dies."""
+    with path.open("ab") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield

@@ -1,0 +1,155 @@
+"""The main process of `rs3gw serve`: it forks the web processes, and replaces those that die.
+
+It has loaded the code and opened the ports, so a new web process is there at once and shares most
+of its memory. Threads and database connections do not survive a fork, so the supervisor has none.
+"""
+
+import contextlib
+import ctypes
+import gc
+import logging
+import os
+import signal
+import sys
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from multiprocessing.connection import Connection, Pipe, wait
+
+from rs3gw.common import clock, shared
+
+logger = logging.getLogger(__name__)
+RESTART_SECONDS_MIN = 2.0
+# Tells a web process not to wait for its requests. A second SIGTERM cannot say that: systemd
+# signals all processes of a service, and then the supervisor does it again.
+HURRY = signal.SIGUSR1
+_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, HURRY)
+_PR_SET_PDEATHSIG = 1
+_libc = ctypes.CDLL(None)
+_is_stopping = shared.numbers()
+
+
+def die_with_parent() -> None:
+    """Have this process killed when the thread that started it ends; also for `preexec_fn`."""
+    _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+
+
+def fork() -> int:
+    """Fork a child that does not outlive this process; return its id, and 0 in the child."""
+    sys.stdout.flush()
+    sys.stderr.flush()
+    parent, child = os.getpid(), os.fork()
+    if not child:
+        die_with_parent()
+        if os.getppid() != parent:
+            os._exit(1)
+    return child
+
+
+def accept_signals() -> None:
+    """Call it in a child that has set its handlers; signals wait until then."""
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
+
+
+def is_node_stopping() -> bool:
+    """Return whether the supervisor was asked to stop, and not only one of its children."""
+    return bool(_is_stopping[0])
+
+
+@dataclass(slots=True)
+class Child:
+    """A process that is kept running. The worker stops last: it sends the last writes."""
+
+    name: str
+    run: Callable[[], object]
+    is_web: bool = True
+    pid: int = 0
+    start_at: float = 0.0
+    pipe: Connection | None = None
+
+
+class Supervisor:
+    def __init__(self, children: Sequence[Child], *, on_hangup: Callable[[], None]) -> None:
+        self._children = children
+        self._on_hangup = on_hangup
+        self._signals, signalled = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+        signal.set_wakeup_fd(signalled)
+        for number in _SIGNALS:
+            signal.signal(number, lambda *_: None)
+
+    def run(self) -> None:
+        """Keep the children running until SIGTERM or SIGINT."""
+        # Otherwise the garbage collector of each child writes to the pages that they share.
+        gc.freeze()
+        while not is_node_stopping():
+            for child in self._children:
+                if not child.pid and child.start_at <= clock.monotonic():
+                    self._start(child)
+            starts = [child.start_at for child in self._children if not child.pid]
+            self._wait(min(starts) - clock.monotonic() if starts else None)
+
+    def stop(self, seconds_max: float) -> None:
+        """Stop the web processes, then the worker; each may take `seconds_max`."""
+        for is_web in (True, False):
+            deadline = clock.monotonic() + seconds_max
+            self._send(signal.SIGTERM, is_web=is_web)
+            while self._running(is_web=is_web) and clock.monotonic() < deadline:
+                self._wait(deadline - clock.monotonic())
+            self._send(signal.SIGKILL, is_web=is_web)
+
+    def _start(self, child: Child) -> None:
+        child.start_at = clock.monotonic() + RESTART_SECONDS_MIN
+        ours, theirs = Pipe()
+        signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
+        try:
+            child.pid = fork()
+        except OSError:
+            logger.exception("%s cannot be started", child.name)
+        else:
+            if not child.pid:
+                signal.set_wakeup_fd(-1)
+                for number in _SIGNALS:
+                    signal.signal(number, signal.SIG_DFL)
+                shared.connect(theirs)
+                child.run()
+                sys.exit()
+            child.pipe = ours
+        accept_signals()
+        theirs.close()
+
+    def _wait(self, seconds: float | None) -> None:
+        """Answer the next signals and calls."""
+        ready = wait([self._signals, *(c.pipe for c in self._children if c.pipe)], seconds)
+        for child in self._children:
+            if child.pipe is not None and child.pipe in ready:
+                try:
+                    shared.answer_call(child.pipe)
+                except (EOFError, OSError):
+                    child.pipe = None
+        for number in os.read(self._signals, 256) if self._signals in ready else b"":
+            if number == signal.SIGCHLD:
+                self._reap()
+            elif number == signal.SIGHUP:
+                self._on_hangup()
+                self._send(signal.SIGHUP)
+            elif is_node_stopping():
+                self._send(HURRY)
+            else:
+                _is_stopping[0] = True
+
+    def _reap(self) -> None:
+        with contextlib.suppress(ChildProcessError):
+            while (ended := os.waitpid(-1, os.WNOHANG))[0]:
+                for child in [child for child in self._children if child.pid == ended[0]]:
+                    child.pid = 0
+                    if not is_node_stopping():
+                        status = os.waitstatus_to_exitcode(ended[1])
+                        logger.warning(
+                            "%s ended with status %d and is started again", child.name, status
+                        )
+
+    def _running(self, *, is_web: bool) -> list[int]:
+        return [child.pid for child in self._children if child.pid and child.is_web == is_web]
+
+    def _send(self, number: int, *, is_web: bool = True) -> None:
+        for pid in self._running(is_web=is_web):
+            os.kill(pid, number)

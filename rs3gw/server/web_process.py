@@ -1,0 +1,135 @@
+"""A web process from its start to its end. All web processes of a node share the same ports."""
+
+import logging
+import signal
+import socket
+from dataclasses import replace
+
+from django.conf import settings
+from django.db import DatabaseError, connections
+from django.urls import get_resolver
+
+from cluster import certificates
+from cluster import services as cluster_services
+from cluster.certificates import TlsMode
+from replication.repair import catch_up
+from rs3gw.common import clock, stopping
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.stopping import StopSignals
+from rs3gw.console import process_metrics
+from rs3gw.server import app, first_buckets, supervisor
+from rs3gw.server.http import HttpServer, ListenerConfig
+from rs3gw.server.protocol import ServerLimits
+from rs3gw.server.tls import Certificate, TlsChannel
+
+logger = logging.getLogger(__name__)
+FINISH_SECONDS_MAX = 10.0
+# A signal to all processes of a node may reach this one before it reaches the supervisor.
+SIGNAL_SECONDS_MAX = 0.5
+
+
+class NodeEncryption:
+    """Encrypts the cluster port with this node's certificate, and asks clients for theirs."""
+
+    def channel(self, sock: socket.socket, send_timeout_seconds: float) -> TlsChannel:
+        context = certificates.own().get().serving
+        is_optional = certificates.mode() is TlsMode.OPTIONAL
+        return TlsChannel(sock, send_timeout_seconds, context, may_be_clear=is_optional)
+
+
+def open_ports(certificate: Certificate | None) -> HttpServer:
+    """Load the code and open the ports, once for all web processes."""
+    for urls in (settings.ROOT_URLCONF, "rs3gw.peer_urls"):
+        get_resolver(urls).check()
+    process_metrics.prepare(settings.RS3GW_WEB_PROCESSES)
+    limits = ServerLimits(connections_max=settings.RS3GW_CONNECTIONS_MAX)
+    host, _, port = settings.RS3GW_BIND_ADDR.rpartition(":")
+    s3 = ListenerConfig(
+        host=host.strip("[]"),
+        port=int(port),
+        app=app.s3_port_app(),
+        processes=settings.RS3GW_WEB_PROCESSES,
+        threads=settings.RS3GW_HTTP_THREADS,
+        name="s3",
+        limits=limits,
+        certificate=certificate,
+        admission=app.s3_admission(
+            running_max=settings.RS3GW_PROCESS_REQUESTS_MAX,
+            waiting_max=settings.RS3GW_PROCESS_QUEUE_MAX,
+        ),
+        on_thread_end=connections.close_all,
+    )
+    if not settings.RS3GW_CLUSTER_ENABLED:
+        return HttpServer([s3])
+    host, _, port = settings.RS3GW_CLUSTER_BIND_ADDR.rpartition(":")
+    cluster = replace(
+        s3,
+        host=host.strip("[]"),
+        port=int(port),
+        app=app.cluster_port_app(),
+        threads=settings.RS3GW_PEER_THREADS,
+        name="cluster",
+        # Peers are authenticated, and a bandwidth limit may make them very slow.
+        limits=replace(limits, body_rate_min=0),
+        certificate=None if certificates.mode() is TlsMode.OFF else NodeEncryption(),
+        admission=None,
+    )
+    return HttpServer([s3, cluster])
+
+
+def reload_certificates(certificate: Certificate | None) -> None:
+    if certificates.mode() is not TlsMode.OFF:
+        certificates.own().look()
+    if certificate is None:
+        return
+    try:
+        certificate.reload()
+    except Rs3gwError as error:
+        logger.error("the certificate stays the one that was read last: %s", error)  # noqa: TRY400
+    else:
+        logger.info("the certificate was read again")
+
+
+def run(number: int, server: HttpServer, certificate: Certificate | None) -> None:
+    """Serve until SIGTERM; `number` counts the node's web processes from 0."""
+    signals = StopSignals()
+
+    def on_sigterm(*_: object) -> None:
+        signal.signal(signal.SIGTERM, lambda *_: None)
+        signals.asked.set()
+
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGTERM, on_sigterm)
+    signal.signal(supervisor.HURRY, lambda *_: signals.insisted.set())
+    signal.signal(signal.SIGHUP, lambda *_: reload_certificates(certificate))
+    catch_up.start()
+    process_metrics.start_reporting(number)
+    if number == 0:
+        first_buckets.make_in_region()
+    server.start(number)
+    supervisor.accept_signals()
+    signals.wait()
+    if not supervisor.is_node_stopping():
+        clock.sleep(SIGNAL_SECONDS_MAX)
+    if supervisor.is_node_stopping():
+        retire(server, signals, tells_peers=number == 0)
+    else:
+        server.stop(FINISH_SECONDS_MAX, signals.insisted)
+
+
+def retire(server: HttpServer, signals: StopSignals, *, tells_peers: bool = True) -> None:
+    """Fail the readiness check, serve on until balancers and peers have noticed, then stop.
+
+    A single node stops at once: no other node could serve its clients.
+    """
+    stopping.begin()
+    server.retire()
+    if settings.RS3GW_CLUSTER_ENABLED:
+        quiet_at = clock.monotonic() + settings.RS3GW_DRAIN_SECONDS
+        try:
+            if tells_peers:
+                cluster_services.say_stopping()
+        except (DatabaseError, Rs3gwError):
+            logger.exception("the other nodes were not told that this one stops")
+        signals.insisted.wait(max(0.0, quiet_at - clock.monotonic()))
+    server.stop(FINISH_SECONDS_MAX, signals.insisted)
