@@ -10,13 +10,13 @@ class ClusterAppConfig(AppConfig):
 
     def ready(self) -> None:
         from cluster import certificates, checks, conf, selectors
-        from cluster.peer import auth, newcomers
+        from cluster.peer import auth, join_requests
         from cluster.services import (
             disk_space,
             hooks,
-            peer_views,
+            reachability,
             removal,
-            rotation,
+            secret_rotation,
             token_admission,
             tokens,
             worker_memory,
@@ -25,11 +25,14 @@ class ClusterAppConfig(AppConfig):
 
         assert checks.check_addresses
         hooks.gossip_sections[removal.SECTION] = (removal.produce, removal.consume)
-        hooks.gossip_sections[peer_views.SECTION] = (peer_views.produce, peer_views.consume)
+        hooks.gossip_sections[reachability.SECTION] = (reachability.produce, reachability.consume)
         hooks.gossip_sections[disk_space.SECTION] = (disk_space.produce, disk_space.consume)
         hooks.gossip_sections[tokens.SECTION] = (tokens.produce, tokens.consume)
-        hooks.gossip_sections[rotation.SECTION] = (rotation.produce, rotation.consume)
-        auth.register_scope_secret(newcomers.SCOPE, token_admission.keys_for)
+        hooks.gossip_sections[secret_rotation.SECTION] = (
+            secret_rotation.produce,
+            secret_rotation.consume,
+        )
+        auth.register_scope_secret(join_requests.SCOPE, token_admission.keys_for)
         refused_as_removed.connect(_on_refused, dispatch_uid="cluster-fencing")
         for forget in (conf.forget, certificates.forget, selectors.forget, worker_memory.forget):
             setting_changed.connect(forget)

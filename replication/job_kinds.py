@@ -2,7 +2,7 @@
 
 from replication.jobs.turns import Kind, kinds
 from replication.models import Comparison, CopyKind, JobKind
-from replication.regions.copying import removal, single
+from replication.regions.copying import removal, single_object
 from replication.regions.copying.walk import copy_or_compare
 from replication.regions.copying.worker import over_link, require_rule
 from replication.regions.importing import imports
@@ -21,7 +21,7 @@ def define() -> None:
             started_by='Edit the rule with "left": "remove"; that starts such a job.',
         ),
         CopyKind.OBJECT: Kind(
-            work=over_link(single.copy_object),
+            work=over_link(single_object.copy_object),
             started_by="Use POST /api/trace/copy/ for one object.",
         ),
         CopyKind.IMPORT: Kind(

@@ -1,9 +1,9 @@
 """Connects replication with the cluster: gossip, joining and leaving nodes, and keys."""
 
 from cluster import selectors as cluster_selectors
-from cluster import services as cluster_services
 from cluster.core.node import NodeState
 from cluster.peer.auth import register_scope_secret
+from cluster.services import hooks, joining
 from cluster.signals import node_state_changed
 from replication.log import (
     applier,
@@ -31,23 +31,23 @@ def connect() -> None:
     other_regions.connect(for_the_log)
     applier.on_damaged_rows.append(index_repair.mend_noted)
     node_state_changed.connect(_on_node_state_changed, dispatch_uid="replication-lanes")
-    cluster_services.on_joining.append(backfill.copy_from)
-    cluster_services.on_catching_up.append(gaps.take_over)
-    cluster_services.on_copied.append(returned_members.review)
-    cluster_services.on_returning.append(writer_ids.is_old_copy)
-    cluster_services.on_renewing.extend([replication_status.keep_own, writer_ids.renew_actor])
-    cluster_services.on_leaving.extend([drain.finish_members, gaps.hand_over, leaving.copy_out])
-    cluster_services.on_shrinking.append(gaps.is_handed_over)
+    hooks.on_joining.append(backfill.copy_from)
+    hooks.on_catching_up.append(gaps.take_over)
+    hooks.on_copied.append(returned_members.review)
+    hooks.on_returning.append(writer_ids.is_old_copy)
+    hooks.on_renewing.extend([replication_status.keep_own, writer_ids.renew_actor])
+    hooks.on_leaving.extend([drain.finish_members, gaps.hand_over, leaving.copy_out])
+    hooks.on_shrinking.append(gaps.is_handed_over)
     progress.blockers.append(comparisons.under_way)
     register_scope_secret(PAIR_PREFIX.rstrip(":"), pairing_keys.accepted_secrets)
     register_scope_secret(INVITE_SCOPE, invite_secrets)
-    cluster_services.gossip_sections["frontiers"] = (_produce_frontiers, _consume_frontiers)
-    cluster_services.gossip_sections["regions"] = (replication_status.say, replication_status.hear)
-    cluster_services.gossip_sections["links"] = (
+    hooks.gossip_sections["frontiers"] = (_produce_frontiers, _consume_frontiers)
+    hooks.gossip_sections["regions"] = (replication_status.say, replication_status.hear)
+    hooks.gossip_sections["links"] = (
         link_reports.for_gossip,
         link_reports.save_from_gossip,
     )
-    cluster_services.gossip_sections["stability"] = (eviction.say, eviction.hear)
+    hooks.gossip_sections["stability"] = (eviction.say, eviction.hear)
 
 
 def _on_node_state_changed(*, node_id: str = "", new: str = "", **_: object) -> None:
@@ -81,6 +81,6 @@ def _consume_frontiers(node_id: str, section: object) -> None:
         return
     frontiers = {int(actor): int(seq) for actor, seq in section.items()}
     if writer_ids.is_behind(frontiers):
-        cluster_services.begin_again()
+        joining.begin_again()
     reads.hear(node_id, frontiers)
     lanes.confirm_frontiers(node_id, frontiers)

@@ -10,12 +10,13 @@ from django.template.response import TemplateResponse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from cluster import selectors, services
+from cluster import selectors
 from cluster.core.node import LABEL_COMMIT, LABEL_PROTOCOL, Liveness
 from cluster.core.protocol import FIRST_ONLY
 from cluster.models import LeaveRun, Node, NodeTransition, PeerView, RemovedNode
-from cluster.services import peer_views, rotation
-from cluster.services.table import label
+from cluster.services import foreign_seeds, reachability, secret_rotation
+from cluster.services.errors import ClusterConflict
+from cluster.services.member_table import label
 from rs3gw.common.admin import ReadOnlyModelAdmin, badge
 from rs3gw.common.commit import release
 from rs3gw.common.units import parse_count
@@ -138,8 +139,8 @@ class NodeAdmin(ReadOnlyModelAdmin):
     @admin.action(description="Replace the cluster secret, on all nodes", permissions=["steer"])
     def replace_secret(self, request: HttpRequest, queryset: QuerySet[Node]) -> None:
         try:
-            rotation.rotate(author=request.user.get_username())
-        except services.ClusterConflict as error:
+            secret_rotation.rotate(author=request.user.get_username())
+        except ClusterConflict as error:
             self.message_user(request, error.message, messages.ERROR)
         else:
             self.message_user(request, "A new secret was created. This page says when all use it.")
@@ -148,9 +149,9 @@ class NodeAdmin(ReadOnlyModelAdmin):
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         if request.method == "GET":
-            for reason in filter(None, [selectors.closed_because(), *services.seed_problems()]):
+            for reason in filter(None, [selectors.closed_because(), *foreign_seeds.problems()]):
                 self.message_user(request, reason, messages.WARNING)
-            if news := rotation.news():
+            if news := secret_rotation.news():
                 self.message_user(request, news)
         return super().changelist_view(request, extra_context)
 
@@ -162,7 +163,7 @@ class PeerViewAdmin(ReadOnlyModelAdmin):
     ) -> HttpResponse:
         if not self.has_view_permission(request):
             raise PermissionDenied
-        names, found = peer_views.matrix()
+        names, found = reachability.matrix()
         known = {(row.observer, row.node_id): row for row in found}
         rows = [(a, [_view_of(a, b, known.get((a, b))) for b in names]) for a in names]
         context = {
@@ -171,7 +172,7 @@ class PeerViewAdmin(ReadOnlyModelAdmin):
             "opts": self.opts,
             "names": names,
             "rows": rows if len(names) > 1 else [],
-            "one_way": peer_views.asymmetric(found),
+            "one_way": reachability.asymmetric(found),
         }
         return TemplateResponse(request, "cluster/matrix.html", context)
 

@@ -11,7 +11,8 @@ from django.urls import reverse
 from django.utils.safestring import SafeString
 
 from cluster.models import JoinToken
-from cluster.services import ClusterConflict, tokens
+from cluster.services import tokens
+from cluster.services.errors import ClusterConflict
 from rs3gw.common.admin import ServiceModelAdmin, badge, secret_page
 
 TONES = {"open": "info", "waiting": "warn", "approved": "ok", "used": "ok", "refused": "bad"}

@@ -8,7 +8,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from cluster.services import rotation
+from cluster.services import secret_rotation
 
 
 class MemberUseSerializer(serializers.Serializer[object]):
@@ -35,7 +35,7 @@ class SecretView(APIView):
     @extend_schema(operation_id="cluster_secret_retrieve", responses=SecretRotationSerializer)
     def get(self, request: Request) -> Response:
         """Return which member signs with which secret."""
-        return Response(SecretRotationSerializer(asdict(rotation.progress())).data)
+        return Response(SecretRotationSerializer(asdict(secret_rotation.progress())).data)
 
     @extend_schema(
         operation_id="cluster_secret_rotate",
@@ -44,6 +44,6 @@ class SecretView(APIView):
     )
     def post(self, request: Request) -> Response:
         """Create a new secret; the members change to it without interruption."""
-        rotation.rotate(author=request.user.get_username())
-        found = SecretRotationSerializer(asdict(rotation.progress())).data
+        secret_rotation.rotate(author=request.user.get_username())
+        found = SecretRotationSerializer(asdict(secret_rotation.progress())).data
         return Response(found, status.HTTP_202_ACCEPTED)

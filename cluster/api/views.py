@@ -9,7 +9,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from cluster import selectors, services
+from cluster import selectors
 from cluster.api.serializers import (
     LeaveRunSerializer,
     LeaveSerializer,
@@ -21,7 +21,8 @@ from cluster.api.serializers import (
 )
 from cluster.core.node import NodeInfo
 from cluster.models import LeaveRun
-from cluster.services import peer_views
+from cluster.services import leave_progress, leaving, reachability
+from cluster.services.errors import ClusterConflict
 
 
 class NodesView(APIView):
@@ -35,8 +36,8 @@ class MatrixView(APIView):
     @extend_schema(operation_id="cluster_matrix_retrieve", responses=MatrixSerializer)
     def get(self, request: Request) -> Response:
         """Return which nodes hear and reach each other, as reported to the answering node."""
-        names, rows = peer_views.matrix()
-        one_way = [list(pair) for pair in peer_views.asymmetric(rows)]
+        names, rows = reachability.matrix()
+        one_way = [list(pair) for pair in reachability.asymmetric(rows)]
         found = {"nodes": names, "views": rows, "one_way": one_way}
         return Response(MatrixSerializer(found).data)
 
@@ -69,10 +70,10 @@ class NodeLeaveView(APIView):
         wish.is_valid(raise_exception=True)
         node, name = _find(node_id), request.user.get_username()
         if node.is_self:
-            run = services.request_leave(name)
+            run = leaving.request_leave(name)
             return Response(LeaveRunSerializer(run).data, status.HTTP_202_ACCEPTED)
         is_forced = wish.validated_data["is_forced"]
-        services.remove(node_id, is_forced=is_forced, removed_by=name)
+        leaving.remove(node_id, is_forced=is_forced, removed_by=name)
         told = [peer.node_id for peer in selectors.routable() if not peer.is_self]
         return Response(LeftSerializer({"node_id": node_id, "told": told}).data)
 
@@ -80,8 +81,8 @@ class NodeLeaveView(APIView):
     def delete(self, request: Request, node_id: str) -> Response:
         """Cancel the answering node's leave, unless it has left already."""
         run = _own_run(node_id)
-        if not services.cancel_leave():
-            raise services.ClusterConflict("This node is not leaving.")
+        if not leaving.cancel_leave():
+            raise ClusterConflict("This node is not leaving.")
         run.refresh_from_db()
         return Response(LeaveRunSerializer(run).data)
 
@@ -91,7 +92,7 @@ def _own_run(node_id: str) -> LeaveRun:
     own = selectors.self_info()
     if node_id != own.node_id:
         raise NotFound(f"Ask {node_id} itself; this is {own.node_id}.")
-    run = services.latest_run()
+    run = leave_progress.latest_run()
     if run is None:
         raise NotFound(f"{node_id} was never asked to leave.")
     return run

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 
-from cluster.core.catching_up import Awaited, awaited_from_label
+from cluster.core.initial_copy import Awaited, awaited_from_label
 from cluster.core.protocol import FIRST_ONLY
 
 # Labels that nodes give themselves; as metadata, an older version hands them on unread.

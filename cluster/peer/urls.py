@@ -2,7 +2,7 @@
 
 from django.urls import path
 
-from cluster.peer import newcomers, views
+from cluster.peer import join_requests, views
 from cluster.services import token_votes
 
 urlpatterns = [
@@ -13,5 +13,5 @@ urlpatterns = [
     path("join", views.endpoint(views.receive_join)),
     path("leave", views.endpoint(views.receive_leave)),
     path("vote", views.endpoint(token_votes.receive_vote)),
-    path("introduce", newcomers.introduce),
+    path("introduce", join_requests.introduce),
 ]

@@ -23,7 +23,7 @@ from cluster.core.membership import (
 from cluster.core.node import Lifecycle
 from cluster.models import Node
 from cluster.peer.auth import PeerView, problem, signed
-from cluster.services import heard_peers, hooks, probing, table
+from cluster.services import hooks, last_seen, member_table, probing
 from cluster.services.errors import ClusterConflict, NodeTaken, require_enabled
 from rs3gw.common import identity
 
@@ -38,7 +38,7 @@ def receive_heartbeat(sender: str, data: object) -> dict[str, object]:
     incarnation = whole_number(data, "incarnation", INCARNATION_MAX)
     now = selectors.snapshot()
     row = now.rows.get(sender)
-    heard_peers.saw(sender, incarnation, row)
+    last_seen.saw(sender, incarnation, row)
     agrees = row is not None and row.incarnation == incarnation and row.state != Lifecycle.LEFT
     return {
         "node_id": now.own.node_id,
@@ -56,9 +56,9 @@ def receive_gossip(sender: str, data: object) -> dict[str, object]:
     # First, so that a record of this node that says "left" is not taken for a rumour.
     _consume(sender, message.sections)
     if message.records:
-        table.absorb(message.records)
+        member_table.absorb(message.records)
     now = selectors.read() if message.records else selectors.snapshot()
-    heard_peers.saw(sender, message.incarnation, now.rows.get(sender))
+    last_seen.saw(sender, message.incarnation, now.rows.get(sender))
     reply = answer(now.own.node_id, now.table, message)
     if reply.records:
         # The snapshot may be half a second old: look again before sending the whole table.
@@ -93,7 +93,9 @@ def receive_join(sender: str, data: object) -> dict[str, object]:
 def _is_other_node(row: Node, record: MemberRecord) -> bool:
     """Return whether a record comes from another machine than the node of that name."""
     is_alike = row.actor == record.facts.actor or row.address == record.facts.address
-    return not is_alike and (row.is_self or (row.state != Lifecycle.LEFT and table.is_fresh(row)))
+    return not is_alike and (
+        row.is_self or (row.state != Lifecycle.LEFT and member_table.is_fresh(row))
+    )
 
 
 def receive_probe(sender: str, data: object) -> dict[str, object]:
@@ -127,9 +129,9 @@ def _own_word(sender: str, data: object) -> MemberRecord:
 
 def _take_word(record: MemberRecord) -> dict[str, object]:
     if record.node_id != identity.load().node_id:
-        table.absorb([record])
+        member_table.absorb([record])
     now = selectors.read()
-    heard_peers.saw(record.node_id, record.incarnation, now.rows.get(record.node_id))
+    last_seen.saw(record.node_id, record.incarnation, now.rows.get(record.node_id))
     return {"node_id": now.own.node_id, "records": selectors.read().table.to_json()}
 
 

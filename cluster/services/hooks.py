@@ -9,28 +9,28 @@ from cluster.services.leave_progress import LeaveProgress
 Produce = Callable[[], object]
 Consume = Callable[[str, object], None]
 
-# Each returns whether one of these peers knows that this node held more than it does now, of its
-# own writing or of what it confirmed: then an old copy of its data was put back.
+# Does one of these peers know changes that this node wrote or confirmed, and now lacks?
+# Then the node was restored from an old copy of its data.
 on_returning: list[Callable[[Sequence[NodeInfo]], bool]] = []
 
-# Each gives this node a new writer id; what it wrote under the old one stays in its log.
+# Give this node a new writer id. Changes under the old id stay in its log.
 on_renewing: list[Callable[[], object]] = []
 
-# Each copies all that a member holds into this node; all return before the node becomes active.
+# Copy everything from this member. The node becomes active when all hooks have returned.
 on_joining: list[Callable[[NodeInfo], object]] = []
 
-# Each takes over what a further member has applied and this node still lacks after that copy.
+# Fetch from one more member what is still missing after that copy.
 on_catching_up: list[Callable[[NodeInfo], object]] = []
 
-# Each judges what this node had before it copied, given the member that was copied first.
+# Check this node's older data against the member that it copied first.
 on_copied: list[Callable[[NodeInfo], object]] = []
 
-# Each returns whether the members that stay may count alone after others have left or were removed.
+# May the remaining members form majorities without those that left or were removed?
 on_shrinking: list[Callable[[Electorate], bool]] = []
 
-# Each returns when nothing is left that only this node has, and reports how far it is meanwhile,
-# at least once a second; raise to stay in the cluster.
+# Hand over what only this node has, and report progress at least once a second.
+# An exception keeps the node in the cluster.
 on_leaving: list[Callable[[LeaveProgress], object]] = []
 
-# name -> (what to tell a peer as JSON values, what to do with what a peer told).
+# name -> (returns JSON values to send to peers, takes the values that a peer has sent).
 gossip_sections: dict[str, tuple[Produce, Consume]] = {}

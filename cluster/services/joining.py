@@ -19,10 +19,17 @@ from cluster.core.node import (
 )
 from cluster.models import LeaveState, Node
 from cluster.selectors import Snapshot
-from cluster.services import foreign_seeds, hooks, leave_progress, peer_views, removal, table
-from cluster.services.catching_up import catch_up
+from cluster.services import (
+    foreign_seeds,
+    hooks,
+    leave_progress,
+    member_table,
+    reachability,
+    removal,
+)
+from cluster.services.broadcast import announce
 from cluster.services.errors import ClusterConflict, require_enabled
-from cluster.services.telling import announce
+from cluster.services.initial_copy import catch_up
 from cluster.services.worker_memory import WorkerMemory, worker_memory
 from cluster.transport import PeerError
 from rs3gw.common import identity
@@ -41,8 +48,8 @@ def start() -> NodeInfo:
     active when this returns. A node that had left joins again.
     """
     identity.ensure()
-    peer_views.forget_gone()
-    row = table.own_row()
+    reachability.forget_gone()
+    row = member_table.own_row()
     if not conf.is_enabled():
         _start_alone(is_known=row is not None)
         return selectors.read().own
@@ -54,33 +61,35 @@ def start() -> NodeInfo:
     if removal.fence():
         return selectors.read().own
     if row is None:
-        table.create_own(Lifecycle.STARTING, is_member=False)
+        member_table.create_own(Lifecycle.STARTING, is_member=False)
     else:
         has_same_disk = row.actor == identity.load().actor
         is_whole = row.is_member and LABEL_AWAITS not in row.metadata
         stays = is_whole and has_same_disk and row.state != Lifecycle.LEFT
         labels = _own_labels(row, is_member=stays)
-        table.change_own(Lifecycle.STARTING, is_member=stays, reason="started", labels=labels)
+        member_table.change_own(
+            Lifecycle.STARTING, is_member=stays, reason="started", labels=labels
+        )
     now = selectors.read()
     if not other_seeds(now) and len(now.members) == 1:
-        table.change_own(Lifecycle.ACTIVE, is_member=True, reason="there are no other nodes")
+        member_table.change_own(Lifecycle.ACTIVE, is_member=True, reason="there are no other nodes")
     return selectors.read().own
 
 
 def _start_alone(*, is_known: bool) -> None:
     if not is_known:
-        table.create_own(Lifecycle.ACTIVE, is_member=True)
+        member_table.create_own(Lifecycle.ACTIVE, is_member=True)
         return
-    table.change_own(Lifecycle.STARTING, is_member=True, reason="started")
-    table.change_own(Lifecycle.ACTIVE, is_member=True, reason="clustering is off")
+    member_table.change_own(Lifecycle.STARTING, is_member=True, reason="started")
+    member_table.change_own(Lifecycle.ACTIVE, is_member=True, reason="clustering is off")
 
 
 def say_stopping() -> None:
     """Tell the other nodes that this process is about to stop, so that they do not rely on it."""
-    row = table.own_row()
+    row = member_table.own_row()
     if not conf.is_enabled() or row is None or row.state == Lifecycle.LEFT:
         return
-    table.change_own(
+    member_table.change_own(
         Lifecycle(row.state),
         is_member=row.is_member,
         reason="is stopping",
@@ -103,19 +112,19 @@ def _own_labels(row: Node, *, is_member: bool) -> dict[str, str]:
 def join() -> NodeInfo:
     """Join again, also after having left; return this node. The ticks copy what the region has."""
     require_enabled()
-    row = table.own_row()
+    row = member_table.own_row()
     if row is None:
         return start()
     reason = "asked to join"
     if selectors.read().own_removal is not None:
         removal.fence()
-        reason = table.REMOVED_WHILE_AWAY
+        reason = member_table.REMOVED_WHILE_AWAY
         for renew in hooks.on_renewing:
             renew()
         if identity.load().actor == row.actor:
             raise ClusterConflict("This node was removed, and could not get a new writer id.")
     labels = _own_labels(row, is_member=False)
-    table.change_own(Lifecycle.STARTING, is_member=False, reason=reason, labels=labels)
+    member_table.change_own(Lifecycle.STARTING, is_member=False, reason=reason, labels=labels)
     return selectors.read().own
 
 
@@ -155,10 +164,12 @@ def _advance_once(memory: WorkerMemory, now: Snapshot) -> bool:
         _compare(memory, peers)
         return True
     if step == Step.JOIN:
-        table.change_own(Lifecycle.JOINING, is_member=own.is_member, reason="found the region")
+        member_table.change_own(
+            Lifecycle.JOINING, is_member=own.is_member, reason="found the region"
+        )
         return True
     if step == Step.ACTIVATE:
-        table.change_own(Lifecycle.ACTIVE, is_member=True, reason="has joined")
+        member_table.change_own(Lifecycle.ACTIVE, is_member=True, reason="has joined")
         announce()
     if step == Step.COPY:
         _start_copying(memory)
@@ -169,7 +180,7 @@ def _contact_seeds(memory: WorkerMemory, now: Snapshot) -> bool:
     """Introduce this node to the seeds and known members; return whether to go on."""
     seeds = other_seeds(now)
     peers = [node.address for node in now.members if not node.is_self]
-    body = {"record": table.own_record().to_json()}
+    body = {"record": member_table.own_record().to_json()}
     answers, failures = memory.gossip.ask(
         PATH_JOIN,
         dict.fromkeys([*seeds, *peers], body),
@@ -194,8 +205,8 @@ def _meet(address: str, answer: object, *, is_seed: bool) -> bool:
         return False
     node_id = str(answer["node_id"]) if isinstance(answer, dict) else ""
     if is_seed:
-        table.note_seed(address, node_id)
-    table.absorb(records)
+        member_table.note_seed(address, node_id)
+    member_table.absorb(records)
     theirs = next((r for r in records if r.node_id == node_id), None)
     is_self = node_id == identity.load().node_id
     return not is_self and theirs is not None and theirs.status != Status.LEFT
@@ -220,13 +231,13 @@ def begin_again() -> None:
     It gets a new writer id: peers know other changes under the numbers that it would use again. It
     copies everything, its own lost changes too, before it becomes active.
     """
-    row = table.own_row()
+    row = member_table.own_row()
     if row is None or row.state == Lifecycle.LEFT:
         return
     logger.error("this node's data was restored from an old copy: it joins as with a new disk")
     for renew in hooks.on_renewing:
         renew()
-    table.change_own(
+    member_table.change_own(
         Lifecycle.STARTING,
         is_member=False,
         reason="an old copy of its data was put back",

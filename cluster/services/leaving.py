@@ -11,7 +11,7 @@ from django.db import connection
 from cluster import conf, selectors
 from cluster.core.node import Lifecycle, Liveness
 from cluster.models import LeaveRun, LeaveState
-from cluster.services import hooks, leave_progress, removal, table, telling
+from cluster.services import broadcast, hooks, leave_progress, member_table, removal
 from cluster.services.errors import ClusterConflict, require_enabled
 from cluster.services.leave_progress import LeaveCancelled, LeaveInterrupted, LeaveProgress
 from cluster.services.worker_memory import WorkerMemory
@@ -31,7 +31,7 @@ def request_leave(requested_by: str = "") -> LeaveRun:
 
 def cancel_leave() -> bool:
     """Cancel a leave; return whether there was one. Raises `ClusterConflict` if it is too late."""
-    row = table.own_row()
+    row = member_table.own_row()
     if leave_progress.cancel():
         return True
     if row is not None and row.state == Lifecycle.LEFT:
@@ -61,7 +61,7 @@ def leave(requested_by: str = "") -> list[str]:
 
 def _may_leave() -> bool:
     require_enabled()
-    row = table.own_row()
+    row = member_table.own_row()
     return row is not None and row.state != Lifecycle.LEFT
 
 
@@ -70,7 +70,7 @@ def carry_out(reports: LeaveProgress) -> list[str]:
         told = _leave(reports)
     except LeaveCancelled as error:
         leave_progress.finish(reports.run, LeaveState.CANCELLED, error=error.message)
-        row = table.own_row()
+        row = member_table.own_row()
         if row is not None and row.state == Lifecycle.LEAVING:
             _go_back(is_member=row.is_member)
         raise
@@ -85,28 +85,32 @@ def carry_out(reports: LeaveProgress) -> list[str]:
 
 
 def _leave(reports: LeaveProgress) -> list[str]:
-    row = table.own_row()
+    row = member_table.own_row()
     if row is None or row.state == Lifecycle.LEFT:
         return []
     is_member = row.is_member
     reports.report("announcing the leave", 0, 1)
-    table.change_own(Lifecycle.LEAVING, is_member=is_member, reason="asked to leave")
-    telling.tell(PATH_LEAVE)
+    member_table.change_own(Lifecycle.LEAVING, is_member=is_member, reason="asked to leave")
+    broadcast.tell(PATH_LEAVE)
     for finish in hooks.on_leaving:
         finish(reports)
     peers = {n.address: n.node_id for n in selectors.read().members if not n.is_self}
     alive = [node for node in selectors.peers() if node.liveness == Liveness.ALIVE]
     reports.report(LAST_STEP, 0, len(peers), is_urgent=True)
-    table.change_own(Lifecycle.LEFT, is_member=False, reason="asked to leave")
-    told = telling.tell(PATH_LEAVE, addresses=list(peers))
+    member_table.change_own(Lifecycle.LEFT, is_member=False, reason="asked to leave")
+    told = broadcast.tell(PATH_LEAVE, addresses=list(peers))
     if alive and not told:
-        table.change_own(Lifecycle.STARTING, is_member=is_member, reason="no node could be told")
+        member_table.change_own(
+            Lifecycle.STARTING, is_member=is_member, reason="no node could be told"
+        )
         raise ClusterConflict("No other node could be informed. Try again when one can be reached.")
     return [peers[address] for address in told]
 
 
 def _go_back(*, is_member: bool) -> None:
-    table.change_own(Lifecycle.STARTING, is_member=is_member, reason="the leave was cancelled")
+    member_table.change_own(
+        Lifecycle.STARTING, is_member=is_member, reason="the leave was cancelled"
+    )
 
 
 def go_on(memory: WorkerMemory) -> None:
@@ -158,4 +162,4 @@ def remove(node_id: str, *, is_forced: bool = False, removed_by: str = "") -> No
         )
     if not removal.remove(row, removed_by=removed_by, is_forced=is_forced):
         raise ClusterConflict(f"The state of {node_id} has just changed. Try again.")
-    telling.announce(node_id)
+    broadcast.announce(node_id)

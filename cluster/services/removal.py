@@ -15,7 +15,7 @@ from cluster import selectors
 from cluster.core.membership import MalformedMessage
 from cluster.core.removal import Removal, Removals, removal_from_json, removals_from_json
 from cluster.models import Node, RemovedNode
-from cluster.services import table
+from cluster.services import member_table
 from rs3gw.common import clock, identity
 
 logger = logging.getLogger(__name__)
@@ -36,7 +36,7 @@ def remove(row: Node, *, removed_by: str, is_forced: bool = False) -> bool:
         if row.actor:
             _store(removal)
         reason = f"removed by {removal.removed_by}, epoch {removal.epoch}"
-        is_done = table.remove_row(row, reason=reason, is_forced=is_forced)
+        is_done = member_table.remove_row(row, reason=reason, is_forced=is_forced)
         transaction.set_rollback(not is_done)
     selectors.forget()
     return is_done
@@ -84,7 +84,7 @@ def fence() -> bool:
     now = selectors.read()
     if now.own_removal is None:
         return False
-    if table.leave_as_removed(now.own_removal):
+    if member_table.leave_as_removed(now.own_removal):
         logger.error("%s", now.closed_because)
     return True
 

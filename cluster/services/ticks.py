@@ -25,10 +25,18 @@ from cluster.core.membership import MalformedMessage
 from cluster.core.node import Lifecycle, NodeInfo
 from cluster.models import Node
 from cluster.selectors import Snapshot
-from cluster.services import foreign_seeds, heard_peers, hooks, leaving, peer_views, rotation, table
-from cluster.services.catching_up import PATH_HEARTBEAT
+from cluster.services import (
+    foreign_seeds,
+    hooks,
+    last_seen,
+    leaving,
+    member_table,
+    reachability,
+    secret_rotation,
+)
+from cluster.services.broadcast import PATH_GOSSIP
+from cluster.services.initial_copy import PATH_HEARTBEAT
 from cluster.services.joining import advance, join, other_seeds, start
-from cluster.services.telling import PATH_GOSSIP
 from cluster.services.worker_memory import WorkerMemory, worker_memory
 
 logger = logging.getLogger(__name__)
@@ -59,7 +67,7 @@ def heartbeat_tick(now: float) -> None:
         p.address for p in seen if not _note_answer(memory, p, answers[p.address], before, now)
     ]
     if seen:
-        heard_peers.touch([before.own.node_id, *(peer.node_id for peer in seen)])
+        last_seen.touch([before.own.node_id, *(peer.node_id for peer in seen)])
     if behind:
         _gossip_with(memory, behind, now)
     _settle(before, answers, seen)
@@ -68,7 +76,7 @@ def heartbeat_tick(now: float) -> None:
     memory.judge(after.rows, now)
     round_trips = memory.heartbeats.round_trips_seconds
     heard = {peer.address: round_trips.get(peer.address, 0.0) for peer in seen}
-    peer_views.note([node for node in selectors.read().members if not node.is_self], heard)
+    reachability.note([node for node in selectors.read().members if not node.is_self], heard)
 
 
 def _ask_about_silent(memory: WorkerMemory, peers: list[NodeInfo], now: float) -> None:
@@ -89,7 +97,7 @@ def _note_answer(
         logger.warning("%s answers as %s, not as %s", peer.address, answer, peer.node_id)
         return False
     incarnation = answer.get("incarnation", 0)
-    heard_peers.saw(peer.node_id, incarnation, before.rows.get(peer.node_id))
+    last_seen.saw(peer.node_id, incarnation, before.rows.get(peer.node_id))
     memory.heard(peer.node_id, now)
     return bool(answer.get("agrees")) and incarnation == peer.incarnation
 
@@ -148,7 +156,7 @@ def gossip_tick(now: float, rng: random.Random) -> None:
         _come_back(before)
         return
     leaving.go_on(memory)
-    rotation.tick()
+    secret_rotation.tick()
     if before.own.lifecycle in ON_THE_WAY:
         advance()
         before = selectors.read()
@@ -188,13 +196,13 @@ def _gossip_with(memory: WorkerMemory, addresses: Iterable[str], now: float) -> 
 
 def _take_reply(memory: WorkerMemory, address: str, reply: GossipReply, now: float) -> None:
     if address in conf.cluster_config().other_seeds() and address not in _known_addresses():
-        table.note_seed(address, reply.node_id)
+        member_table.note_seed(address, reply.node_id)
     if reply.records:
-        table.absorb(reply.records)
+        member_table.absorb(reply.records)
         selectors.forget()
     if reply.node_id != selectors.snapshot().own.node_id:
         row = selectors.snapshot().rows.get(reply.node_id)
-        heard_peers.saw(reply.node_id, reply.incarnation, row)
+        last_seen.saw(reply.node_id, reply.incarnation, row)
         memory.heard(reply.node_id, now)
 
 

@@ -21,7 +21,7 @@ from cluster.core.tokens import (
     is_token_id,
 )
 from cluster.models import JoinToken as Row
-from cluster.services import table, token_votes, tokens
+from cluster.services import member_table, token_votes, tokens
 from cluster.services.errors import NodeTaken, NotNow, TokenRefused
 from rs3gw.common import clock, handover, secretbox
 from rs3gw.common.errors import SignatureError
@@ -112,7 +112,7 @@ def _require_free_name(candidate: Candidate) -> None:
     row = selectors.snapshot().rows.get(candidate.node_id)
     if row is None or row.address == candidate.address or row.state == Lifecycle.LEFT:
         return
-    if row.is_self or table.is_fresh(row):
+    if row.is_self or member_table.is_fresh(row):
         raise NodeTaken(
             f"{candidate.node_id} is the name of a node that is up at {row.address}. Give the new "
             "one another RS3GW_CLUSTER_NODE_ID. The token is still valid."

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from django.db import IntegrityError, transaction
 
 from cluster import selectors
-from cluster.core.ballots import Ballot, Vote, value_to_propose
 from cluster.core.membership import INCARNATION_MAX, MalformedMessage, whole_number
+from cluster.core.paxos import Ballot, Vote, value_to_propose
 from cluster.core.tokens import JoinToken, token_from_json
 from cluster.models import JoinVote
 from cluster.services import tokens

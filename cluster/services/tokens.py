@@ -26,8 +26,8 @@ from cluster.core.tokens import (
 )
 from cluster.models import JoinToken as Row
 from cluster.models import JoinVote
+from cluster.services.broadcast import share
 from cluster.services.errors import ClusterConflict, require_enabled
-from cluster.services.telling import share
 from rs3gw.common import clock, identity, secretbox
 
 logger = logging.getLogger(__name__)
@@ -37,9 +37,9 @@ SECRET_BYTES = 32
 ATTEMPTS_MAX = 5
 LIFETIME_SECONDS_MIN = 60.0
 LIFETIME_SECONDS_MAX = LIFETIME_MS_MAX / 1000
-# For the record only: what is over cannot come back, because every copy of it is over as well.
+# Kept only as a record: a deleted token cannot return, because its copies have expired too.
 KEPT_AFTER_EXPIRY = timedelta(days=30)
-TOLD_AFTER_EXPIRY = timedelta(days=1)
+GOSSIPED_AFTER_EXPIRY = timedelta(days=1)
 PERSON_CHARS_MAX = 150
 SEEDS_SHOWN_MAX = 3
 
@@ -57,7 +57,10 @@ def create(
     if not LIFETIME_SECONDS_MIN <= lifetime_seconds <= LIFETIME_SECONDS_MAX:
         raise ClusterConflict("A join token can be valid for one minute to 30 days.")
     forget_old()
-    if Row.objects.filter(expires_at__gt=clock.utcnow() - TOLD_AFTER_EXPIRY).count() >= TOKENS_MAX:
+    if (
+        Row.objects.filter(expires_at__gt=clock.utcnow() - GOSSIPED_AFTER_EXPIRY).count()
+        >= TOKENS_MAX
+    ):
         raise ClusterConflict(
             f"There are {TOKENS_MAX} join tokens. Wait until a day after some have expired."
         )
@@ -78,7 +81,7 @@ def create(
         changed_at_ms=now_ms,
     )
     absorb([token])
-    tell([token])
+    broadcast([token])
     logger.info("join token %s was made by %s", token_id, by)
     return Row.objects.get(token_id=token_id), write(token_id, secret)
 
@@ -119,7 +122,7 @@ def _decide(token: JoinToken, state: TokenState, author: str) -> Row:
 def advance(token: JoinToken) -> JoinToken:
     """Store a change of a token and send it to all members; return the token as it is then."""
     absorb([token])
-    tell([token])
+    broadcast([token])
     return find(token.token_id)
 
 
@@ -192,10 +195,10 @@ def absorb(tokens: Iterable[JoinToken]) -> None:
     """Merge tokens that this or another node has changed."""
     for token in tokens:
         if clock.from_ms(token.expires_at_ms) > clock.utcnow() - KEPT_AFTER_EXPIRY:
-            _take(token)
+            _merge(token)
 
 
-def _take(heard: JoinToken) -> None:
+def _merge(heard: JoinToken) -> None:
     """Merge one token; retry if another thread changes the row at the same moment."""
     for _ in range(ATTEMPTS_MAX):
         row = Row.objects.filter(token_id=heard.token_id).first()
@@ -217,7 +220,7 @@ def _take(heard: JoinToken) -> None:
 
 def produce() -> list[dict[str, object]]:
     """Return tokens for gossip; those that expired more than a day ago are left out."""
-    since = clock.utcnow() - TOLD_AFTER_EXPIRY
+    since = clock.utcnow() - GOSSIPED_AFTER_EXPIRY
     rows = Row.objects.filter(expires_at__gt=since).order_by("-expires_at", "token_id")
     return [token_of(row).to_json() for row in rows[:TOKENS_MAX]]
 
@@ -229,7 +232,7 @@ def consume(sender: str, section: object) -> None:
         logger.warning("%s sent malformed join tokens: %s", sender, error)
 
 
-def tell(tokens: Iterable[JoinToken]) -> None:
+def broadcast(tokens: Iterable[JoinToken]) -> None:
     """Send tokens to all other members now."""
     share(SECTION, [token.to_json() for token in tokens])
 

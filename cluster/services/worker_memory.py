@@ -8,7 +8,7 @@ from cluster import conf
 from cluster.core.failure_detector import FailureDetector
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.models import Node
-from cluster.services import table
+from cluster.services import member_table
 from cluster.services.fanout import FanOut
 from cluster.services.probing import Prober
 from rs3gw.common import clock
@@ -77,8 +77,8 @@ class WorkerMemory:
             with self._lock:
                 verdict = self._detector.verdict(node_id, now)
             if _SEVERITY[verdict] > _SEVERITY[Liveness(row.liveness)]:
-                fields = {"liveness": verdict.value, **table.verdict_fields(row, verdict)}
-                table.change(row, fields, reason="is silent", only_if_silent=True)
+                fields = {"liveness": verdict.value, **member_table.verdict_fields(row, verdict)}
+                member_table.change(row, fields, reason="is silent", only_if_silent=True)
 
     def notice_start(self, lifecycle: Lifecycle) -> None:
         """Start again on the way to an active member when this node has restarted."""

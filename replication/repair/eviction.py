@@ -15,8 +15,10 @@ from django.db import IntegrityError, transaction
 from django.db.models import Max
 
 from cluster import selectors as cluster_selectors
-from cluster import services as cluster_services
 from cluster.core.node import NodeInfo
+from cluster.services import joining
+from cluster.services.errors import ClusterConflict
+from cluster.services.member_table import REMOVED_WHILE_AWAY
 from replication.core.events import ReplicationEvent
 from replication.log import engine, entries, lanes, outbox, progress, selectors
 from replication.log.core.applied import AppliedRanges
@@ -202,8 +204,8 @@ def go_on_joining() -> None:
     """Begin to join again, if this node was told to and has not begun."""
     if progress.is_rejoining() and progress.is_at_work():
         try:
-            cluster_services.join()
-        except cluster_services.ClusterConflict as error:
+            joining.join()
+        except ClusterConflict as error:
             logger.info("this node cannot join again yet: %s", error)
 
 
@@ -213,7 +215,7 @@ def note_removal(node_id: str) -> None:
     if node_id != own.node_id or own.is_member or progress.is_rejoining():
         return
     last = next(iter(cluster_selectors.transitions(node_id, limit=1)), None)
-    if last is not None and last.reason == cluster_services.REMOVED_WHILE_AWAY:
+    if last is not None and last.reason == REMOVED_WHILE_AWAY:
         commit.run(lambda: _note_own(own, last.reason, own))
 
 

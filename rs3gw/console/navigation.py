@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from django.http import HttpRequest, HttpResponse
 from django.urls import NoReverseMatch, reverse
 
-from cluster import services as cluster_services
+from cluster.services import tokens
 from replication.log import failures
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common.pages import page, respond
@@ -231,7 +231,7 @@ def open_decisions() -> dict[str, int]:
     undecided = failures.undecided()
     return {
         "admin:alerts": alerts.firing_count(),
-        "admin:nodes": cluster_services.waiting_count(),
+        "admin:nodes": tokens.waiting_count(),
         **{page: undecided.get(model, 0) for model, page in DECISIONS.items()},
     }
 

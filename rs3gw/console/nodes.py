@@ -13,12 +13,19 @@ from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
 from cluster import conf, selectors
-from cluster import services as cluster_services
 from cluster.core.electorate import majority
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.core.placement import SHARDS
 from cluster.models import PeerView
-from cluster.services import disk_space, leave_progress, peer_views, rotation, tokens
+from cluster.services import (
+    disk_space,
+    foreign_seeds,
+    leave_progress,
+    leaving,
+    reachability,
+    secret_rotation,
+    tokens,
+)
 from replication.log import failures, placement
 from replication.log.core import body_placement
 from replication.log.core.body_placement import Load, Plan
@@ -124,9 +131,9 @@ def show(request: HttpRequest) -> HttpResponse:
     plan, rows = placement.current(), _rows()
     warnings = [
         selectors.closed_because(),
-        *cluster_services.seed_problems(),
+        *foreign_seeds.problems(),
         plan.withheld,
-        rotation.news(),
+        secret_rotation.news(),
     ]
     context = {
         "title": "Nodes",
@@ -143,7 +150,7 @@ def show(request: HttpRequest) -> HttpResponse:
 def _rows() -> list[Row]:
     """Return the nodes as this one knows them, in a constant number of queries."""
     members = selectors.members()
-    names, seen = peer_views.matrix()
+    names, seen = reachability.matrix()
     by_name = {node.node_id: node for node in members}
     shares = _shares(placement.current(), settings.RS3GW_REPLICATION_FACTOR)
     _, total_bytes = whole_usage()
@@ -322,14 +329,14 @@ def _do(request: HttpRequest, node_id: str, step: Step) -> None:
     author = request.user.get_username()
     node_removal.check(node_id, step)
     if step is Step.LEAVE:
-        cluster_services.request_leave(author)
+        leaving.request_leave(author)
     elif step is Step.RESUME:
-        cluster_services.cancel_leave()
+        leaving.cancel_leave()
     elif step is Step.REBUILD:
         worker.start_walk(JobKind.AUDIT, "asked for", placement.current(), author=author)
     else:
         is_forced = "force" in request.POST
-        cluster_services.remove(node_id, is_forced=is_forced, removed_by=author)
+        leaving.remove(node_id, is_forced=is_forced, removed_by=author)
 
 
 @page("newcomers/<str:action>/", "newcomer")

@@ -14,8 +14,8 @@ from django.http import HttpRequest, HttpResponse
 
 from cluster import certificates
 from cluster import selectors as cluster
-from cluster import services as cluster_services
 from cluster.core import shared_settings
+from cluster.services import foreign_seeds, tokens
 from replication.core.link_history import Figures
 from replication.log import (
     backlog,
@@ -207,8 +207,8 @@ def _worries() -> Worries:
         pressure=_pressure(),
         degraded=consistency.degraded_buckets(),
         differs_from=failures.differs_from(),
-        newcomers=cluster_services.waiting_count(),
-        wrong_seed=next(iter(cluster_services.seed_problems()), ""),
+        newcomers=tokens.waiting_count(),
+        wrong_seed=next(iter(foreign_seeds.problems()), ""),
         certificate=certificates.problem(),
         differing_settings=shared_settings.in_words(cluster.differing_settings()),
         late_rule=_late_rule(link_history.late_rules(sample)),

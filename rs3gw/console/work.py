@@ -17,8 +17,8 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 from django.views.decorators.http import require_POST
 
-from cluster import services as cluster_services
 from cluster.models import LeaveRun
+from cluster.services import leaving
 from replication.jobs import steering
 from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob
 from replication.regions.importing import imports
@@ -269,7 +269,7 @@ KINDS = {
         ("waiting", "running"),
         "cluster.change_node",
         _leave,
-        {"cancel": lambda _run, _author: cluster_services.cancel_leave()},
+        {"cancel": lambda _run, _author: leaving.cancel_leave()},
     ),
     "copy": Kind(
         CopyJob,

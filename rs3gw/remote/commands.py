@@ -16,7 +16,7 @@ import rs3gw
 from rs3gw.common import env
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.private_file import write_durably
-from rs3gw.remote import showing
+from rs3gw.remote import printing
 from rs3gw.remote.client import Client, RemoteError
 from rs3gw.remote.operations import COMPLETING, OPERATIONS, URL, Operation
 
@@ -142,7 +142,7 @@ def _run(operation: Operation, given: Mapping[str, Any]) -> None:
     if operation.columns:
         columns = operation.columns.split()
         answer = _rows(client, operation)
-        _say(answer, lambda found: showing.table(_in(found, operation.rows), columns))
+        _say(answer, lambda found: printing.table(_in(found, operation.rows), columns))
         return
     fields = {name: value for name, value in given.items() if value is not None}
     path = operation.path
@@ -152,7 +152,7 @@ def _run(operation: Operation, given: Mapping[str, Any]) -> None:
         answer = client.ask("GET", path, query=fields)
     else:
         answer = client.ask(operation.method, path, body=fields)
-    _say(answer, showing.trace if operation.command == "trace" else showing.facts)
+    _say(answer, printing.trace if operation.command == "trace" else printing.facts)
 
 
 def _in(answer: Any, name: str) -> Any:
@@ -216,7 +216,7 @@ _PRUNE = click.Option(["--prune"], is_flag=True, help="Remove what the file does
 def _export(output: str | None) -> None:
     """Write the configuration as YAML, without secrets."""
     if _is_json():
-        _say(_client().ask("GET", "/api/config/"), showing.facts)
+        _say(_client().ask("GET", "/api/config/"), printing.facts)
         return
     text = _client().ask("GET", "/api/config/", query={"format": "yaml"}, is_any=True)
     with click.open_file(output or "-", "wb") as target:
@@ -228,7 +228,7 @@ def _plan(file: TextIO, *, prune: bool) -> None:
     """Show what a file would change; the exit status is 2 if there are changes."""
     wanted = {"configuration": _text_of(file), "prune": prune}
     answer = _client().ask("POST", "/api/config/plan/", body=wanted)
-    _say(answer, showing.plan)
+    _say(answer, printing.plan)
     if answer["changes"]:
         click.get_current_context().exit(DIFFERS_STATUS)
 
@@ -240,7 +240,7 @@ def _apply(file: TextIO, *, prune: bool, yes: bool) -> None:
     wanted = {"configuration": _text_of(file), "prune": prune}
     plan = client.ask("POST", "/api/config/plan/", body=wanted)
     if not _is_json():
-        _say(plan, showing.plan)
+        _say(plan, printing.plan)
     if plan["changes"] and not yes:
         if _is_json() or file is sys.stdin or not sys.stdin.isatty():
             raise RemoteError("Nobody can be asked here. Look at `config plan`, then give --yes.")
@@ -252,7 +252,7 @@ def _apply(file: TextIO, *, prune: bool, yes: bool) -> None:
     answer = client.ask("POST", "/api/config/apply/", body={**wanted, "secrets": secrets})
     if not _is_json() and answer["changes"] != plan["changes"]:
         click.echo("The region changed meanwhile. This was done:")
-        _say(answer, showing.plan)
+        _say(answer, printing.plan)
     else:
         _say(answer, lambda done: [f"Done: {len(done['changes'])} changed."])
 
@@ -321,7 +321,7 @@ def _routes(word: str) -> None:
         if method.upper() in METHODS
     ]
     found = [row for row in rows if word.lower() in " ".join(row.values()).lower()]
-    _say(found, lambda lines: showing.table(lines, ("method", "path", "does")))
+    _say(found, lambda lines: printing.table(lines, ("method", "path", "does")))
 
 
 @_own(remote, click.Argument(["shell"], type=click.Choice(["bash", "zsh", "fish"])))

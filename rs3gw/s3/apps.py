@@ -19,10 +19,10 @@ class S3Config(AppConfig):
     verbose_name = "S3"
 
     def ready(self) -> None:
-        from cluster import services as cluster
+        from cluster.services import hooks
         from replication.jobs.turns import Kind, kinds
         from replication.models import CopyKind
-        from replication.regions.importing import arrivals
+        from replication.regions.importing import storing
         from replication.regions.insight import draft
         from rs3gw.s3 import quotas
         from rs3gw.s3.accounts import access_keys, last_use
@@ -36,8 +36,8 @@ class S3Config(AppConfig):
         kinds[CopyKind.RESTORE] = Kind(
             work=restoring.restore_objects, started_by="Use POST /api/buckets/{name}/restore/."
         )
-        arrivals.dressers.append(_dress)
-        cluster.gossip_sections[last_use.SECTION] = (last_use.say, last_use.hear)
+        storing.dressers.append(_dress)
+        hooks.gossip_sections[last_use.SECTION] = (last_use.say, last_use.hear)
         draft.define_s3(_say)
         quota_usage.account_quotas.append(quotas.of_accounts)
 

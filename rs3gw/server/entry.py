@@ -11,7 +11,7 @@ from typing import Any, NoReturn
 
 from django.conf import settings
 
-from cluster import services as cluster_services
+from cluster.services import token_join
 from rs3gw.common import clock, grant
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.server.http import HttpServer, ListenerConfig
@@ -69,7 +69,7 @@ def enter(certificate: Certificate | None, report: Any) -> NoReturn:
     server.start()
     try:
         seeds = settings.RS3GW_CLUSTER_SEED_NODES
-        cluster_services.enter(settings.RS3GW_JOIN_TOKEN, seeds, report=say)
+        token_join.enter(settings.RS3GW_JOIN_TOKEN, seeds, report=say)
     finally:
         server.stop(0)
     start_again()

@@ -9,8 +9,8 @@ from django.conf import settings
 from django.contrib.auth import get_user_model
 
 from cluster import conf as cluster_conf
-from cluster import services as cluster_services
 from cluster.models import Node
+from cluster.services import joining
 from replication.log import backfill, lanes
 from rs3gw.common import env, grant, identity, keyring
 from rs3gw.common.errors import SealError, SettingError
@@ -210,5 +210,5 @@ def _check_body_endpoint() -> None:
 
 def join_cluster() -> None:
     """Begin this node's life in its region; the worker's ticks go on from there."""
-    cluster_services.start()
+    joining.start()
     lanes.ensure_lanes()

@@ -10,8 +10,8 @@ from django.db import DatabaseError, connections
 from django.urls import get_resolver
 
 from cluster import certificates
-from cluster import services as cluster_services
 from cluster.certificates import TlsMode
+from cluster.services import joining
 from replication.repair import catch_up
 from rs3gw.common import clock, stopping
 from rs3gw.common.errors import Rs3gwError
@@ -128,7 +128,7 @@ def retire(server: HttpServer, signals: StopSignals, *, tells_peers: bool = True
         quiet_at = clock.monotonic() + settings.RS3GW_DRAIN_SECONDS
         try:
             if tells_peers:
-                cluster_services.say_stopping()
+                joining.say_stopping()
         except (DatabaseError, Rs3gwError):
             logger.exception("the other nodes were not told that this one stops")
         signals.insisted.wait(max(0.0, quiet_at - clock.monotonic()))

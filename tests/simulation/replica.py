@@ -11,8 +11,8 @@ import uuid
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
-from cluster.core.catching_up import awaited
 from cluster.core.config import ReplicationMode
+from cluster.core.initial_copy import awaited
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.bucket_names import (

@@ -4,9 +4,9 @@ from collections import Counter
 
 import pytest
 
-from cluster.core.catching_up import Awaited
 from cluster.core.config import ReplicationMode
 from cluster.core.electorate import majority
+from cluster.core.initial_copy import Awaited
 from replication.log.core.applied import AppliedRanges
 from tests.simulation import aftermath, workloads
 from tests.simulation.region import Region

@@ -8,8 +8,9 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from cluster.services import ClusterConflict, rotation
-from cluster.services.rotation import MemberUse, Progress
+from cluster.services import secret_rotation
+from cluster.services.errors import ClusterConflict
+from cluster.services.secret_rotation import MemberUse, Progress
 from rs3gw.common.report import ReportCommand, add_json
 
 AUTHOR = "rs3gw cluster_secret"
@@ -30,15 +31,17 @@ class Command(ReportCommand):
         action = options["action"]
         try:
             if action == "rotate":
-                made = rotation.rotate(author=AUTHOR)
+                made = secret_rotation.rotate(author=AUTHOR)
                 self.stdout.write(
                     f"Created the secret {made.name}. The members are changing to it."
                 )
             elif action == "export":
-                self.stdout.write(json.dumps(rotation.export()))
+                self.stdout.write(json.dumps(secret_rotation.export()))
             else:
-                progress = rotation.take(sys.stdin.read()) if action == "take" else None
-                self._show(progress or rotation.progress(), is_json=options.get("json", False))
+                progress = secret_rotation.take(sys.stdin.read()) if action == "take" else None
+                self._show(
+                    progress or secret_rotation.progress(), is_json=options.get("json", False)
+                )
         except ClusterConflict as error:
             raise CommandError(error.message) from None
 
@@ -51,7 +54,7 @@ class Command(ReportCommand):
             return
         self.write_table(COLUMNS, map(_cells, progress.members))
         self.stdout.write(f"\nThis node accepts {' and '.join(progress.accepted)}.")
-        self.stdout.write(rotation.news() or "The rotation is finished.")
+        self.stdout.write(secret_rotation.news() or "The rotation is finished.")
 
 
 def _cells(use: MemberUse) -> tuple[str, ...]:

@@ -6,7 +6,7 @@ from typing import Any
 from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 
-from cluster import services
+from cluster.services import joining, token_join
 from rs3gw.common.errors import Rs3gwError
 
 
@@ -32,7 +32,7 @@ class Command(BaseCommand):
         try:
             if options["token"] or (token and not settings.RS3GW_CLUSTER_SECRET):
                 seeds = options["seed"] or settings.RS3GW_CLUSTER_SEED_NODES
-                services.enter(token, seeds, report=self._say)
+                token_join.enter(token, seeds, report=self._say)
                 self._say("Start the node now: rs3gw serve --init, and rs3gw worker.")
                 return
             if settings.RS3GW_CLUSTER_ENABLED and not settings.RS3GW_CLUSTER_SECRET:
@@ -40,7 +40,7 @@ class Command(BaseCommand):
                     "This node has no cluster secret. Give it --token and --seed; a member makes a "
                     "token with `rs3gw join_token create`."
                 )
-            node = services.join()
+            node = joining.join()
         except Rs3gwError as error:
             raise CommandError(error.message) from None
         self.stdout.write(

@@ -5,9 +5,9 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from cluster import services
 from cluster.models import JoinToken
 from cluster.services import tokens
+from cluster.services.errors import ClusterConflict
 from rs3gw.common.env import parse_duration
 from rs3gw.common.report import ReportCommand, add_json
 
@@ -47,7 +47,7 @@ class Command(ReportCommand):
                 row = STEPS[action](options["token_id"], author=AUTHOR)
                 whose = f" of {row.node_id}" if row.node_id else ""
                 self.stdout.write(f"The token {row.token_id}{whose} is {row.state}.")
-        except services.ClusterConflict as error:
+        except ClusterConflict as error:
             raise CommandError(error.message) from None
 
     def _create(self, options: dict[str, Any]) -> None:

@@ -5,8 +5,9 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 
-from cluster import services
 from cluster.models import LeaveRun, LeaveState
+from cluster.services import leaving
+from cluster.services.errors import ClusterConflict
 from rs3gw.common import clock, identity
 
 POLL_SECONDS = 0.5
@@ -26,18 +27,18 @@ class Command(BaseCommand):
             if options["cancel"]:
                 self._cancel()
                 return
-            run = services.request_leave("rs3gw leave")
+            run = leaving.request_leave("rs3gw leave")
             if options["no_wait"]:
                 self.stdout.write("The worker is taking this node out. See rs3gw cluster_status.")
                 return
             self._wait(run)
-        except services.ClusterConflict as error:
+        except ClusterConflict as error:
             raise CommandError(error.message) from None
         names = ", ".join(sorted(run.told)) or "none, there is no other node"
         self.stdout.write(f"{identity.load().node_id} has left. Informed nodes: {names}.")
 
     def _cancel(self) -> None:
-        if not services.cancel_leave():
+        if not leaving.cancel_leave():
             raise CommandError("This node is not leaving.")
         self.stdout.write("The leave was cancelled. The node stays in the cluster.")
 
@@ -52,7 +53,7 @@ class Command(BaseCommand):
                 self.stdout.flush()
             if run.state == LeaveState.WAITING and clock.monotonic() >= deadline:
                 self.stdout.write("No worker is running: this command carries out the leave.")
-                services.leave()
+                leaving.leave()
             else:
                 clock.sleep(POLL_SECONDS)
             run.refresh_from_db()

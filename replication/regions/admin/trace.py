@@ -12,7 +12,7 @@ from django.views.decorators.http import require_POST
 
 from replication.log import failures, operator_actions, selectors
 from replication.models import DestinationKind
-from replication.regions.copying import single
+from replication.regions.copying import single_object
 from replication.regions.core.timeline import steps
 from replication.regions.core.trace_summary import newest_of, told
 from replication.regions.tracing import Question, trace
@@ -117,7 +117,7 @@ def _copy(request: HttpRequest, bucket: str, key: str, region: str) -> None:
     if not request.user.has_perm("replication.change_copyjob"):
         raise PermissionDenied
     author = request.user.get_username()
-    single.copy_once(bucket=get_bucket(bucket), key=key, region=region, author=author)
+    single_object.copy_once(bucket=get_bucket(bucket), key=key, region=region, author=author)
     messages.success(request, f"The object is being copied to {region}.")
 
 

@@ -9,7 +9,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.regions.api.jobs import CopyJobSerializer
-from replication.regions.copying import single
+from replication.regions.copying import single_object
 from replication.regions.tracing import Question, trace
 from rs3gw.storage.selectors import get_bucket
 
@@ -163,7 +163,7 @@ class CopyView(APIView):
         form = CopyOnceSerializer(data=request.data)
         form.is_valid(raise_exception=True)
         asked = form.validated_data
-        job = single.copy_once(
+        job = single_object.copy_once(
             bucket=get_bucket(asked["bucket"]),
             key=asked["key"],
             region=asked["region"],

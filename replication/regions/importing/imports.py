@@ -32,7 +32,7 @@ from replication.regions.core.imports import (
     problem_of,
 )
 from replication.regions.core.s3_endpoint import ASIDE
-from replication.regions.importing.arrivals import Overtaken, Transfer, bring, held_of
+from replication.regions.importing.storing import Overtaken, Transfer, bring, held_of
 from replication.repair import reads
 from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError

@@ -17,7 +17,7 @@ from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import EventRefused, KeyClaimed
 from replication.models import OPEN_STATES, CopyJob, CopyKind, ReplicationRegion
 from replication.regions.core.imports import WHOLE_BYTES_MAX, Found, Options, problem_of
-from replication.regions.importing.arrivals import Overtaken, Transfer, bring, dressed
+from replication.regions.importing.storing import Overtaken, Transfer, bring, dressed
 from replication.repair import reads
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError

@@ -13,7 +13,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from rs3gw.config import services
-from rs3gw.config.core import shown
+from rs3gw.config.core import plan_text
 from rs3gw.config.core.plan import Action, Plan
 from rs3gw.config.yaml_text import read_yaml, write_yaml
 from rs3gw.people.access import has_right
@@ -100,7 +100,7 @@ class PlanView(APIView):
         """Tell what a configuration would change; nothing is."""
         form = WantedSerializer(data=request.data)
         form.is_valid(raise_exception=True)
-        return Response(shown.told(_plan(form.validated_data)))
+        return Response(plan_text.told(_plan(form.validated_data)))
 
 
 class ApplyView(APIView):
@@ -117,7 +117,7 @@ class ApplyView(APIView):
                 raise PermissionDenied(f"Your role may not change {section}; nothing was changed.")
         secrets = form.validated_data["secrets"]
         services.apply(plan, secret_of=secrets.get, author=str(request.user.get_username()))
-        return Response(shown.told(plan))
+        return Response(plan_text.told(plan))
 
 
 def _plan(wanted: dict[str, Any]) -> Plan:

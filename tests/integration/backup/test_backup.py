@@ -7,8 +7,8 @@ import pytest
 from django.contrib.auth import get_user_model
 from django.core.management import call_command
 
-from cluster import services as cluster_services
 from cluster.models import Node
+from cluster.services import joining
 from replication.log import bodies, bucket_writes, object_writes
 from replication.models import AppliedActor, Register
 from rs3gw.backup import services as backup
@@ -31,7 +31,7 @@ LARGE = secrets.token_bytes(300_000)
 def node(transactional_db, settings):
     settings.RS3GW_BIND_ADDR = f"127.0.0.1:{free_port()}"
     clock_shards.init_clock()
-    cluster_services.start()
+    joining.start()
     bucket = bucket_writes.create_bucket(name="photos")
     bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value="Enabled")
     for data in (b"small", LARGE):

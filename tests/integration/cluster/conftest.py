@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from cluster import conf, selectors, services, transport
+from cluster import conf, selectors, transport
 from cluster.core.node import NodeState
 from cluster.models import Node
 from cluster.services import hooks as service_hooks
@@ -124,7 +124,7 @@ def seeded(settings, network, ticker):
         _forget()
         peers = [network.add(name) for name in names]
         network.introduce()
-        services.start()
+        joining.start()
         for _ in range(5):
             # On a busy machine a peer may not answer in time.
             ticker.gossip()

@@ -6,10 +6,9 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from cluster import services
 from cluster.core.removal import Removal, Removals
 from cluster.models import LeaveRun, Node, NodeTransition
-from cluster.services import removal, table
+from cluster.services import leaving, member_table, removal
 
 QUERIES_MAX = 16
 
@@ -63,7 +62,7 @@ def test_the_history_is_a_list_of_its_own(seeded, browser):
 def test_a_leave_has_a_page(seeded, browser, ticker):
     seeded("node-2")
 
-    services.request_leave("ann")
+    leaving.request_leave("ann")
     page = browser.get(reverse("admin:cluster_leaverun_changelist"))
     assert b"Waiting for the worker" in page.content
     ticker.run(1)
@@ -73,7 +72,7 @@ def test_a_leave_has_a_page(seeded, browser, ticker):
 
 def test_the_admin_of_a_removed_node_says_why_it_takes_no_writes(seeded, browser):
     seeded("node-2")
-    actor = table.own_row().actor
+    actor = member_table.own_row().actor
     gone = Removal(node_id="node-1", actor=actor, epoch=2, removed_by="ann", at_ms=1)
     removal.absorb(Removals([gone]))
 

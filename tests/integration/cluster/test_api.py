@@ -4,10 +4,10 @@ import pytest
 from django.contrib.auth.models import User
 from rest_framework.test import APIClient
 
-from cluster import selectors, services
+from cluster import selectors
 from cluster.core.node import Lifecycle
 from cluster.models import Node
-from cluster.services import table
+from cluster.services import joining, member_table
 
 
 @pytest.fixture
@@ -58,7 +58,7 @@ def test_only_an_administrator_sees_nodes_and_lets_one_leave(seeded, administrat
     assert APIClient().get("/api/cluster/nodes").status_code in {401, 403}
     assert APIClient().post("/api/cluster/nodes/node-1/leave").status_code in {401, 403}
     assert user.post("/api/cluster/nodes/node-1/leave").status_code == 403
-    assert table.own_row().state == Lifecycle.ACTIVE
+    assert member_table.own_row().state == Lifecycle.ACTIVE
 
     answer = administrator.post("/api/cluster/nodes/node-1/leave")
     assert (answer.status_code, answer.json()["state"]) == (202, "waiting")
@@ -66,7 +66,7 @@ def test_only_an_administrator_sees_nodes_and_lets_one_leave(seeded, administrat
     answer = administrator.get("/api/cluster/nodes/node-1/leave")
     assert (answer.json()["state"], answer.json()["told"]) == ("done", ["node-2"])
     assert answer.json()["requested_by"] == "root"
-    assert table.own_row().state == Lifecycle.LEFT
+    assert member_table.own_row().state == Lifecycle.LEFT
     assert administrator.delete("/api/cluster/nodes/node-1/leave").status_code == 409
 
 
@@ -81,7 +81,7 @@ def test_a_leave_can_be_called_off_until_the_node_has_left(seeded, administrator
     ticker.run(1)
 
     assert administrator.get(path).json()["state"] == "cancelled"
-    assert table.own_row().state == Lifecycle.ACTIVE
+    assert member_table.own_row().state == Lifecycle.ACTIVE
     assert administrator.delete(path).status_code == 409
 
 
@@ -102,7 +102,7 @@ def test_another_node_is_removed_only_when_it_failed(seeded, administrator, tick
 
 def test_a_node_alone_has_an_api_too(settings, administrator):
     settings.RS3GW_CLUSTER_ENABLED = False
-    services.start()
+    joining.start()
 
     nodes = administrator.get("/api/cluster/nodes").json()["nodes"]
     assert [(n["node_id"], n["state"]) for n in nodes] == [("node-1", "active")]

@@ -12,7 +12,7 @@ from cluster.core.config import ClusterConfig, ConfigError
 from cluster.core.node import Lifecycle, NodeState
 from cluster.management.commands import leave
 from cluster.models import LeaveRun, Node
-from cluster.services import table
+from cluster.services import member_table
 
 
 def _run(*words):
@@ -170,7 +170,7 @@ def test_the_node_of_the_specification(seeded):
     assert [n.node_id for n in node.get_members()] == ["node-1", "node-2"]
     assert node.get_health().total_nodes == 2
     assert node.leave() == ["node-2"]
-    assert table.own_row().state == Lifecycle.LEFT
+    assert member_table.own_row().state == Lifecycle.LEFT
     other = ClusterConfig(node_id="node-1", advertise_addr="node-1:9001", bind_addr="a:1")
     with pytest.raises(ConfigError, match="bind_addr, seed_nodes"):
         services.Node(other)

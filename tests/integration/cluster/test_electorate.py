@@ -2,10 +2,11 @@
 
 import pytest
 
-from cluster import selectors, services
+from cluster import selectors
 from cluster.core.membership import Status
 from cluster.models import Node
 from cluster.peer import views
+from cluster.services import leaving
 from tests.unit.cluster.nodes import record
 
 
@@ -84,7 +85,7 @@ def test_a_removal_by_force_counts_at_once(three, ticker):
         peer.is_down = True
     ticker.run(25)
     for peer in three:
-        services.remove(peer.node_id, is_forced=True)
+        leaving.remove(peer.node_id, is_forced=True)
     assert electorate().is_reached({"node-1"})
 
 

@@ -7,10 +7,11 @@ from io import StringIO
 import pytest
 from django.core.management import CommandError, call_command
 
-from cluster import conf, services, transport
+from cluster import conf, transport
 from cluster.core.tokens import BadToken
 from cluster.models import Node
-from cluster.services import ClusterConflict, TokenRefused, token_join, tokens
+from cluster.services import joining, token_join, tokens
+from cluster.services.errors import ClusterConflict, TokenRefused
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
 from rs3gw.common import env, grant, handover
 
@@ -72,7 +73,7 @@ def member(monkeypatch, settings, tmp_path):
 
 
 def enter(said=None, seeds=("node-2:9001",), token=TOKEN):
-    return services.enter(token, seeds, report=(said if said is not None else []).append)
+    return token_join.enter(token, seeds, report=(said if said is not None else []).append)
 
 
 def test_a_node_waits_and_keeps_what_it_is_given(member, settings, tmp_path):
@@ -189,7 +190,7 @@ def test_a_node_that_cannot_join_by_a_token_is_told_before_it_asks(member, setti
         enter()
 
     settings.RS3GW_CLUSTER_ENABLED = False
-    services.start()
+    joining.start()
     assert Node.objects.filter(is_self=True).exists()
     with pytest.raises(ClusterConflict, match="used alone"):
         enter()

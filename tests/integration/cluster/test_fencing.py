@@ -4,12 +4,13 @@ import json
 
 import pytest
 
-from cluster import selectors, services
+from cluster import selectors
 from cluster.core.node import Lifecycle, NodeState
 from cluster.core.removal import Removal
 from cluster.models import Node, NodeTransition, RemovedNode
 from cluster.peer import views
-from cluster.services import removal, table
+from cluster.services import joining, leaving, member_table, removal
+from cluster.services.errors import ClusterConflict
 from rs3gw.common import identity
 from tests.integration.cluster.test_peer_views import PeerCaller
 from tests.unit.cluster.nodes import record
@@ -43,7 +44,7 @@ def removed(seeded, ticker, hooks):
     two.is_down = True
     ticker.run(20)
     three.received.clear()
-    services.remove("node-2", removed_by="ann")
+    leaving.remove("node-2", removed_by="ann")
     return two, three
 
 
@@ -100,7 +101,7 @@ def test_a_node_that_is_told_of_its_removal_takes_itself_out(seeded, ticker, sta
 
     removal.notice_refusal(_refusal(_removal()))
 
-    assert table.own_row().state == Lifecycle.LEFT
+    assert member_table.own_row().state == Lifecycle.LEFT
     assert "was removed from the cluster by ann on node-2" in selectors.closed_because()
     assert NodeTransition.objects.first().reason == "was removed by ann on node-2, epoch 4"
     two.received.clear()
@@ -113,7 +114,7 @@ def test_a_removal_that_gossip_brings_takes_the_node_out_too(seeded):
 
     removal.consume("node-2", [_removal().to_json()])
 
-    assert table.own_row().state == Lifecycle.LEFT
+    assert member_table.own_row().state == Lifecycle.LEFT
 
 
 def test_an_old_refusal_of_another_writer_id_changes_nothing(seeded):
@@ -123,7 +124,7 @@ def test_an_old_refusal_of_another_writer_id_changes_nothing(seeded):
     removal.notice_refusal(b"421 Misdirected Request")
     removal.notice_refusal(_refusal(_removal(node_id="node-7")))
 
-    assert table.own_row().state == Lifecycle.ACTIVE
+    assert member_table.own_row().state == Lifecycle.ACTIVE
     assert selectors.closed_because() == ""
 
 
@@ -131,23 +132,23 @@ def test_a_restart_does_not_bring_a_removed_node_back(seeded, ticker):
     seeded("node-2")
     removal.notice_refusal(_refusal(_removal()))
 
-    services.start()
+    joining.start()
     ticker.run(3)
 
-    assert table.own_row().state == Lifecycle.LEFT
+    assert member_table.own_row().state == Lifecycle.LEFT
 
 
 def test_a_removed_node_joins_with_a_new_writer_id(seeded, ticker, hooks, state_of):
     (two,) = seeded("node-2")
     old = identity.load()
     removal.notice_refusal(_refusal(_removal()))
-    with pytest.raises(services.ClusterConflict, match="writer id"):
-        services.join()
+    with pytest.raises(ClusterConflict, match="writer id"):
+        joining.join()
     hooks.on_renewing.append(
         lambda: identity.write(identity.Identity(node_id="node-1", actor=old.actor + 256))
     )
 
-    services.join()
+    joining.join()
     ticker.run(2)
 
     assert state_of() is NodeState.ACTIVE
@@ -166,12 +167,12 @@ def test_a_removed_node_joins_by_itself_where_that_is_wanted(seeded, ticker, hoo
     removal.notice_refusal(_refusal(_removal()))
     ticker.run(3)
 
-    assert table.own_row().state == Lifecycle.ACTIVE
+    assert member_table.own_row().state == Lifecycle.ACTIVE
 
 
 def test_a_member_that_has_just_started_takes_no_writes_until_it_has_compared(seeded, ticker):
     (two,) = seeded("node-2")
-    services.start()
+    joining.start()
 
     assert "has just started" in selectors.closed_because()
     two.is_down = True
@@ -200,7 +201,7 @@ def test_a_node_that_is_behind_itself_begins_again_and_stays_counted(seeded, tic
         lambda: identity.write(identity.Identity(node_id="node-1", actor=old.actor + 256))
     )
 
-    services.start()
+    joining.start()
     ticker.run(3)
 
     said = [data["record"] for name, data in two.received if name == "join"]
@@ -216,7 +217,7 @@ def test_a_node_that_is_behind_itself_begins_again_and_stays_counted(seeded, tic
 @pytest.mark.parametrize(("metadata", "size"), [({"rs3gw.counted": "yes"}, 3), ({}, 2)])
 def test_a_member_with_a_new_disk_stays_in_the_count_and_confirms_nothing(seeded, metadata, size):
     seeded("node-3")
-    table.absorb([record("node-2", 1, is_member=True, actor=512)])
+    member_table.absorb([record("node-2", 1, is_member=True, actor=512)])
     assert selectors.read().quorum_size == 3
     again = record(
         "node-2",
@@ -239,27 +240,27 @@ def test_a_node_with_a_new_disk_says_that_it_was_a_member(settings, network, tic
     two = network.add("node-2")
     two.learn(record("node-1", 40, actor=512, is_member=True))
     two.is_down = False
-    services.start()
+    joining.start()
 
-    table.absorb(tuple(two.table))
+    member_table.absorb(tuple(two.table))
 
-    assert own_labels(table.own_row().metadata) == {"rs3gw.counted": "yes"}
+    assert own_labels(member_table.own_row().metadata) == {"rs3gw.counted": "yes"}
     ticker.run(3)
-    assert own_labels(table.own_row().metadata) == {}
-    assert table.own_row().state == Lifecycle.ACTIVE
+    assert own_labels(member_table.own_row().metadata) == {}
+    assert member_table.own_row().state == Lifecycle.ACTIVE
 
 
 def test_a_node_that_stops_says_so_and_a_new_start_forgets_it(seeded):
     (two,) = seeded("node-2")
 
-    services.say_stopping()
+    joining.say_stopping()
     told = two.table.get("node-1").facts
     assert told.lifecycle == Lifecycle.ACTIVE
     assert own_labels(told.metadata) == {"rs3gw.stopping": "yes"}
     assert [node.node_id for node in selectors.read().routable] == ["node-1", "node-2"]
 
-    services.start()
-    assert own_labels(table.own_row().metadata) == {}
+    joining.start()
+    assert own_labels(member_table.own_row().metadata) == {}
 
 
 def test_a_peer_that_stops_is_counted_and_not_relied_on(seeded):
@@ -275,9 +276,9 @@ def test_a_peer_that_stops_is_counted_and_not_relied_on(seeded):
 
 def test_an_old_copy_that_is_noticed_while_starting_is_in_the_history_too(seeded, hooks):
     seeded("node-2")
-    services.start()
+    joining.start()
 
-    services.begin_again()
+    joining.begin_again()
 
     step = NodeTransition.objects.first()
     assert (step.old, step.new) == ("starting", "starting")

@@ -4,12 +4,13 @@ from datetime import timedelta
 
 import pytest
 
-from cluster import conf, selectors, services
-from cluster.core.ballots import Ballot
+from cluster import conf, selectors
+from cluster.core.paxos import Ballot
 from cluster.core.tokens import TokenState, fingerprint_of
 from cluster.models import JoinToken, Node
-from cluster.peer import newcomers
-from cluster.services import ClusterConflict, token_votes, tokens
+from cluster.peer import join_requests
+from cluster.services import token_votes, tokens
+from cluster.services.errors import ClusterConflict
 from rs3gw.common import clock
 from rs3gw.common.errors import SealError
 from tests.integration.cluster.newcomer import Newcomer
@@ -203,7 +204,7 @@ def test_a_malformed_introduction_is_refused(seeded, make, changes):
 def test_who_asks_too_often_has_to_wait(seeded, make, monkeypatch):
     seeded()
     new = Newcomer(make())
-    monkeypatch.setattr(newcomers, "_allowance", newcomers.Allowance(1))
+    monkeypatch.setattr(join_requests, "_allowance", join_requests.Allowance(1))
 
     assert new.ask().status_code == 200
     assert new.ask().status_code == 429
@@ -288,5 +289,5 @@ def test_a_token_that_was_used_cannot_be_revoked(seeded, make):
     new = Newcomer(make(is_preapproved=True))
     new.ask()
 
-    with pytest.raises(services.ClusterConflict, match="new-1 has joined"):
+    with pytest.raises(ClusterConflict, match="new-1 has joined"):
         tokens.revoke(new.token_id, author="ann")

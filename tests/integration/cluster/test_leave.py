@@ -2,20 +2,21 @@
 
 import pytest
 
-from cluster import selectors, services
+from cluster import selectors
 from cluster.core.node import Lifecycle, NodeState
 from cluster.models import Node
 from cluster.peer import views
-from cluster.services import ClusterConflict, table
+from cluster.services import joining, leaving, member_table
+from cluster.services.errors import ClusterConflict
 
 
 def test_a_node_that_leaves_tells_its_peers_and_is_counted_no_more(seeded, ticker):
     two, three = seeded("node-2", "node-3")
 
-    assert sorted(services.leave()) == ["node-2", "node-3"]
+    assert sorted(leaving.leave()) == ["node-2", "node-3"]
 
     assert two.knows("node-1") is three.knows("node-1") is Lifecycle.LEFT
-    assert table.own_row().state == Lifecycle.LEFT
+    assert member_table.own_row().state == Lifecycle.LEFT
     assert selectors.peers() == []
     assert selectors.registered() == []
     said = [data["record"]["state"] for name, data in two.received if name == "leave"]
@@ -28,9 +29,9 @@ def test_a_node_that_leaves_tells_its_peers_and_is_counted_no_more(seeded, ticke
 def test_what_must_be_done_first_is_done_first(seeded, hooks):
     seeded("node-2")
     states = []
-    hooks.on_leaving.append(lambda _: states.append(table.own_row().state))
+    hooks.on_leaving.append(lambda _: states.append(member_table.own_row().state))
 
-    services.leave()
+    leaving.leave()
 
     assert states == ["leaving"]
 
@@ -43,19 +44,19 @@ def test_a_node_stays_when_its_last_duties_fail(seeded, hooks):
 
     hooks.on_leaving.append(fail)
     with pytest.raises(ClusterConflict, match="5 events"):
-        services.leave()
+        leaving.leave()
     assert selectors.read().own.state is NodeState.LEAVING
     hooks.on_leaving.clear()
 
-    assert services.leave() == ["node-2"]
+    assert leaving.leave() == ["node-2"]
 
 
 def test_leaving_alone_needs_nobody_to_be_told():
-    services.start()
+    joining.start()
 
-    assert services.leave() == []
-    assert table.own_row().state == Lifecycle.LEFT
-    assert services.leave() == []
+    assert leaving.leave() == []
+    assert member_table.own_row().state == Lifecycle.LEFT
+    assert leaving.leave() == []
 
 
 def test_a_node_that_can_tell_nobody_does_not_leave(seeded):
@@ -63,19 +64,19 @@ def test_a_node_that_can_tell_nobody_does_not_leave(seeded):
     two.is_down = True
 
     with pytest.raises(ClusterConflict):
-        services.leave()
+        leaving.leave()
 
-    assert table.own_row().state != Lifecycle.LEFT
-    assert table.own_row().is_member
+    assert member_table.own_row().state != Lifecycle.LEFT
+    assert member_table.own_row().is_member
 
 
 def test_a_node_that_left_joins_again_from_scratch(seeded, ticker, hooks, state_of):
     (two,) = seeded("node-2")
-    services.leave()
+    leaving.leave()
     copied = []
     hooks.on_joining.append(copied.append)
 
-    services.join()
+    joining.join()
     ticker.run(1)
 
     assert state_of() is NodeState.ACTIVE
@@ -110,7 +111,7 @@ def test_a_failed_node_can_be_removed_by_a_majority(seeded, ticker, state_of):
     two.is_down = True
     ticker.run(20)
 
-    services.remove("node-2")
+    leaving.remove("node-2")
 
     assert state_of("node-2") is None
     assert selectors.quorum_size() == 2
@@ -123,8 +124,8 @@ def test_a_minority_removes_nobody_unless_forced(seeded, ticker):
     ticker.run(20)
 
     with pytest.raises(ClusterConflict, match="Less than half"):
-        services.remove("node-2")
-    services.remove("node-2", is_forced=True)
+        leaving.remove("node-2")
+    leaving.remove("node-2", is_forced=True)
 
     assert selectors.member("node-2") is None
 
@@ -134,14 +135,14 @@ def test_only_a_failed_other_node_can_be_removed(seeded, node_id):
     seeded("node-2")
 
     with pytest.raises(ClusterConflict):
-        services.remove(node_id)
+        leaving.remove(node_id)
 
 
 def test_without_a_cluster_there_is_nothing_to_leave(settings):
     settings.RS3GW_CLUSTER_ENABLED = False
-    services.start()
+    joining.start()
 
-    for change in (services.leave, services.join, lambda: services.remove("node-2")):
+    for change in (leaving.leave, joining.join, lambda: leaving.remove("node-2")):
         with pytest.raises(ClusterConflict, match="RS3GW_CLUSTER_ENABLED"):
             change()
 

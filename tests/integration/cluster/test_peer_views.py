@@ -9,12 +9,12 @@ from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
 
-from cluster import conf, selectors, services
+from cluster import conf, selectors
 from cluster.core.membership import Membership, records_from_json
 from cluster.core.node import Lifecycle, NodeState
 from cluster.models import Node
 from cluster.peer import auth
-from cluster.services import table
+from cluster.services import joining, leaving, member_table
 from rs3gw.common import clock
 from rs3gw.common.signing import WINDOW_SECONDS, PeerRequest, body_sha256, sign
 from tests.unit.cluster.nodes import record
@@ -59,7 +59,7 @@ def caller(settings):
 
 @pytest.fixture
 def active():
-    services.start()
+    joining.start()
 
 
 def test_a_signed_ping_is_answered(caller):
@@ -203,13 +203,13 @@ def test_own_name_is_not_given_away(settings, active):
     answer = impostor.post("join", {"record": other.to_json()})
 
     assert answer.status_code == 409
-    assert table.own_row().address == "node-1:9001"
+    assert member_table.own_row().address == "node-1:9001"
 
 
 def test_a_lost_disk_is_told_what_is_remembered_and_stays_failed_until_it_caught_up(
     caller, active, state_of
 ):
-    table.absorb([record("node-2", 7, actor=256)])
+    member_table.absorb([record("node-2", 7, actor=256)])
     Node.objects.filter(node_id="node-2").update(liveness="failed")
     fresh = record("node-2", 1, actor=512, lifecycle=Lifecycle.STARTING)
 
@@ -271,7 +271,7 @@ def test_sections_reach_who_asked_for_them(caller, active, hooks):
 
 
 def test_a_node_that_left_takes_nobody_in(caller, active):
-    services.leave()
+    leaving.leave()
 
     answer = caller.post("join", {"record": record("node-2").to_json()})
 

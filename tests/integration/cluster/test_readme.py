@@ -6,7 +6,7 @@ from pathlib import Path
 import cluster
 from cluster.core.config import ReplicationMode
 from cluster.core.node import Lifecycle
-from cluster.services import table
+from cluster.services import member_table
 
 README = Path(cluster.__file__).parent / "README.md"
 _BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
@@ -27,4 +27,4 @@ def test_the_examples_run(seeded, capsys):
     printed = capsys.readouterr().out
     assert "Node: node-1 - State: active" in printed
     assert "Healthy nodes: 3" in printed
-    assert table.own_row().state == Lifecycle.LEFT
+    assert member_table.own_row().state == Lifecycle.LEFT

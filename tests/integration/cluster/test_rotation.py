@@ -9,9 +9,9 @@ from django.core.management import CommandError, call_command
 from django.urls import reverse
 
 from cluster import conf, selectors
-from cluster.core.rotation import Use
+from cluster.core.secret_rotation import Use
 from cluster.models import ClusterSecret, Node
-from cluster.services import rotation
+from cluster.services import secret_rotation
 from rs3gw.common import grant
 from tests.integration.cluster.test_peer_views import PeerCaller
 from tests.unit.cluster.nodes import record
@@ -43,7 +43,7 @@ def test_a_secret_is_replaced_when_all_members_have_it_and_ended_when_all_sign_w
         ticker.run(2)  # One to hear it, one to act on it.
 
     say("rotate")
-    newest = rotation.progress().newest
+    newest = secret_rotation.progress().newest
     first = ClusterSecret.objects.exclude(name=newest).get().name
     told = [data["sections"]["secrets"] for _, data in peer.received if "sections" in data]
     assert {each["name"] for each in told[-1]} == {first, newest}

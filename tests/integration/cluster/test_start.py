@@ -2,10 +2,10 @@
 
 import pytest
 
-from cluster import selectors, services
+from cluster import selectors
 from cluster.core.node import Lifecycle, NodeState
 from cluster.models import Node, NodeTransition, SeedContact
-from cluster.services import table
+from cluster.services import joining, member_table
 from cluster.transport import PeerUnreachable
 from rs3gw.common import identity
 
@@ -16,7 +16,7 @@ def with_seeds(settings):
 
 
 def test_a_node_with_nobody_to_find_is_active_at_once():
-    node = services.start()
+    node = joining.start()
 
     assert node.state is NodeState.ACTIVE
     assert node.is_self
@@ -34,18 +34,18 @@ def test_a_node_without_a_cluster_is_complete(settings, ticker):
     settings.RS3GW_CLUSTER_SEED_NODES = ["node-2:9001"]
     before = [node.state for node in selectors.members()]
 
-    node = services.start()
+    node = joining.start()
     ticker.run(5)
 
     assert before == [NodeState.ACTIVE]
     assert node.state is NodeState.ACTIVE
     assert [n.node_id for n in selectors.members()] == ["node-1"]
     assert selectors.quorum_size() == 1
-    assert services.start().state is NodeState.ACTIVE
+    assert joining.start().state is NodeState.ACTIVE
 
 
 def test_a_lonely_node_with_seeds_does_not_elect_itself(with_seeds, network, ticker, state_of):
-    services.start()
+    joining.start()
     ticker.run(10)
 
     assert state_of() is NodeState.STARTING
@@ -54,7 +54,7 @@ def test_a_lonely_node_with_seeds_does_not_elect_itself(with_seeds, network, tic
 
 
 def test_it_keeps_trying_until_a_seed_is_there(with_seeds, network, ticker, state_of):
-    services.start()
+    joining.start()
     ticker.run(3)
     seed = network.add("node-2")
     ticker.run(1)
@@ -69,7 +69,7 @@ def test_nodes_that_start_together_do_not_wait_for_each_other(
 ):
     for name in ("node-2", "node-3"):
         network.add(name, lifecycle=Lifecycle.STARTING)
-    services.start()
+    joining.start()
     ticker.run(1)
 
     assert state_of() is NodeState.ACTIVE
@@ -79,7 +79,7 @@ def test_the_seeds_share_the_whole_topology(with_seeds, network, ticker):
     network.add("node-2")
     network.add("node-4")
     network.introduce()
-    services.start()
+    joining.start()
     ticker.run(1)
 
     assert {n.node_id for n in selectors.members()} == {"node-1", "node-2", "node-4"}
@@ -93,11 +93,11 @@ def test_a_new_node_copies_what_the_region_holds_before_it_is_active(
     seen = []
 
     def copy(node):
-        own = table.own_row()
+        own = member_table.own_row()
         seen.append((node.node_id, own.state, own.is_member))
 
     hooks.on_joining.append(copy)
-    services.start()
+    joining.start()
     ticker.run(1)
 
     assert seen == [("node-2", "joining", False)]
@@ -118,7 +118,7 @@ def test_a_copy_that_breaks_off_is_tried_again_from_the_next_member(
             raise PeerUnreachable("gone")
 
     hooks.on_joining.append(copy)
-    services.start()
+    joining.start()
     ticker.run(1)
     assert state_of() is NodeState.JOINING
     ticker.run(1)
@@ -131,22 +131,22 @@ def test_a_restart_comes_back_without_a_copy_and_beats_the_rumour_of_its_failure
     seeded, network, ticker, hooks, state_of
 ):
     (seed,) = seeded("node-2")
-    before = table.own_row().incarnation
+    before = member_table.own_row().incarnation
     hooks.on_joining.append(lambda node: pytest.fail("copied again"))
 
-    assert services.start().state is NodeState.STARTING
+    assert joining.start().state is NodeState.STARTING
     ticker.run(1)
 
     assert state_of() is NodeState.ACTIVE
-    assert table.own_row().incarnation > before
-    assert seed.table.get("node-1").incarnation == table.own_row().incarnation
+    assert member_table.own_row().incarnation > before
+    assert seed.table.get("node-1").incarnation == member_table.own_row().incarnation
 
 
 def test_a_member_stays_counted_while_it_restarts(seeded):
     seeded("node-2", "node-3", "node-4", "node-5")
     assert selectors.quorum_size() == 5
 
-    services.start()
+    joining.start()
 
     assert selectors.self_info().state is NodeState.STARTING
     assert selectors.quorum_size() == 5
@@ -158,7 +158,7 @@ def test_a_restart_while_everyone_else_is_down_goes_on_alone(seeded, network, ti
     peers = seeded("node-2", "node-3")
     for peer in peers:
         peer.is_down = True
-    services.start()
+    joining.start()
     ticker.run(1)
     assert state_of() is NodeState.ACTIVE
     ticker.run(20)
@@ -178,7 +178,7 @@ def test_a_new_disk_joins_again_and_outbids_what_is_remembered_of_the_old_one(
     copied = []
     hooks.on_joining.append(copied.append)
 
-    services.start()
+    joining.start()
     ticker.run(2)
 
     assert state_of() is NodeState.ACTIVE
@@ -191,7 +191,7 @@ def test_a_seed_known_by_another_name_is_counted_once(settings, network, ticker)
     settings.RS3GW_CLUSTER_SEED_NODES = ["alias:9001"]
     seed = network.add("node-2", address="127.0.0.2:9")
     network.peers["alias:9001"] = seed
-    services.start()
+    joining.start()
     assert selectors.quorum_size() == 2
 
     ticker.run(1)
@@ -203,7 +203,7 @@ def test_a_seed_known_by_another_name_is_counted_once(settings, network, ticker)
 def test_a_name_that_is_taken_is_refused_by_the_seed(with_seeds, network, ticker, state_of):
     seed = network.add("node-2")
     seed.refusal = (409, b'{"code": "NodeIdTaken"}')
-    services.start()
+    joining.start()
     ticker.run(2)
 
     assert state_of() is NodeState.STARTING
@@ -212,7 +212,7 @@ def test_a_name_that_is_taken_is_refused_by_the_seed(with_seeds, network, ticker
 def test_a_seed_that_answers_nonsense_is_no_seed(with_seeds, network, ticker, state_of):
     seed = network.add("node-2")
     seed.handle = lambda path, data: ["what?"]
-    services.start()
+    joining.start()
     ticker.run(2)
 
     assert state_of() is NodeState.STARTING
@@ -220,7 +220,7 @@ def test_a_seed_that_answers_nonsense_is_no_seed(with_seeds, network, ticker, st
 
 def test_every_step_is_in_the_history(with_seeds, network, ticker):
     network.add("node-2")
-    services.start()
+    joining.start()
     ticker.run(1)
 
     steps = NodeTransition.objects.filter(node__node_id="node-1").order_by("id")

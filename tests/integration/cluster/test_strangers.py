@@ -6,11 +6,11 @@ import pytest
 from django.contrib.auth.models import User
 from django.urls import reverse
 
-from cluster import selectors, services
+from cluster import selectors
 from cluster.core.node import NodeState
 from cluster.models import Node
 from cluster.peer import auth
-from cluster.services import foreign_seeds
+from cluster.services import foreign_seeds, joining
 from tests.integration.cluster.test_peer_views import PeerCaller
 from tests.unit.cluster.nodes import record
 
@@ -46,7 +46,7 @@ def test_a_new_node_with_a_wrong_seed_stays_outside_and_says_why(
 ):
     settings.RS3GW_CLUSTER_SEED_NODES = ["node-9:9001"]
     _refuse(network.add("node-9"))
-    services.start()
+    joining.start()
 
     ticker.run(3)
 
@@ -68,8 +68,8 @@ def test_an_active_member_with_a_wrong_seed_says_so_until_it_is_mended(
 
     ticker.run(10)
 
-    assert len(services.seed_problems()) == 1
+    assert len(foreign_seeds.problems()) == 1
     assert {node.node_id for node in selectors.members()} == {"node-1", "node-2"}
     stranger.refusal = None
     ticker.run(10)
-    assert services.seed_problems() == []
+    assert foreign_seeds.problems() == []

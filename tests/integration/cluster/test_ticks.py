@@ -11,7 +11,7 @@ from cluster.core.membership import Status
 from cluster.core.node import Lifecycle, Liveness, NodeState
 from cluster.models import Node, NodeTransition
 from cluster.peer import views
-from cluster.services import table
+from cluster.services import member_table
 from cluster.signals import node_state_changed
 from rs3gw.common import clock
 from tests.servers import patience
@@ -197,17 +197,17 @@ def test_a_rumour_about_who_is_heard_is_not_believed(seeded, ticker, state_of):
     two, _ = seeded("node-2", "node-3")
     ticker.run(6)
     rumour = record("node-3", 1, status=Status.FAILED)
-    table.absorb([rumour])
+    member_table.absorb([rumour])
 
     assert state_of("node-3") is NodeState.ACTIVE
     Node.objects.filter(node_id="node-3").update(last_seen="2020-01-01T00:00:00Z")
-    table.absorb([rumour])
+    member_table.absorb([rumour])
     assert state_of("node-3") is NodeState.FAILED
 
 
 def test_a_rumour_about_this_node_is_refuted(seeded, ticker, state_of):
     (two,) = seeded("node-2")
-    own = table.own_record()
+    own = member_table.own_record()
     two.learn(type(own)(**{**_parts(own), "status": Status.FAILED}))
     two.learn(record("node-9", 1))
     ticker.run(3)
@@ -221,7 +221,7 @@ def test_a_node_that_was_removed_while_away_joins_again(seeded, ticker, hooks, s
     (two,) = seeded("node-2")
     copied = []
     hooks.on_joining.append(copied.append)
-    own = table.own_record()
+    own = member_table.own_record()
     two.learn(type(own)(**{**_parts(own), "status": Status.LEFT}))
     ticker.run(8)
 
@@ -275,8 +275,8 @@ def test_who_loses_the_compare_and_set_writes_no_history(seeded, row_of):
     first, second = row_of("node-2"), row_of("node-2")
     before = NodeTransition.objects.count()
 
-    assert table.change(first, {"liveness": Liveness.FAILED.value}, reason="is silent")
-    assert not table.change(second, {"liveness": Liveness.FAILED.value}, reason="is silent")
+    assert member_table.change(first, {"liveness": Liveness.FAILED.value}, reason="is silent")
+    assert not member_table.change(second, {"liveness": Liveness.FAILED.value}, reason="is silent")
     assert NodeTransition.objects.count() == before + 1
 
 
@@ -285,7 +285,7 @@ def test_a_verdict_gives_way_to_a_word_that_came_in_between(seeded, row_of):
     stale = row_of("node-2")
     Node.objects.filter(node_id="node-2").update(last_seen=clock.utcnow())
 
-    changed = table.change(
+    changed = member_table.change(
         stale, {"liveness": Liveness.FAILED.value}, reason="is silent", only_if_silent=True
     )
 
@@ -294,11 +294,13 @@ def test_a_verdict_gives_way_to_a_word_that_came_in_between(seeded, row_of):
 
 
 def test_the_history_is_bounded(seeded, row_of, monkeypatch):
-    monkeypatch.setattr(table, "TRANSITIONS_MAX", 10)
+    monkeypatch.setattr(member_table, "TRANSITIONS_MAX", 10)
     seeded("node-2")
     for _ in range(15):
-        table.change(row_of("node-2"), {"liveness": Liveness.FAILED.value}, reason="is silent")
-        table.change(row_of("node-2"), {"liveness": Liveness.ALIVE.value}, reason="is back")
+        member_table.change(
+            row_of("node-2"), {"liveness": Liveness.FAILED.value}, reason="is silent"
+        )
+        member_table.change(row_of("node-2"), {"liveness": Liveness.ALIVE.value}, reason="is back")
 
     assert NodeTransition.objects.count() == 10
 

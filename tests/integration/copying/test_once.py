@@ -7,13 +7,13 @@ from replication.log import object_writes
 from replication.log.errors import ControlError
 from replication.models import CopyJob
 from replication.regions import region_writes
-from replication.regions.copying import single
+from replication.regions.copying import single_object
 from rs3gw.storage.errors import NoSuchKey
 from tests.integration.copying.regions import WEST, texts
 
 
 def copy(bucket, key):
-    return single.copy_once(bucket=bucket, key=key, region=WEST, author="olga").name
+    return single_object.copy_once(bucket=bucket, key=key, region=WEST, author="olga").name
 
 
 def test_an_object_is_copied_although_the_rule_leaves_it_out(regions, west, old, finish):
@@ -38,6 +38,6 @@ def test_it_needs_no_rule_and_an_object_that_is_there(regions, west, old, finish
         copy(old, "k3")
     object_writes.delete_object(bucket=old, key="k3")
     assert finish(name).last_error == "The object was deleted in the meantime."
-    monkeypatch.setattr(single, "JOBS_KEPT", 1)
+    monkeypatch.setattr(single_object, "JOBS_KEPT", 1)
     copy(old, "k4")
     assert sorted(CopyJob.objects.values_list("key", flat=True)) == ["k3", "k4"]

@@ -9,7 +9,7 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import Lifecycle
 from cluster.models import Node, NodeTransition
-from cluster.services import REMOVED_WHILE_AWAY
+from cluster.services.member_table import REMOVED_WHILE_AWAY
 from replication.log import lanes, operator_actions, progress
 from replication.log.errors import ControlError
 from replication.models import (

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.services import LeaveCancelled
+from cluster.services.leave_progress import LeaveCancelled
 from replication.log import bucket_writes, drain, lanes
 from replication.log.errors import ControlError
 from replication.models import Delivery, DeliveryState, Lane, ReplicationEventRecord

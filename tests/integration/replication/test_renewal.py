@@ -8,10 +8,10 @@ import pytest
 from django.db import transaction
 
 from cluster import selectors as cluster_selectors
-from cluster import services as cluster_services
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.models import RemovedNode
+from cluster.services import joining
 from replication.log import bucket_writes, publishing, selectors
 from replication.log.errors import WriteRefused
 from replication.models import AppliedActor, MemberFrontier, ReplicationEventRecord
@@ -27,7 +27,7 @@ def node(transactional_db, monkeypatch):
     # One shard on either database: the numbers below are those of one log.
     monkeypatch.setattr(clock_shards, "POSTGRESQL_SHARDS", 1)
     clock_shards.init_clock()
-    cluster_services.start()
+    joining.start()
     yield identity.load()
     identity.path().unlink()
     identity.load.cache_clear()

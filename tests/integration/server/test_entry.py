@@ -5,8 +5,8 @@ import sys
 import pytest
 import requests
 
-from cluster import services as cluster_services
-from cluster.services import TokenRefused
+from cluster.services import token_join
+from cluster.services.errors import TokenRefused
 from rs3gw.common import grant
 from rs3gw.server import entry, first_start
 from tests.probe.cluster import free_base_port
@@ -36,7 +36,7 @@ def test_the_web_process_is_alive_and_not_ready_while_it_waits(monkeypatch, sett
             answer = requests.get(url + path, timeout=5)
             answers[path] = (answer.status_code, answer.text)
 
-    monkeypatch.setattr(cluster_services, "enter", enter)
+    monkeypatch.setattr(token_join, "enter", enter)
     with pytest.raises(Replaced) as caught:
         entry.enter(None, said.append)
 
@@ -50,7 +50,7 @@ def test_a_refused_node_does_not_start(monkeypatch):
     def enter(*_, **__):
         raise TokenRefused("The token expired.")
 
-    monkeypatch.setattr(cluster_services, "enter", enter)
+    monkeypatch.setattr(token_join, "enter", enter)
     with pytest.raises(TokenRefused):
         entry.enter(None, print)
 

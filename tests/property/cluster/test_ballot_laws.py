@@ -5,7 +5,7 @@ import contextlib
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.core.ballots import Ballot, Vote, value_to_propose
+from cluster.core.paxos import Ballot, Vote, value_to_propose
 
 MEMBERS = 3
 MAJORITY = 2

@@ -11,7 +11,7 @@ from rs3gw.common import env, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.report import ReportCommand, add_json
 from rs3gw.config import services
-from rs3gw.config.core import shown
+from rs3gw.config.core import plan_text
 from rs3gw.config.core.plan import Change, Plan
 from rs3gw.config.yaml_text import TEXT_CHARS_MAX, read_yaml, write_yaml
 
@@ -95,9 +95,9 @@ class Command(ReportCommand):
 
     def _show(self, plan: Plan, *, is_json: bool) -> None:
         if is_json:
-            self.write_json(shown.told(plan))
+            self.write_json(plan_text.told(plan))
         else:
-            self.stdout.write("\n".join(shown.lines_of(plan)))
+            self.stdout.write("\n".join(plan_text.lines_of(plan)))
 
 
 def _text_of(name: str) -> str:

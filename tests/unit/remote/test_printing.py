@@ -1,9 +1,9 @@
-from rs3gw.remote import showing
+from rs3gw.remote import printing
 
 
 def test_columns_are_as_wide_as_their_widest_cell():
     rows = [{"name": "photos", "usage": {"bytes": 5}}, {"name": "a", "usage": None}]
-    assert list(showing.table(rows, ["name", "usage.bytes"])) == [
+    assert list(printing.table(rows, ["name", "usage.bytes"])) == [
         "NAME    USAGE BYTES",
         "photos  5",
         "a       -",
@@ -11,12 +11,12 @@ def test_columns_are_as_wide_as_their_widest_cell():
 
 
 def test_a_table_without_rows_has_a_head():
-    assert list(showing.table([], ["name"])) == ["NAME"]
+    assert list(printing.table([], ["name"])) == ["NAME"]
 
 
 def test_fields_of_fields_are_indented():
     answer = {"region": "us-east-1", "health": {"nodes": 3}, "ok": True, "notes": ["a", "b"]}
-    assert list(showing.facts(answer)) == [
+    assert list(printing.facts(answer)) == [
         "region  us-east-1",
         "health:",
         "  nodes  3",
@@ -27,7 +27,7 @@ def test_fields_of_fields_are_indented():
 
 def test_a_list_of_objects_is_a_table():
     answer = {"verdict": "ok", "checks": [{"title": "Clock", "found": "0 s behind"}]}
-    assert list(showing.facts(answer)) == [
+    assert list(printing.facts(answer)) == [
         "verdict  ok",
         "checks:",
         "  TITLE  FOUND",
@@ -36,8 +36,8 @@ def test_a_list_of_objects_is_a_table():
 
 
 def test_nothing_from_a_node_steers_the_terminal():
-    assert "\x1b" not in showing.cell("\x1b[2Jgone")
-    assert "\n" not in showing.cell(["a\nb"])
+    assert "\x1b" not in printing.cell("\x1b[2Jgone")
+    assert "\n" not in printing.cell(["a\nb"])
 
 
 def test_a_plan_tells_old_and_new_values():
@@ -52,7 +52,7 @@ def test_a_plan_tells_old_and_new_values():
         ],
         "unnamed": ["rule old"],
     }
-    assert list(showing.plan(answer)) == [
+    assert list(printing.plan(answer)) == [
         "~ change photos in rules",
         "    priority: 1 -> 2",
         "Not named there, and left as it is without --prune: rule old",

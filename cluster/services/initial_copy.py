@@ -10,9 +10,9 @@ from collections.abc import Collection, Mapping
 from django.conf import settings
 
 from cluster import selectors
-from cluster.core.catching_up import Awaited, awaited
 from cluster.core.discovery import copy_sources
 from cluster.core.electorate import joining_from_header, sets_from_header
+from cluster.core.initial_copy import Awaited, awaited
 from cluster.core.node import (
     LABEL_AWAITS,
     LABEL_COUNTED,
@@ -22,7 +22,7 @@ from cluster.core.node import (
     NodeInfo,
 )
 from cluster.selectors import Snapshot
-from cluster.services import hooks, table, telling
+from cluster.services import broadcast, hooks, member_table
 from cluster.services.worker_memory import WorkerMemory
 from rs3gw.common import clock
 
@@ -39,7 +39,7 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
     """
     # Members that know of this node as it is now count no confirmation of its old disk any more,
     # and ask those that it counts. So what they have when they are copied after that is enough.
-    telling.announce()
+    broadcast.announce()
     now = selectors.read()
     own, told = now.own, _ask_members(now)
     member_sets = _member_sets(now, told).union(before)
@@ -83,17 +83,17 @@ def _may_be_confirming(memory: WorkerMemory, member_sets: Collection[frozenset[s
 def _be_counted(memory: WorkerMemory, member_sets: Collection[frozenset[str]]) -> None:
     """Count for majorities from now on, and copy once more what the members have."""
     memory.copied = set()
-    missing = awaited(table.own_record().node_id, member_sets, ())
+    missing = awaited(member_table.own_record().node_id, member_sets, ())
     labels = {LABEL_AWAITS: "" if missing is None else missing.to_label()}
     reason = "is counted from now on"
-    table.change_own(Lifecycle.JOINING, is_member=True, reason=reason, labels=labels)
+    member_table.change_own(Lifecycle.JOINING, is_member=True, reason=reason, labels=labels)
 
 
 def _ask_members(now: Snapshot) -> dict[str, str]:
     """Return which members each peer counts, by node id, of peers that know this node's state."""
     peers = {node.address: node.node_id for node in now.members if not node.is_self}
     question = {"incarnation": now.own.incarnation}
-    answers = telling.post(PATH_HEARTBEAT, dict.fromkeys(peers, question), ASK_SECONDS_MAX)
+    answers = broadcast.post(PATH_HEARTBEAT, dict.fromkeys(peers, question), ASK_SECONDS_MAX)
     found = {}
     for address, answer in answers.items():
         node_id = peers[address]
@@ -136,16 +136,16 @@ def _copy(memory: WorkerMemory, source: NodeInfo) -> None:
 
 def _say_awaited(own: NodeInfo, missing: Awaited | None) -> None:
     """Publish which nodes this one waits for."""
-    row = table.own_row()
+    row = member_table.own_row()
     label = "" if missing is None else missing.to_label()
     if row is None or row.state != Lifecycle.JOINING or row.metadata.get(LABEL_AWAITS) == label:
         return
     if missing is not None:
         logger.warning("this node is not a member yet. %s", missing.to_sentence())
-        labels = table.labels_kept(row, Lifecycle.JOINING, is_member=own.is_member) | {
+        labels = member_table.labels_kept(row, Lifecycle.JOINING, is_member=own.is_member) | {
             LABEL_AWAITS: label
         }
         reason = f"waits for {', '.join(missing.nodes)}"
-        table.change_own(
+        member_table.change_own(
             Lifecycle.JOINING, is_member=own.is_member, reason=reason, labels=labels, is_noted=True
         )

@@ -6,7 +6,7 @@ from datetime import datetime
 from cluster import conf
 from cluster.core.node import Lifecycle, Liveness
 from cluster.models import Node
-from cluster.services import table
+from cluster.services import member_table
 from rs3gw.common import clock
 
 LAST_SEEN_STALE_INTERVALS = 1.5
@@ -22,14 +22,14 @@ def saw(node_id: str, incarnation: int, row: Node | None) -> None:
         return
     now_at = clock.utcnow()
     if row.liveness != Liveness.ALIVE:
-        for _ in range(table.ATTEMPTS_MAX):
+        for _ in range(member_table.ATTEMPTS_MAX):
             fresh = Node.objects.get(node_id=node_id)
             liveness, reason = _as_heard(fresh)
             heard = {"liveness": liveness.value, "last_seen": now_at}
             if fresh.liveness == liveness:
                 touch([node_id])
                 return
-            if table.change(fresh, heard, reason=reason):
+            if member_table.change(fresh, heard, reason=reason):
                 return
     elif _is_last_seen_stale(row, now_at):
         # Usually the worker's own heartbeats keep this fresh and nothing is written here.
@@ -39,7 +39,7 @@ def saw(node_id: str, incarnation: int, row: Node | None) -> None:
 
 def _as_heard(row: Node) -> tuple[Liveness, str]:
     """Return the state of a node that was heard, and why. One that is held back stays suspect."""
-    if table.is_held(row):
+    if member_table.is_held(row):
         return Liveness.SUSPECT, f"was heard, but is unstable: held until {row.held_until:%H:%M:%S}"
     return Liveness.ALIVE, "was heard again"
 

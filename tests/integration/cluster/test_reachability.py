@@ -8,7 +8,8 @@ from cluster.core.membership import MalformedMessage, Status
 from cluster.core.node import Liveness, NodeState
 from cluster.models import Node, PeerView
 from cluster.peer import views
-from cluster.services import ClusterConflict, heard_peers, peer_views
+from cluster.services import last_seen, reachability
+from cluster.services.errors import ClusterConflict
 from tests.unit.cluster.nodes import record
 
 
@@ -49,7 +50,7 @@ def test_a_node_that_fails_again_and_again_is_held_back(seeded, ticker, settings
     Node.objects.filter(node_id="node-2").update(held_until=None)
     ticker.run(5)
     assert row_of("node-2").liveness == Liveness.ALIVE
-    assert heard_peers.LAST_SEEN_STALE_INTERVALS > 1
+    assert last_seen.LAST_SEEN_STALE_INTERVALS > 1
 
 
 def test_a_probe_tells_who_answers(seeded):
@@ -79,7 +80,7 @@ def test_the_view_of_this_node_and_of_others_make_a_matrix(seeded, ticker, admin
         "node-2": True,
         "node-3": False,
     }
-    peer_views.consume("node-3", {"node-1": ["alive", True, 1.5, 1_700_000_000_000]})
+    reachability.consume("node-3", {"node-1": ["alive", True, 1.5, 1_700_000_000_000]})
     found = admin_client.get("/api/cluster/matrix").json()
     assert found["nodes"] == ["node-1", "node-2", "node-3"]
     assert len(found["views"]) == 3
@@ -90,12 +91,12 @@ def test_the_views_of_a_node_that_has_left_are_deleted(seeded, ticker):
     two, _ = seeded("node-2", "node-3")
     ticker.run(10)
     seen = {"node-2": ["alive", True, 1.5, 1_700_000_000_000]}
-    peer_views.consume("node-3", seen)
-    peer_views.consume("node-2", {"node-3": ["alive", True, 1.5, 1_700_000_000_000]})
+    reachability.consume("node-3", seen)
+    reachability.consume("node-2", {"node-3": ["alive", True, 1.5, 1_700_000_000_000]})
     left = record("node-2", two.own.incarnation + 1, status=Status.LEFT)
     views.receive_leave("node-2", {"record": left.to_json()})
     ticker.run(10)
-    peer_views.consume("node-2", {"node-3": ["alive", True, 1.5, 1_700_000_000_000]})
+    reachability.consume("node-2", {"node-3": ["alive", True, 1.5, 1_700_000_000_000]})
 
     assert {(row.observer, row.node_id) for row in PeerView.objects.all()} == {("node-1", "node-3")}
 
@@ -112,13 +113,13 @@ def test_the_views_of_a_node_that_has_left_are_deleted(seeded, ticker):
 )
 def test_a_view_of_another_form_is_not_taken(seeded, section):
     seeded("node-2")
-    peer_views.consume("node-2", section)
+    reachability.consume("node-2", section)
     assert not PeerView.objects.filter(observer="node-2").exists()
 
 
 def test_own_word_about_oneself_comes_from_here_only(seeded):
     seeded("node-2")
-    peer_views.consume("node-1", {"node-2": ["failed", False, 0, 1]})
+    reachability.consume("node-1", {"node-2": ["failed", False, 0, 1]})
     assert not PeerView.objects.filter(observer="node-1", liveness="failed").exists()
 
 

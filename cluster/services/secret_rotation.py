@@ -1,8 +1,8 @@
 """Replaces the secret that members sign with, without interruption.
 
 Any member can create a new one. It is sent to all, encrypted with RS3GW_CLUSTER_SECRET, which stays
-the same. `cluster.core.rotation` decides when a node signs with it and when old ones end; the
-gossip tick applies that.
+the same. `cluster.core.secret_rotation` decides when a node signs with it and when old ones end;
+the gossip tick applies that.
 """
 
 import contextlib
@@ -15,14 +15,14 @@ from dataclasses import asdict, dataclass
 from django.db import IntegrityError, transaction
 
 from cluster import conf, selectors, signing_keys
-from cluster.core import rotation as core
+from cluster.core import secret_rotation as core
 from cluster.core.membership import MalformedMessage
 from cluster.core.node import LABEL_SECRETS, Lifecycle, NodeInfo
-from cluster.core.rotation import ClusterSecret, Use
+from cluster.core.secret_rotation import ClusterSecret, Use
 from cluster.models import ClusterSecret as Row
-from cluster.services import table
+from cluster.services import member_table
+from cluster.services.broadcast import announce, share
 from cluster.services.errors import ClusterConflict, require_enabled
-from cluster.services.telling import announce, share
 from rs3gw.common import clock, identity, secretbox, trail
 
 logger = logging.getLogger(__name__)
@@ -128,7 +128,7 @@ def tick() -> None:
     if row is None or row.state == Lifecycle.LEFT:
         return
     if row.metadata.get(LABEL_SECRETS, "") != conf.keys.label:
-        table.change_own(
+        member_table.change_own(
             Lifecycle(row.state), is_member=row.is_member, reason="uses another cluster secret"
         )
         announce()

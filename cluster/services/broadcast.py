@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from cluster import selectors
 from cluster.core.gossip import GossipMessage
 from cluster.core.membership import MemberRecord
-from cluster.services import removal, table
+from cluster.services import member_table, removal
 from cluster.services.worker_memory import worker_memory
 
 ANSWER_SECONDS_MAX = 1.0
@@ -38,7 +38,7 @@ def tell(path: str, addresses: list[str] | None = None) -> list[str]:
     """POST this node's own record; return the addresses that accepted it."""
     if addresses is None:
         addresses = [node.address for node in selectors.read().members if not node.is_self]
-    body = {"record": table.own_record().to_json()}
+    body = {"record": member_table.own_record().to_json()}
     return list(post(path, dict.fromkeys(addresses, body)))
 
 

@@ -2,12 +2,13 @@
 
 import pytest
 
-from cluster import selectors, services
+from cluster import selectors
 from cluster.core.membership import Status
 from cluster.core.node import Lifecycle, Liveness, NodeState
 from cluster.models import Node, NodeTransition
 from cluster.peer import views
-from cluster.services import table
+from cluster.services import joining, leaving, member_table
+from cluster.services.errors import ClusterConflict
 from rs3gw.common import identity
 from tests.unit.cluster.nodes import record
 
@@ -32,7 +33,7 @@ def replaced(settings, network, copied):
         for peer in peers.values():
             peer.learn(record("node-1", 40, actor=512))
             peer.is_down = peer.node_id in down
-        services.start()
+        joining.start()
         return peers
 
     return make
@@ -158,9 +159,9 @@ def test_nodes_with_new_disks_that_wait_for_each_other_can_be_removed(seeded, ne
     views.receive_gossip("node-2", {"records": [waits.to_json()]})
     assert Node.objects.get(node_id="node-2").liveness == Liveness.ALIVE
 
-    with pytest.raises(services.ClusterConflict, match="Let it leave by itself"):
-        services.remove("node-3")
-    services.remove("node-2", is_forced=True)
+    with pytest.raises(ClusterConflict, match="Let it leave by itself"):
+        leaving.remove("node-3")
+    leaving.remove("node-2", is_forced=True)
 
     assert selectors.member("node-2") is None
 
@@ -169,7 +170,7 @@ def test_a_newcomer_looks_once_more_when_it_is_counted(settings, network, ticker
     settings.RS3GW_CLUSTER_SEED_NODES = ["node-2:9001", "node-3:9001"]
     peers = [network.add(name) for name in ("node-2", "node-3")]
     network.introduce()
-    services.start()
+    joining.start()
 
     ticker.run(1)
 
@@ -185,7 +186,7 @@ def test_a_node_that_is_told_to_join_again_needs_one_member_less(seeded, ticker,
     peers[1].is_down = True
     copied.clear()
 
-    services.join()
+    joining.join()
     ticker.run(3)
 
     assert copied == [("all", "node-2")]
@@ -197,11 +198,11 @@ def test_a_restart_in_the_middle_begins_again(replaced, ticker, copied):
     ticker.run(3)
     before = identity.load()
 
-    services.start()
+    joining.start()
 
     assert identity.load() == before
-    assert table.own_row().metadata["rs3gw.counted"] == "yes"
-    assert "rs3gw.awaits" not in table.own_row().metadata
+    assert member_table.own_row().metadata["rs3gw.counted"] == "yes"
+    assert "rs3gw.awaits" not in member_table.own_row().metadata
     ticker.run(3)
     assert copied == [("all", "node-2")] * 2
     assert own().state is NodeState.JOINING

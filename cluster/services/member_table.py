@@ -58,12 +58,12 @@ def absorb(records: Iterable[MemberRecord]) -> None:
                 "ignored %s: it belongs to the region %s", record.node_id, record.facts.region
             )
         elif record.node_id == own_id:
-            _answer_rumour(record)
+            _refute(record)
         else:
-            _take(record)
+            _merge(record)
 
 
-def _take(heard: MemberRecord) -> None:
+def _merge(heard: MemberRecord) -> None:
     for _ in range(ATTEMPTS_MAX):
         row = Node.objects.filter(node_id=heard.node_id).first()
         if row is None:
@@ -104,7 +104,7 @@ def _create(record: MemberRecord, *, is_self: bool = False, reason: str = "is ne
             _write_history(row, "", label(row), reason, now_at)
     except IntegrityError:
         return False
-    _tell(row, "", shown(row), actor_changed=False)
+    _send_signal(row, "", shown(row), actor_changed=False)
     return True
 
 
@@ -154,7 +154,7 @@ def change(
             _write_history(row, before, after, reason, now_at)
     is_new_disk = actor_before not in {0, row.actor}
     if shown(row) != shown_before or is_new_disk:
-        _tell(row, shown_before, shown(row), actor_changed=is_new_disk)
+        _send_signal(row, shown_before, shown(row), actor_changed=is_new_disk)
     selectors.forget()
     return True
 
@@ -177,7 +177,7 @@ def _write_history(row: Node, old: str, new: str, reason: str, now_at: datetime)
     logger.info("node %s: %s -> %s (%s)", row.node_id, old or "unknown", new, reason)
 
 
-def _tell(row: Node, old: str, new: str, *, actor_changed: bool) -> None:
+def _send_signal(row: Node, old: str, new: str, *, actor_changed: bool) -> None:
     def send() -> None:
         selectors.forget()
         answers = node_state_changed.send_robust(
@@ -218,7 +218,7 @@ def own_row() -> Node | None:
 
 def own_record() -> MemberRecord:
     row = own_row()
-    assert row is not None, "services.start() makes the row"
+    assert row is not None, "joining.start() makes the row"
     return selectors.record_of(row)
 
 
@@ -252,7 +252,7 @@ def change_own(
     """
     for _ in range(ATTEMPTS_MAX):
         row = own_row()
-        assert row is not None, "services.start() makes the row"
+        assert row is not None, "joining.start() makes the row"
         was = Lifecycle(row.state)
         if was != lifecycle and not can_become(was, lifecycle):
             raise ClusterConflict(f"A node that is {was} cannot become {lifecycle}.")
@@ -283,7 +283,7 @@ def labels_kept(row: Node, lifecycle: Lifecycle, *, is_member: bool) -> dict[str
     return {name: row.metadata[name] for name in wanted if name in row.metadata}
 
 
-def _answer_rumour(heard: MemberRecord) -> None:
+def _refute(heard: MemberRecord) -> None:
     """Correct a peer that reports a wrong state of this node."""
     row = own_row()
     if row is None:

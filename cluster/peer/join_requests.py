@@ -11,7 +11,8 @@ from django.views.decorators.http import require_POST
 
 from cluster.core.membership import MalformedMessage
 from cluster.peer.auth import PeerView, problem, signed
-from cluster.services import ClusterConflict, NotNow, token_admission
+from cluster.services import token_admission
+from cluster.services.errors import ClusterConflict, NotNow
 from rs3gw.common import clock, shared
 from rs3gw.common.errors import Rs3gwError
 
