@@ -1,6 +1,7 @@
 """Django application of replication."""
 
 from django.apps import AppConfig
+from django.db.models.signals import post_migrate
 
 
 class ReplicationConfig(AppConfig):
@@ -11,8 +12,10 @@ class ReplicationConfig(AppConfig):
         from replication import job_kinds, receivers
         from replication.jobs import registers
         from replication.regions import applied_registers
+        from replication.repair.anti_entropy import triggers
 
         applied_registers.define_registers()
         registers.define_registers()
         job_kinds.define()
         receivers.connect()
+        post_migrate.connect(triggers.install, sender=self)

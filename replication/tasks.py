@@ -23,7 +23,7 @@ from replication.models import UnconfirmedKey
 from replication.regions.copying import worker
 from replication.regions.insight import canaries, topology
 from replication.repair import eviction, garbage_collection
-from replication.repair.anti_entropy import comparisons, gaps
+from replication.repair.anti_entropy import comparisons, gaps, index_sums
 from replication.repair.healing.worker import heal_round, scrub_round
 from rs3gw.common import clock
 
@@ -112,6 +112,12 @@ def compare(*, by_schedule: bool = False, **_: object) -> bool:
         comparisons.start_by_schedule(random.Random())
     _alone(comparisons.work)
     return not by_schedule and not comparisons.open_comparisons().exists()
+
+
+@shared_task(name="replication.tasks.sum_index", ignore_result=True, time_limit=600)
+def sum_index(**_: object) -> bool:
+    """Add recent changes to the sums of the index; return whether nothing is left to do."""
+    return index_sums.update()
 
 
 @shared_task(name=doorbell.TASK_CANARIES, ignore_result=True, time_limit=600)

@@ -123,6 +123,7 @@ def _schedule() -> dict[str, object]:
             "replication.tasks.close_gaps", "maintain", settings.RS3GW_GAP_CHECK_SECONDS
         ),
         "carry-out-comparisons": _tick("replication.tasks.compare", "maintain", 5.0),
+        "sum-index": _tick("replication.tasks.sum_index", "maintain", 10.0),
         "work-on-jobs": _tick("replication.tasks.work_on_jobs", "maintain", 5.0),
         "canaries": _tick(
             "replication.tasks.send_canaries", "maintain", settings.RS3GW_CANARY_INTERVAL_SECONDS

@@ -1,15 +1,17 @@
 """Digests of an index: small sums that two nodes compare instead of their entries.
 
 An entry is a 64-bit hash. Entries are spread over 1024 leaves by their key, and a leaf is the XOR
-and the number of its entries' hashes. XOR needs no order, so digests can be computed in any order
-and combined. Writes do not update them. A comparison computes them for entries that are older than
-a moment that both nodes have passed.
+and the number of its entries' hashes. XOR needs no order, so digests can be computed in any order.
+Only comparisons with nodes of earlier releases use digests; `repair.core.index_sums`
+has replaced them.
 """
 
 import hashlib
 import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import groupby
+from operator import attrgetter
 from typing import Any
 
 LEAVES = 1024
@@ -38,14 +40,6 @@ class Digest:
         total, count = self.leaves.get(leaf, (0, 0))
         self.leaves[leaf] = (total ^ entry_hash, count + 1)
 
-    def merge(self, other: "Digest") -> "Digest":
-        """Return the digest of all entries of two digests, which must have none in common."""
-        merged = Digest(dict(self.leaves))
-        for leaf, (total, count) in other.leaves.items():
-            known_total, known_count = merged.leaves.get(leaf, (0, 0))
-            merged.leaves[leaf] = (known_total ^ total, known_count + count)
-        return merged
-
     def root(self) -> Leaf:
         """Return one sum over all leaves."""
         total = 0
@@ -71,14 +65,16 @@ def add_entries(digests: Mapping[int, Digest], rows: Iterable[Sequence[Any]]) ->
 
     Args:
         digests: By id of the bucket; entries of other buckets are left out.
-        rows: Bucket id, key, version, writer, sequence number and kind of each entry.
+        rows: The bucket id and the fields of an `Item`, for each entry.
     """
     crc32, blake2b, from_bytes = zlib.crc32, hashlib.blake2b, int.from_bytes
-    for bucket_id, key, version_id, actor, seq, kind in rows:
+    for bucket_id, key, version_id, actor, seq, kind, detail in rows:
         digest = digests.get(bucket_id)
         if digest is None:
             continue
-        text = f"{key}\0{version_id}\0{actor}\0{seq}\0{kind}\0".encode(errors="surrogatepass")
+        text = f"{key}\0{version_id}\0{actor}\0{seq}\0{kind}\0{detail}".encode(
+            errors="surrogatepass"
+        )
         leaf = crc32(key.encode()) % LEAVES
         total, count = digest.leaves.get(leaf, (0, 0))
         found = from_bytes(blake2b(text, digest_size=HASH_BYTES).digest(), "big")
@@ -163,11 +159,12 @@ def compare(
     """
     mine, theirs = set(here), set(there)
     found: list[Difference] = []
-    for key in sorted({item.key for item in mine ^ theirs}):
-        only_here = tuple(sorted(item for item in mine - theirs if item.key == key))
-        only_there = tuple(sorted(item for item in theirs - mine if item.key == key))
-        has_here = any(item.key == key for item in mine & theirs)
-        cause = _cause(only_here, only_there, applied_here, applied_there, is_shared=has_here)
+    shared = {item.key for item in mine & theirs}
+    for key, group in groupby(sorted(mine ^ theirs), attrgetter("key")):
+        items = list(group)
+        only_here = tuple(item for item in items if item in mine)
+        only_there = tuple(item for item in items if item in theirs)
+        cause = _cause(only_here, only_there, applied_here, applied_there, is_shared=key in shared)
         found.append(Difference(key, cause, only_here, only_there))
     return found
 

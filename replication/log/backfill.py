@@ -43,7 +43,7 @@ _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE id > %s ORDER BY id LIMIT %s"
 )
-
+_BY_DOT = f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion WHERE actor = %s AND seq = %s"  # noqa: S608
 _WRITTEN = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion v "  # noqa: S608
     "WHERE id > %s AND ((actor = %s AND seq > %s) OR EXISTS ("
@@ -70,13 +70,7 @@ def encode_written(actor: int, after_seq: int, after_row_id: int) -> bytes:
 
 def encode_dots(dots: Sequence[tuple[int, int]]) -> bytes:
     """Return the entries with these dots that are still here; at most `PAGE_ROWS`."""
-    marks = ", ".join(["(%s, %s)"] * len(dots))
-    statement = (
-        f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608
-        f"WHERE (actor, seq) IN (VALUES {marks})"
-    )
-    numbers = [number for dot in dots for number in dot]
-    return _encode_rows(rows.fetch_all(statement, numbers) if dots else [])
+    return _encode_rows([row for dot in dots for row in rows.fetch_all(_BY_DOT, dot)])
 
 
 def _encode_rows(found: Sequence[rows.Row]) -> bytes:

@@ -12,6 +12,7 @@ from replication.models.healing import (
     ItemKind,
 )
 from replication.models.history import LinkSample, NodeSample, Span, ToldLinks
+from replication.models.index_sums import IndexChange, IndexSum, IndexSumState
 from replication.models.jobs import (
     OPEN_STATES,
     Comparison,
@@ -73,6 +74,9 @@ __all__ = [
     "HoldState",
     "HealingItem",
     "HealingJob",
+    "IndexChange",
+    "IndexSum",
+    "IndexSumState",
     "ItemKind",
     "Job",
     "JobKind",

@@ -156,7 +156,7 @@ class Comparison(DifferingKeys, Job):
         *("keys_repaired", "keys_left", "causes", "sample", "worked_seconds", "last_error"),
     )
     AMOUNTS = ("done", "total")
-    # A large index is read as a whole before the first progress.
+    # With a peer of an earlier release, a single step reads the whole index.
     LEASE_SECONDS = 3600.0
 
     peer = models.CharField(max_length=63)

@@ -8,6 +8,7 @@ under its dot and its key. If no member has it, the row stays, and reading its o
 import contextlib
 import json
 import logging
+import re
 import threading
 from collections.abc import Iterable, Sequence
 from functools import partial
@@ -36,6 +37,7 @@ _KEY_ROWS = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE bucket_id = %s AND key = %s"
 )
+_SURROGATE = re.compile("[\ud800-\udfff]")
 _NAMES = [name.strip('"') for name in rows.ENTRY_COLUMNS.split(", ")]
 
 # When to try each row again that could not be repaired, in monotonic seconds.
@@ -138,13 +140,13 @@ def _lock_key(bucket_id: int, key: str) -> None:
 
 def _damaged_beside(row: rows.Row) -> list[rows.Row]:
     """Return a damaged row and the others of its key: none can be replaced while one is left."""
-    beside = rows.fetch_all(_KEY_ROWS, (row[1], row[2])) if _is_text(row[2]) else []
+    beside = rows.fetch_all(_KEY_ROWS, (row[1], row[2])) if is_text(row[2]) else []
     return [row, *(r for r in beside if r[0] != row[0] and not row_sums.is_sound(r))]
 
 
-def _is_text(value: object) -> bool:
+def is_text(value: object) -> bool:
     """Return whether a value may be a key; bytes that are no text come as surrogates."""
-    return isinstance(value, str) and not any("\ud800" <= sign <= "\udfff" for sign in value)
+    return isinstance(value, str) and not _SURROGATE.search(value)
 
 
 def _ask(known: Sequence[rows.Row]) -> list[Batch]:
@@ -152,7 +154,7 @@ def _ask(known: Sequence[rows.Row]) -> list[Batch]:
     members = [node for node in cluster_selectors.routable() if not node.is_self]
     questions = [(ENTRIES_PATH, {"dots": [[row[4], row[5]] for row in known]})]
     bucket = Bucket.objects.filter(pk=known[0][1]).first()
-    if bucket is not None and _is_text(known[0][2]):
+    if bucket is not None and is_text(known[0][2]):
         asked = {"bucket": bucket.name, "key": known[0][2], "digest": ""}
         questions.append((KEY_PATH, asked))
     batches = []
@@ -199,7 +201,7 @@ def _replace(row_ids: Sequence[int], bucket_id: int, key: str, batches: Iterable
     _lock_key(bucket_id, key)
     # Changes such as tags belong to the dot of a version, not to its row, and stay.
     rows.delete_versions(row_ids, keeps_attributes=True)
-    if _is_text(key):
+    if is_text(key):
         versions.show_latest(bucket_id, key, rows.read_siblings(bucket_id, key))
     for batch in batches:
         backfill.join_page(batch)

@@ -12,7 +12,6 @@ from django.http import HttpRequest, HttpResponse, HttpResponseBase, JsonRespons
 
 from cluster import selectors as cluster_selectors
 from cluster.peer.auth import problem, signed
-from replication.core.digest import LEAVES
 from replication.log import backfill, progress, quorum_reads, selectors
 from replication.log.core.body_placement import says_held
 from replication.log.core.envelope import MalformedBatch, decode_batch
@@ -20,8 +19,8 @@ from replication.log.peer_views import sender_of
 from replication.log.quorum_reads import claims
 from replication.models import DropMark, HealingItem
 from replication.repair import catch_up, index_repair, returned_members
-from replication.repair.anti_entropy import compare
-from replication.repair.anti_entropy.compare import CONTROL, DOTS_AT_ONCE
+from replication.repair.anti_entropy import answers
+from replication.repair.anti_entropy.compare import DOTS_AT_ONCE
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import parse_count
@@ -33,7 +32,15 @@ BATCH_TYPE = "application/x-rs3gw-batch"
 _NUMBER = re.compile(r"[0-9]{1,19}")
 NAMED_MAX = 500
 _SHA256 = re.compile(r"^[0-9a-f]{64}$")
-_UNREADABLE = (MalformedBatch, ValueError, RecursionError, KeyError, TypeError, AttributeError)
+_UNREADABLE = (
+    MalformedBatch,
+    ValueError,
+    OverflowError,
+    RecursionError,
+    KeyError,
+    TypeError,
+    AttributeError,
+)
 View = Callable[[HttpRequest], HttpResponse]
 SignedView = Callable[..., HttpResponseBase]
 
@@ -119,27 +126,10 @@ def _require_current(request: HttpRequest) -> None:
 
 @_for_members
 def digest(request: HttpRequest) -> HttpResponse:
-    """Answer sums of all buckets, of the leaves of one, or the entries of some leaves."""
+    """Answer a question of a node that compares its index with this one."""
     with _reading():
-        question = json.loads(_body(request))
-        through, bucket = int(question["through"]), str(question.get("bucket", ""))
-        leaves = [int(leaf) for leaf in question.get("items", [])][:LEAVES]
-    if bucket == CONTROL:
-        return JsonResponse({"control": compare.control_root(through)})
-    if leaves:
-        items = compare.items(through, bucket, leaves)
-        values = [(i.key, i.version_id, i.actor, i.seq, i.kind, i.detail) for i in items]
-        return JsonResponse({"items": values})
-    found = compare.digests(through, bucket)
-    if question.get("wants_leaves"):
-        return JsonResponse({"leaves": found[bucket].to_json() if bucket in found else {}})
-    roots = {name: found[name].root() for name in found}
-    return JsonResponse(
-        {
-            "control": "" if bucket else compare.control_root(through),
-            "buckets": {name: [f"{total:x}", count] for name, (total, count) in roots.items()},
-        }
-    )
+        question = answers.Question.from_json(json.loads(_body(request)))
+    return JsonResponse(answers.answer(question))
 
 
 @_for_members

@@ -18,8 +18,10 @@ from rs3gw.backup.core.records import ROWS_BYTES, BackupBroken, Writer
 CHUNK_ROWS = 1000
 Model = type[models.Model]
 
-# People log in again.
-_NEVER = frozenset({"sessions.session"})
+# People log in again, and the worker computes the sums of the index anew.
+_NEVER = frozenset(
+    {"sessions.session", *(f"replication.index{name}" for name in ("change", "sum", "sumstate"))}
+)
 # What belongs to objects, or to what this node did with them and with its peers. Without them a
 # restored node is like a new one that knows its people, buckets, regions, rules and keys.
 _WITH_BODIES = frozenset(

@@ -71,7 +71,8 @@ def measure(count):
     """Return the processor time in milliseconds of each kind of work."""
     from django.test import Client
 
-    from replication.repair.anti_entropy import compare
+    from replication.models import IndexChange, IndexSum, IndexSumState
+    from replication.repair.anti_entropy import answers, index_sums
     from rs3gw.common import clock, hlc
 
     client = Client()
@@ -80,13 +81,22 @@ def measure(count):
     some = [("list-type", "2"), ("max-keys", str(PAGE_KEYS)), ("start-after", "photos/2")]
     [page] = _requests("GET", query=some, count=1)
     assert _ask(page).count(b"<Contents>") == PAGE_KEYS, "the page is not full"
+    for model in (IndexChange, IndexSum, IndexSumState):
+        model.objects.all().delete()
+
+    def compute_sums(_):
+        while not index_sums.update():
+            pass
+
+    questions = [answers.Question(through, wants_sections=True)] * REPEATS
     prefix = f"new/{count}/"
     return {
         "PUT of 4 KiB": _busy_ms(_ask, _requests("PUT", prefix, body=BODY)),
         "GET of 4 KiB": _busy_ms(_ask, _requests("GET", prefix)),
         f"LIST of {PAGE_KEYS} keys": _busy_ms(_ask, _requests("GET", query=some)),
         "the overview": _busy_ms(client.get, ["/admin/"] * REPEATS),
-        "comparing the index with a peer's": _busy_ms(compare.digests, [through] * REPEATS),
+        "computing the sums of an old index, once": _busy_ms(compute_sums, [None]),
+        "comparing the index with a peer's": _busy_ms(answers.answer, questions),
     }
 
 

@@ -1,4 +1,5 @@
 """Finding out what two nodes do not share, and repairing it.
 
-`comparisons` are jobs that `compare` indexes. `gaps` fetches changes of a writer that is gone.
+`comparisons` are jobs that `compare` indexes by their `index_sums`.
+`gaps` fetches changes of a writer that is gone.
 """

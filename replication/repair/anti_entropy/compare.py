@@ -1,259 +1,212 @@
-"""Comparing this node's index with another node's, and giving each the entries that it lacks.
+"""Compares this node's index with another node's, and gives each the entries that it lacks.
 
-Entries younger than a margin are left out, and what differs is compared a second time, because
-changes may be on their way. Where both have an entry, conflicts are resolved as for any event.
+The search narrows from sections to spans to keys. Changes may be on their way, so young entries are
+ignored and each difference is checked twice. Repairs resolve conflicts as events do.
 """
 
 import json
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import chain
-from typing import Any
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, TypeVar
 
 from django.conf import settings
-from django.db import connection
-from django.db.models import F, Q
 
 from cluster import transport
 from cluster.core.node import NodeInfo
-from replication.core import digest as core
-from replication.core.digest import (
-    Cause,
-    Difference,
-    Digest,
-    Item,
-    add_entries,
-    digest_from_json,
-    hash_of,
-    leaf_of,
-)
+from replication.core import digest
+from replication.core.digest import Cause, Difference, Item
 from replication.log import backfill
-from replication.log import transport as replication_transport
 from replication.log.core.envelope import decode_batch
+from replication.log.errors import ControlError
 from replication.log.selectors import frontiers
-from replication.models import Comparison, Register
+from replication.log.transport import read_frontiers
+from replication.models import Comparison
 from replication.repair import index_repair
+from replication.repair.anti_entropy import answers
+from replication.repair.anti_entropy.answers import CONTROL, KEYS_MAX, RANGES_MAX, Question
+from replication.repair.core.index_sums import SPAN_ENTRIES, Range, differing
+from replication.repair.index_repair import ENTRIES_PATH
 from rs3gw.common import clock, hlc
-from rs3gw.storage import selectors
-from rs3gw.storage.models import Bucket, ObjectVersion
 
-CHUNK_ROWS = 5000
-_ENTRIES = (
-    "SELECT bucket_id, key, version_id, actor, seq, state FROM storage_objectversion "
-    "WHERE hlc <= %s"
-)
-_ATTRIBUTES = (
-    "SELECT v.bucket_id, v.key, v.version_id, a.actor, a.seq, a.name, a.set_actor, a.set_seq "
-    "FROM storage_versionattribute a "
-    "JOIN storage_objectversion v ON v.actor = a.actor AND v.seq = a.seq "
-    "WHERE a.set_hlc <= %s AND v.hlc <= %s"
-)
+T = TypeVar("T")
 DIGEST_PATH = "/_cluster/digest"
-ENTRIES_PATH = "/_cluster/entries"
 CONTROL_PATH = "/_cluster/registers"
-DIGEST_TIMEOUT_SECONDS = 120.0
-LEAVES_AT_ONCE = 32
+TIMEOUT_SECONDS = 120.0
 DOTS_AT_ONCE = 200
+SUSPECTS_AT_ONCE = 10_000
 SECOND_LOOK_SECONDS = 1.0
-CONTROL = "registers and buckets"
-
-
-def _buckets(name: str = "") -> dict[int, Bucket]:
-    """Return the buckets that are compared, by row id; aliases are part of another bucket."""
-    found = Bucket.objects.filter(state__in=selectors.SERVED_STATES, alias_of=None)
-    return {bucket.pk: bucket for bucket in (found.filter(name=name) if name else found)}
-
-
-def digests(through_hlc: int, bucket: str = "") -> dict[str, Digest]:
-    """Return the digest of each bucket by name, without entries younger than `through_hlc`."""
-    buckets = _buckets(bucket)
-    found = {bucket_id: Digest() for bucket_id in buckets}
-    statement, parameters = _ENTRIES, [through_hlc]
-    if bucket:
-        statement += f" AND bucket_id IN ({', '.join(['%s'] * len(buckets)) or 'NULL'})"
-        parameters += buckets
-    with connection.chunked_cursor() as cursor:
-        cursor.execute(statement, parameters)
-        while rows := cursor.fetchmany(CHUNK_ROWS):
-            add_entries(found, rows)
-    for bucket_id, item in _changes(through_hlc, found):
-        found[bucket_id].add(leaf_of(item.key), item.hash())
-    return {row.name: found[bucket_id] for bucket_id, row in buckets.items()}
-
-
-def items(through_hlc: int, bucket: str, leaves: Iterable[int]) -> list[Item]:
-    """Return the entries of some leaves of a bucket, without those younger than `through_hlc`."""
-    wanted = set(leaves)
-    only = _buckets(bucket)
-    found = chain(_items(through_hlc, only), _changes(through_hlc, only))
-    return sorted(item for _, item in found if leaf_of(item.key) in wanted)
-
-
-def _items(through_hlc: int, only: Collection[int]) -> Iterator[tuple[int, Item]]:
-    versions = ObjectVersion.objects.filter(hlc__lte=through_hlc, bucket__in=list(only))
-    rows = versions.values_list("bucket_id", "key", "version_id", "actor", "seq", "state")
-    for bucket_id, key, version_id, actor, seq, state in rows.iterator(chunk_size=CHUNK_ROWS):
-        yield bucket_id, Item(key, version_id, actor, seq, state)
-
-
-def _changes(through_hlc: int, only: Collection[int]) -> Iterator[tuple[int, Item]]:
-    """Yield changes of versions, such as new tags."""
-    with connection.cursor() as cursor:
-        cursor.execute(_ATTRIBUTES, (through_hlc, through_hlc))
-        while found := cursor.fetchmany(CHUNK_ROWS):
-            for bucket_id, key, version_id, actor, seq, name, set_actor, set_seq in found:
-                if bucket_id in only:
-                    detail = f"{name} {set_actor}.{set_seq}"
-                    yield bucket_id, Item(key, version_id, actor, seq, "attribute", detail)
-
-
-def control_root(through_hlc: int) -> str:
-    """Return one sum of this node's registers, and of the buckets that exist."""
-    total = 0
-    registers = Register.objects.filter(hlc__lte=through_hlc)
-    for row in registers.values_list("scope", "name", "actor", "seq", "is_deleted").iterator():
-        total ^= hash_of(*row)
-    lives = Bucket.objects.filter(create_hlc__lte=through_hlc)
-    unseen = Q(delete_hlc__gt=through_hlc)
-    for incarnation, ended in lives.exclude(unseen).values_list("incarnation", F("delete_hlc")):
-        total ^= hash_of(incarnation, ended or 0)
-    return f"{total:x}"
+SUMS_WAIT_SECONDS_MAX = 1800.0
 
 
 def compare_with(
     node: NodeInfo, job: Comparison, repairs_max: int, progress: Callable[[], None]
 ) -> None:
-    """Compare this node's index with another node's, and write into the job what is found.
+    """Compare this node's index with another node's, and write the findings into the job.
 
-    `progress` is called before each bucket and may raise to end early. Registers are compared only
+    `progress` is called before each step and may raise to end early. Registers are compared only
     together with all buckets.
 
     Raises:
         PeerError: The node stopped answering; what was repaired stays repaired.
+        ControlError: One of the nodes is still computing its sums.
     """
-    client = transport.client(node)
-    margin_ms = int(settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000)
-    through = hlc.pack(clock.now_ms() - margin_ms)
-    theirs = _ask(client, {"through": through, "bucket": job.bucket})
-    if not job.bucket:
-        job.is_control_equal = _compare_control(client, theirs, through, repairs=repairs_max > 0)
-    own = digests(through, job.bucket)
-    roots = {
-        name: (int(total, 16), int(count)) for name, (total, count) in theirs["buckets"].items()
-    }
-    names = sorted(own.keys() | roots.keys())
-    job.total = len(names)
-    for done, name in enumerate(names):
-        job.done = done
-        progress()
-        mine = own.get(name, Digest())
-        if mine.root() != roots.get(name, Digest().root()):
-            _compare_bucket(client, name, mine, through, job, repairs_max)
-    job.done = len(names)
+    _Comparer(transport.client(node), job, repairs_max, progress).run()
 
 
-def _pause() -> None:
-    """Let changes that are on their way arrive before the second look."""
-    clock.sleep(SECOND_LOOK_SECONDS)
+class _Comparer:
+    def __init__(
+        self,
+        client: transport.PeerClient,
+        job: Comparison,
+        repairs_max: int,
+        progress: Callable[[], None],
+    ) -> None:
+        self._client, self._job = client, job
+        self._repairs_max, self._progress = repairs_max, progress
+        self._through = hlc.pack(clock.now_ms() - int(settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000))
+        self._done_spans: set[Range] = set()
+
+    def run(self) -> None:
+        job = self._job
+        if not job.bucket:
+            job.is_control_equal = self._compare_control()
+        job.done, job.total = 0, len(answers.compared_buckets(job.bucket))
+        sections = self._differing_sections()
+        if sections is None:
+            self._compare_leaves()
+        else:
+            self._compare_sections(sections)
+        job.done = job.total
+
+    def _request(self, method: str, path: str, body: bytes = b"") -> bytes:
+        return self._client.request(method, path, body=body, timeout_seconds=TIMEOUT_SECONDS).body
+
+    def _ask_both(self, **fields: Any) -> tuple[Any, Any]:
+        """Return this node's answer to a question, and the other node's."""
+        self._progress()
+        fields["through"] = self._through
+        there = json.loads(self._request("POST", DIGEST_PATH, json.dumps(fields).encode()))
+        return answers.answer(Question(**fields)), there
+
+    def _compare_control(self) -> bool:
+        """Return whether registers and buckets are the same, after a repair if one is allowed."""
+        here, there = self._ask_both(bucket=CONTROL)
+        if here != there:
+            clock.sleep(SECOND_LOOK_SECONDS)
+            here, there = self._ask_both(bucket=CONTROL)
+        if here != there and self._repairs_max:
+            backfill.join_control(json.loads(self._request("GET", CONTROL_PATH)))
+            self._request("PUT", CONTROL_PATH, json.dumps(backfill.control_snapshot()).encode())
+            here, there = self._ask_both(bucket=CONTROL)
+        return bool(here == there)
+
+    def _differing_sections(self) -> list[Range] | None:
+        """Wait until both nodes have sums, and compare them; None for a peer that keeps none."""
+        ends_at = clock.monotonic() + SUMS_WAIT_SECONDS_MAX
+        while True:
+            # An earlier release sees only `bucket`, and answers that without reading its index.
+            here, there = self._ask_both(bucket=CONTROL, wants_sections=True)
+            self._job.last_error = ""
+            if "sums" not in there:
+                return None
+            if here["sums"] is not None and there["sums"] is not None:
+                return differing(here["sums"], there["sums"])
+            node = "This node" if here["sums"] is None else self._job.peer
+            self._job.last_error = f"{node} is still computing the sums of its index."
+            if clock.monotonic() >= ends_at:
+                raise ControlError(f"{self._job.last_error} Compare again later.")
+            clock.sleep(SECOND_LOOK_SECONDS)
+
+    def _compare_sections(self, sections: Sequence[Range]) -> None:
+        for number, some in enumerate(_chunks(sections, RANGES_MAX)):
+            self._job.done = self._job.total * number * RANGES_MAX // len(sections)
+            spans = self._differing_spans(some)
+            if len(spans) > RANGES_MAX:
+                # Under load most of them differ only by changes that are on their way.
+                clock.sleep(SECOND_LOOK_SECONDS)
+                spans &= self._differing_spans(some)
+            self._compare_spans(sorted(spans))
+
+    def _differing_spans(self, sections: Sequence[Range]) -> set[Range]:
+        here, there = self._ask_both(sections=sections)
+        return set(differing(here["sums"], there["sums"]))
+
+    def _compare_spans(self, spans: Sequence[Range]) -> None:
+        suspects: dict[str, set[str]] = defaultdict(set)
+        read: list[Range] = []
+        for some in _chunks(spans, RANGES_MAX):
+            here, there = self._ask_both(bucket=self._job.bucket, spans=some)
+            for bucket, key, *_ in set(here["items"]) ^ set(map(tuple, there["items"])):
+                suspects[bucket].add(key)
+            read += some
+            if some[-1] == spans[-1] or sum(map(len, suspects.values())) >= SUSPECTS_AT_ONCE:
+                self._settle(
+                    [
+                        {"bucket": bucket, "keys": keys}
+                        for bucket in sorted(suspects)
+                        for keys in _chunks(sorted(suspects[bucket]), KEYS_MAX)
+                    ]
+                )
+                self._done_spans.update(read)
+                suspects.clear()
+                read.clear()
+
+    def _compare_leaves(self) -> None:
+        """Compare with a node of an earlier release. Both nodes read their whole index."""
+        here, there = (found["buckets"] for found in self._ask_both(bucket=self._job.bucket))
+        names = sorted(here.keys() | there.keys())
+        self._job.total = len(names)
+        for done, name in enumerate(names):
+            self._job.done = done
+            if here.get(name) != there.get(name):
+                both = self._ask_both(bucket=name, wants_leaves=True)
+                own, theirs = (digest.digest_from_json(found["leaves"]) for found in both)
+                leaves = _chunks(own.differing(theirs), RANGES_MAX)
+                self._settle([{"bucket": name, "items": some} for some in leaves])
+
+    def _settle(self, questions: Iterable[Mapping[str, Any]]) -> None:
+        """Ask for entries twice; count and repair the keys that differ the same way both times."""
+        job = self._job
+        first_look = [(asked, found) for asked in questions if (found := self._differences(asked))]
+        if first_look:
+            clock.sleep(SECOND_LOOK_SECONDS)
+        for question, first in first_look:
+            lasting = sorted(first & self._differences(question), key=lambda one: one.key)
+            for difference in lasting:
+                job.note_difference(difference.cause, question["bucket"], difference.key)
+            chosen = lasting[: max(0, self._repairs_max - job.keys_repaired)]
+            for some in _chunks(chosen, DOTS_AT_ONCE):
+                self._repair(some)
+            job.keys_in_flight += len(first) - len(lasting)
+            job.keys_differing += len(lasting)
+            job.keys_repaired += len(chosen)
+            job.keys_left += len(lasting) - len(chosen)
+
+    def _differences(self, question: Mapping[str, Any]) -> set[Difference]:
+        """Return differing keys, except forgotten deletes and keys that an earlier span showed."""
+        applied_there, applied_here = read_frontiers(self._client), frontiers()
+        here, there = ([Item(*row) for row in one["items"]] for one in self._ask_both(**question))
+        found = digest.compare(here, there, applied_here=applied_here, applied_there=applied_there)
+        return {
+            one
+            for one in found
+            if one.cause != Cause.COLLECTED
+            and self._done_spans.isdisjoint(
+                (item.actor, item.seq // SPAN_ENTRIES) for item in one.only_here + one.only_there
+            )
+        }
+
+    def _repair(self, differences: Sequence[Difference]) -> None:
+        wanted = sorted({(item.actor, item.seq) for one in differences for item in one.only_there})
+        # This node may have the entry in a damaged row, under another key.
+        index_repair.look_at(wanted)
+        for dots in _chunks(wanted, DOTS_AT_ONCE):
+            batch = self._request("POST", ENTRIES_PATH, json.dumps({"dots": dots}).encode())
+            index_repair.join(decode_batch(batch))
+        lacking = sorted({(item.actor, item.seq) for one in differences for item in one.only_here})
+        for dots in _chunks(lacking, DOTS_AT_ONCE):
+            self._request("PUT", ENTRIES_PATH, backfill.encode_dots(dots))
 
 
-def _ask(client: transport.PeerClient, question: Mapping[str, object]) -> Any:
-    response = client.request(
-        "POST",
-        DIGEST_PATH,
-        body=json.dumps(question).encode(),
-        timeout_seconds=DIGEST_TIMEOUT_SECONDS,
-    )
-    return json.loads(response.body)
-
-
-def _compare_control(
-    client: transport.PeerClient, theirs: Any, through: int, *, repairs: bool
-) -> bool:
-    """Return whether registers and buckets are the same, after a repair if one is allowed."""
-    if theirs["control"] == control_root(through):
-        return True
-    _pause()
-    theirs = _ask(client, {"through": through, "bucket": CONTROL})
-    if theirs["control"] != control_root(through) and repairs:
-        response = client.request("GET", CONTROL_PATH, timeout_seconds=DIGEST_TIMEOUT_SECONDS)
-        backfill.join_control(json.loads(response.body))
-        body = json.dumps(backfill.control_snapshot()).encode()
-        client.request("PUT", CONTROL_PATH, body=body, timeout_seconds=DIGEST_TIMEOUT_SECONDS)
-        theirs = _ask(client, {"through": through, "bucket": CONTROL})
-    return bool(theirs["control"] == control_root(through))
-
-
-def _compare_bucket(
-    client: transport.PeerClient,
-    bucket: str,
-    mine: Digest,
-    through: int,
-    job: Comparison,
-    repairs_max: int,
-) -> None:
-    theirs = digest_from_json(
-        _ask(client, {"through": through, "bucket": bucket, "wants_leaves": True})["leaves"]
-    )
-    first = _differences(client, bucket, mine.differing(theirs), through)
-    if not first:
-        return
-    _pause()
-    again = sorted({core.leaf_of(difference.key) for difference in first})
-    stayed = {difference.key: difference for difference in first}
-    found = [
-        difference
-        for difference in _differences(client, bucket, again, through)
-        if stayed.get(difference.key) == difference
-    ]
-    for difference in found:
-        job.note_difference(difference.cause, bucket, difference.key)
-    chosen = found[: max(0, repairs_max - job.keys_repaired)]
-    for start in range(0, len(chosen), DOTS_AT_ONCE):
-        _repair(client, chosen[start : start + DOTS_AT_ONCE])
-    job.keys_in_flight += len(first) - len(found)
-    job.keys_differing += len(found)
-    job.keys_repaired += len(chosen)
-    job.keys_left += len(found) - len(chosen)
-
-
-def _differences(
-    client: transport.PeerClient, bucket: str, leaves: Sequence[int], through: int
-) -> list[Difference]:
-    """Return what differs in some leaves, without deletes that one side has forgotten."""
-    applied_there = replication_transport.read_frontiers(client)
-    applied_here = frontiers()
-    found: list[Difference] = []
-    for start in range(0, len(leaves), LEAVES_AT_ONCE):
-        some = list(leaves[start : start + LEAVES_AT_ONCE])
-        theirs = _ask(client, {"through": through, "bucket": bucket, "items": some})["items"]
-        found += core.compare(
-            items(through, bucket, some),
-            [Item(*item) for item in theirs],
-            applied_here=applied_here,
-            applied_there=applied_there,
-        )
-    return [difference for difference in found if difference.cause != Cause.COLLECTED]
-
-
-def _repair(client: transport.PeerClient, differences: Sequence[Difference]) -> None:
-    wanted = _dots(item for difference in differences for item in difference.only_there)
-    # This node may have the entry in a damaged row, under another key.
-    index_repair.look_at(wanted)
-    for start in range(0, len(wanted), DOTS_AT_ONCE):
-        body = json.dumps({"dots": wanted[start : start + DOTS_AT_ONCE]}).encode()
-        response = client.request(
-            "POST", ENTRIES_PATH, body=body, timeout_seconds=DIGEST_TIMEOUT_SECONDS
-        )
-        index_repair.join(decode_batch(response.body))
-    lacking = _dots(item for difference in differences for item in difference.only_here)
-    for start in range(0, len(lacking), DOTS_AT_ONCE):
-        client.request(
-            "PUT",
-            ENTRIES_PATH,
-            body=backfill.encode_dots(lacking[start : start + DOTS_AT_ONCE]),
-            timeout_seconds=DIGEST_TIMEOUT_SECONDS,
-        )
-
-
-def _dots(items: Iterable[Item]) -> list[tuple[int, int]]:
-    return sorted({(item.actor, item.seq) for item in items})
+def _chunks(values: Sequence[T], size: int) -> Iterator[Sequence[T]]:
+    return (values[start : start + size] for start in range(0, len(values), size))

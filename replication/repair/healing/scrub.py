@@ -17,6 +17,7 @@ from replication.log.bodies import note_damage
 from replication.log.core.body_placement import rest_seconds
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair import index_repair
+from replication.repair.anti_entropy import index_sums
 from replication.repair.healing import peers, transfers
 from rs3gw.common import clock
 from rs3gw.storage import body_upkeep, collector, commit, row_sums, rows
@@ -28,6 +29,7 @@ logger = logging.getLogger(__name__)
 FILES = "file:"
 SMALL = "small:"
 ENTRIES = "entries:"
+SUMS = "sums:"
 SMALL_AT_ONCE = 200
 ASIDE_KEPT_SECONDS = 30 * 86_400
 
@@ -51,9 +53,10 @@ def read_all(turn: Turn[HealingJob], *, tranquility: float | None = None) -> Non
     bodies, size_bytes = job.done_bodies, job.done_bytes
     try:
         is_done = (
-            (job.cursor.startswith((SMALL, ENTRIES)) or _read_files(turn, pause))
-            and (job.cursor.startswith(ENTRIES) or _read_small(turn, pause))
-            and _read_index(turn, pause)
+            (job.cursor.startswith((SMALL, ENTRIES, SUMS)) or _read_files(turn, pause))
+            and (job.cursor.startswith((ENTRIES, SUMS)) or _read_small(turn, pause))
+            and (job.cursor.startswith(SUMS) or _read_index(turn, pause))
+            and _recount_sums(turn, pause)
         )
     finally:
         transfers.count("scrubbed", job.done_bodies - bodies, job.done_bytes - size_bytes)
@@ -91,11 +94,25 @@ def _read_index(turn: Turn[HealingJob], tranquility: float) -> bool:
         began_at = clock.monotonic()
         last, damaged = row_sums.look_through(int(turn.job.cursor.removeprefix(ENTRIES) or 0))
         if not last:
+            turn.job.cursor = f"{SUMS}0:0"
             return True
         if damaged:
             index_repair.mend_noted(*damaged)
             turn.job.damaged_bodies += len(damaged)
         turn.job.cursor = f"{ENTRIES}{last}"
+        turn.rest(rest_seconds(clock.monotonic() - began_at, tranquility))
+    return False
+
+
+def _recount_sums(turn: Turn[HealingJob], tranquility: float) -> bool:
+    """Recount the sums of the index, so that comparisons see rows that the disk has lost."""
+    while turn.goes_on():
+        began_at = clock.monotonic()
+        actor, span = map(int, turn.job.cursor.removeprefix(SUMS).split(":"))
+        following, _ = index_sums.recount((actor, span))
+        if following is None:
+            return True
+        turn.job.cursor = f"{SUMS}{following[0]}:{following[1]}"
         turn.rest(rest_seconds(clock.monotonic() - began_at, tranquility))
     return False
 

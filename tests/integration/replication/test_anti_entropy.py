@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 from django.core.management import CommandError, call_command
+from django.db import connection
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
@@ -21,10 +22,20 @@ from replication.log import transport as replication_transport
 from replication.log.core.envelope import decode_batch
 from replication.log.errors import ControlError
 from replication.log.selectors import frontiers
-from replication.models import AppliedActor, Comparison, Register, RegisterRevision
+from replication.models import (
+    AppliedActor,
+    Comparison,
+    IndexChange,
+    IndexSum,
+    IndexSumState,
+    Register,
+    RegisterRevision,
+)
 from replication.regions.core.rewriting import taken_away
 from replication.repair import peer_views
-from replication.repair.anti_entropy import compare, comparisons, gaps
+from replication.repair.anti_entropy import answers, compare, comparisons, gaps, index_sums
+from replication.repair.healing import scrub
+from replication.repair.healing.worker import start_scrub
 from rs3gw.common import clock, identity
 from rs3gw.storage import blobs, clock_shards, selectors
 from rs3gw.storage.core.attributes import TAGGING
@@ -34,7 +45,10 @@ from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion, VersionAttri
 from rs3gw.storage.versions import merge_copy
 
 TABLES = (Bucket, Register, RegisterRevision, ObjectVersion, VersionAttribute, AppliedActor)
+SUMS = (IndexChange, IndexSum, IndexSumState)
 LOST_WRITER = 4096
+OLD_FIELDS = ("through", "bucket", "items", "wants_leaves")
+with_either_release = pytest.mark.parametrize("peer", ["current", "earlier"], indirect=True)
 
 
 @pytest.fixture
@@ -48,7 +62,9 @@ def node(db, settings, monkeypatch):
 class PeerState:
     """The other node: rows that stand in the tables only while it is asked."""
 
-    def __init__(self):
+    def __init__(self, release):
+        self.release = release
+        self.items_sent = 0
         self.rows = capture()
         self.frontiers = {str(actor): seq for actor, seq in frontiers().items()}
         self.highest = {}
@@ -56,13 +72,19 @@ class PeerState:
 
     def request(self, method, path, *, body=b"", **_):
         self.requests.append((method, path))
-        here = capture()
+        if self.release == "earlier" and path == "/_cluster/digest":
+            body = json.dumps({k: v for k, v in json.loads(body).items() if k in OLD_FIELDS})
+        here, sums = capture(), capture(SUMS)
         put_in_place(self.rows)
+        IndexSumState.objects.all().delete()
         try:
             answer = self._answer(method, path, body)
             self.rows = capture()
         finally:
             put_in_place(here)
+            put_in_place(sums)
+        if path == "/_cluster/digest":
+            self.items_sent += len(json.loads(answer.content).get("items", ()))
         return cluster_transport.PeerResponse(answer.status_code, answer.headers, answer.content)
 
     def _answer(self, method, path, body):
@@ -90,14 +112,14 @@ class Request:
         self.GET = dict(pair.split("=") for pair in query.split("&") if pair)
 
 
-def capture():
-    return {model: list(model.objects.order_by("pk")) for model in TABLES}
+def capture(tables=TABLES):
+    return {model: list(model.objects.order_by("pk")) for model in tables}
 
 
 def put_in_place(rows):
-    for model in reversed(TABLES):
+    for model in reversed(rows):
         model.objects.all().delete()
-    for model in TABLES:
+    for model in rows:
         model.objects.bulk_create(rows[model])
 
 
@@ -110,9 +132,9 @@ def bucket(node):
 
 
 @pytest.fixture
-def peer(bucket, monkeypatch):
+def peer(bucket, monkeypatch, request):
     """A peer that holds the same as this node now."""
-    state = PeerState()
+    state = PeerState(getattr(request, "param", "current"))
     told = NodeInfo(
         node_id="east-2", address="127.0.0.2:9", state=NodeState.ACTIVE, last_seen=clock.utcnow()
     )
@@ -129,6 +151,15 @@ def put(bucket, key, text):
     return object_writes.put_object(bucket=bucket, key=key, body=body, headers=ObjectHeaders())
 
 
+def add_rows(count, step):
+    """Copy an entry under other keys, with sequence numbers that lie `step` apart."""
+    row = ObjectVersion.objects.first()
+    for number in range(count):
+        row.pk, row.entry_sum, row.key = None, None, f"row-{number}"
+        row.actor, row.seq = LOST_WRITER, 1 + number * step
+        row.save()
+
+
 def look(peer, repairs_max=1000, **options):
     job = Comparison(peer="east-2", state="done", **options)
     compare.compare_with(cluster_selectors.member("east-2"), job, repairs_max, lambda: None)
@@ -140,6 +171,7 @@ def text_of(bucket, key):
     return None if found is None else b"".join(bodies.open_body(found)).decode()
 
 
+@with_either_release
 def test_nodes_that_hold_the_same_are_equal(peer):
     report = look(peer)
     assert report.is_equal
@@ -147,6 +179,7 @@ def test_nodes_that_hold_the_same_are_equal(peer):
     assert ("POST", "/_cluster/digest") in peer.requests
 
 
+@with_either_release
 def test_a_row_that_was_lost_here_is_found_and_taken_back(bucket, peer):
     ObjectVersion.objects.filter(key="k3").delete()
     report = look(peer, repairs_max=0)
@@ -158,6 +191,7 @@ def test_a_row_that_was_lost_here_is_found_and_taken_back(bucket, peer):
     assert look(peer).is_equal
 
 
+@with_either_release
 def test_what_the_peer_lacks_is_given_to_it(bucket, peer):
     put(bucket, "new", "only here")
     put(bucket, "k1", "changed here")
@@ -171,6 +205,59 @@ def test_what_the_peer_lacks_is_given_to_it(bucket, peer):
     assert report.is_control_equal
     assert look(peer).is_equal
     assert capture_keys(peer.rows) == capture_keys(capture())
+
+
+def test_only_entries_near_a_difference_are_read(bucket, peer):
+    add_rows(50, step=10_000)
+    peer.rows = capture()
+    assert look(peer).is_equal
+    assert peer.items_sent == 0
+    ObjectVersion.objects.filter(key="row-30").delete()
+    assert look(peer, bucket="another").is_equal
+    assert look(peer, bucket="photos").keys_repaired == 1
+    assert peer.items_sent == 3
+
+
+def test_a_key_that_differs_in_several_spans_counts_once(bucket, peer, monkeypatch):
+    monkeypatch.setattr(compare, "RANGES_MAX", 1)
+    add_rows(3, step=200_000)
+    peer.rows = capture()
+    for number in range(3):
+        put(bucket, f"row-{number}", "newer")
+    assert look(peer, repairs_max=0).causes == {"concurrent": 3}
+
+
+@pytest.mark.parametrize(
+    "damage", ["DELETE FROM {}", "UPDATE {} SET key = 'k8'", "UPDATE {} SET state = 'livd'"]
+)
+def test_damage_that_no_trigger_saw_is_found(bucket, peer, damage, caplog):
+    assert look(peer).is_equal
+    with connection.cursor() as cursor:
+        cursor.execute(damage.format("storage_objectversion") + " WHERE key = 'k3'")
+    IndexChange.objects.all().delete()
+    assert "k3" in [found["key"] for found in look(peer, repairs_max=0).sample]
+    assert "did not match their sums" in caplog.text
+
+
+@pytest.mark.parametrize("by_scrub", [False, True])
+def test_a_large_index_is_recounted_in_parts(bucket, peer, monkeypatch, by_scrub):
+    monkeypatch.setattr(index_sums, "RECOUNT_ROWS", 2)
+    monkeypatch.setattr(index_sums, "COMPARISON_ROWS", 2)
+    add_rows(9, step=1000)
+    peer.rows = capture()
+    assert look(peer).is_equal
+    ObjectVersion.objects.filter(key="row-7").delete()
+    IndexChange.objects.all().delete()
+    if by_scrub:
+        scrub.read_all(Turn.take(start_scrub("test")), tranquility=0)
+    assert [look(peer).keys_repaired for _ in range(3)] == ([1, 0, 0] if by_scrub else [0, 0, 1])
+
+
+def test_a_comparison_says_that_sums_are_missing(bucket, peer, monkeypatch):
+    monkeypatch.setattr(index_sums, "TURN_SECONDS", 0)
+    monkeypatch.setattr(compare, "SUMS_WAIT_SECONDS_MAX", 0)
+    with pytest.raises(ControlError, match="This node is still computing the sums"):
+        look(peer)
 
 
 def capture_keys(rows):
@@ -199,6 +286,7 @@ def test_of_what_rules_took_away_and_brought_back_both_keep_the_last(bucket, pee
     assert text_of(bucket, "k3") == "text 3"
 
 
+@with_either_release
 def test_deletes_that_the_peer_has_forgotten_are_no_difference(bucket, peer):
     object_writes.delete_object(bucket=bucket, key="k4", version_id="null")
     peer.rows[ObjectVersion] = [r for r in peer.rows[ObjectVersion] if r.key != "k4"]
@@ -206,6 +294,7 @@ def test_deletes_that_the_peer_has_forgotten_are_no_difference(bucket, peer):
     assert look(peer).is_equal
 
 
+@with_either_release
 def test_a_run_repairs_no_more_than_it_may(bucket, peer):
     ObjectVersion.objects.all().delete()
     report = look(peer, repairs_max=2)
@@ -215,7 +304,7 @@ def test_a_run_repairs_no_more_than_it_may(bucket, peer):
 def test_what_arrives_between_two_looks_was_on_its_way(bucket, peer, monkeypatch):
     lost = list(ObjectVersion.objects.filter(key="k3"))
     ObjectVersion.objects.filter(key="k3").delete()
-    monkeypatch.setattr(compare, "_pause", lambda: ObjectVersion.objects.bulk_create(lost))
+    monkeypatch.setattr(clock, "sleep", lambda _: ObjectVersion.objects.bulk_create(lost))
     report = look(peer)
     assert report.is_equal
     assert report.keys_in_flight == 1
@@ -235,19 +324,19 @@ def test_a_run_is_a_row_that_can_be_cancelled(bucket, peer):
         comparisons.start(peer="nobody", author="olga")
 
 
-def test_a_comparison_that_is_paused_ends_before_its_next_bucket_and_begins_again(
+def test_a_comparison_that_is_paused_ends_before_its_next_step_and_begins_again(
     bucket, peer, monkeypatch
 ):
     [run] = comparisons.start(author="olga")
-    digests = compare.digests
+    answer = answers.answer
 
     def pause_meanwhile(*args):
         steering.pause(Comparison.objects.get(), author="olga")
         assert comparisons.under_way() == "indexes are being compared"
-        return digests(*args)
+        return answer(*args)
 
     with monkeypatch.context() as patched:
-        patched.setattr(compare, "digests", pause_meanwhile)
+        patched.setattr(answers, "answer", pause_meanwhile)
         comparisons.work()
     run.refresh_from_db()
     assert (run.state, run.done, comparisons.under_way()) == ("paused", 0, "")
@@ -364,6 +453,8 @@ def test_questions_that_are_none_are_refused(node):
 
     for body in (b"", b"[]", b"{}", b'{"through": "x"}', b'{"through": 1, "items": ["y"]}'):
         is_refused(peer_views.digest, "POST", "", body)
+    for more in ({"spans": [[1, 2**60]]}, {"sections": [[1, 1]] * 33}, {"keys": [1]}, {"spans": 1}):
+        is_refused(peer_views.digest, "POST", "", json.dumps({"through": 1, **more}))
     for body in (b"", b"{}", b'{"dots": [1]}', b'{"dots": [["a", 1]]}'):
         is_refused(peer_views.entries, "POST", "", body)
     is_refused(peer_views.entries, "PUT", "", b"x")
@@ -378,7 +469,6 @@ def test_entries_are_given_with_their_small_bodies(bucket):
         InlineBody.objects.values_list("sha256", flat=True)
     )
     assert decode_batch(backfill.encode_dots([])).events == ()
-    assert len(compare.items(2**62, "photos", range(1024))) == 5
     assert replication_transport.FRONTIER_PATH == "/_cluster/frontier"
 
 

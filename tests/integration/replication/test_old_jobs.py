@@ -1,6 +1,7 @@
 """Jobs that an earlier release has left in the database."""
 
 import pytest
+from django.core.management import call_command
 from django.db import connection
 from django.db.migrations.executor import MigrationExecutor
 
@@ -8,7 +9,6 @@ from replication.models import Comparison, CopyJob, HealingJob
 from rs3gw.common import clock
 
 BEFORE = ("replication", "0014_parts_with_sha256")
-AFTER = ("replication", "0015_one_job_model")
 
 
 def migrate(target):
@@ -36,7 +36,7 @@ def test_jobs_of_release_0_1_are_kept():
             name="backfill:out", kind="backfill", region="west", started_at=now, worked_seconds=3
         )
     finally:
-        migrate(AFTER)
+        call_command("migrate", verbosity=0)
 
     comparison = Comparison.objects.get()
     assert (comparison.state, comparison.changed_by) == ("failed", "olga")

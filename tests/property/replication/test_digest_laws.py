@@ -1,4 +1,4 @@
-"""Digests do not depend on order, can be put together, and tell two states apart."""
+"""Digests do not depend on order, and tell two states apart."""
 
 import random
 
@@ -47,18 +47,12 @@ def test_many_entries_of_some_buckets_are_the_same_as_each_of_them(one, other):
     found = {1: Digest(), 2: Digest()}
     parts = {1: one, 2: other, 3: one}
     rows = [
-        (bucket_id, item.key, item.version_id, item.actor, item.seq, item.kind)
+        (bucket_id, item.key, item.version_id, item.actor, item.seq, item.kind, item.detail)
         for bucket_id, state in parts.items()
         for item in state
     ]
     add_entries(found, rows)
     assert found == {1: digest_of(one), 2: digest_of(other)}
-
-
-@given(states, states)
-def test_digests_of_halves_make_the_digest_of_the_whole(one, other):
-    rest = other - one
-    assert digest_of(one).merge(digest_of(rest)).leaves == digest_of(one | rest).leaves
 
 
 @given(states, states)

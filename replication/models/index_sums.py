@@ -1,0 +1,60 @@
+"""Tables of `replication.repair.anti_entropy.index_sums`. All of them can be computed anew."""
+
+from django.db import models
+
+
+class IndexChange(models.Model):
+    """A row that entered (`sign` 1) or left (-1) the index, and is not in the sums yet.
+
+    Database triggers write these. `bucket_id` is 0 for a changed attribute of a version.
+    """
+
+    sign = models.SmallIntegerField()
+    bucket_id = models.BigIntegerField()
+    actor = models.BigIntegerField()
+    seq = models.BigIntegerField()
+    text = models.TextField()
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return f"{self.sign:+} {self.actor}.{self.seq}"
+
+
+class IndexSum(models.Model):
+    """The sum of the entries in one span of a writer's sequence numbers."""
+
+    actor = models.BigIntegerField()
+    section = models.BigIntegerField()
+    span = models.BigIntegerField()
+    total = models.BigIntegerField()
+
+    class Meta:
+        default_permissions = ()
+        constraints = [
+            models.UniqueConstraint(
+                fields=["actor", "section", "span"], name="replication_one_sum_a_span"
+            ),
+        ]
+
+    def __str__(self) -> str:
+        return f"span {self.span} of {self.actor}"
+
+
+class IndexSumState(models.Model):
+    """The single row that says whether the sums cover the index, and where recounting continues.
+
+    Whoever changes sums replaces `revision`, so that two processes never add the same change.
+    """
+
+    revision = models.CharField(max_length=32, default="")
+    is_complete = models.BooleanField(default=False)
+    next_actor = models.BigIntegerField(default=0)
+    next_span = models.BigIntegerField(default=0)
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return "complete" if self.is_complete else "incomplete"

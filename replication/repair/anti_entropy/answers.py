@@ -1,0 +1,149 @@
+"""Answers the questions of a comparison. The comparing node asks them of itself and of its peer.
+
+Earlier releases keep no sums. They ask for digests and leaves, which read the whole index.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from django.db import connection
+
+from replication.core.digest import LEAVES, Digest, add_entries, hash_of, leaf_of
+from replication.models import Register
+from replication.repair.anti_entropy import index_sums
+from replication.repair.core.index_sums import SPAN_ENTRIES, Range
+from replication.repair.index_repair import is_text
+from rs3gw.common.database import Row, fetch_all
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
+
+# In place of a bucket's name, this asks for `control_root`.
+CONTROL = "registers and buckets"
+RANGES_MAX = 32
+KEYS_MAX = 500
+CHUNK_ROWS = 5000
+# Bucket id and the fields of an `Item`, for entries and for their changed attributes.
+_ITEMS = (
+    "SELECT v.bucket_id, v.key, v.version_id, v.actor, v.seq, v.state, '' "
+    "FROM storage_objectversion v WHERE v.hlc <= %s AND {where} UNION ALL "
+    "SELECT v.bucket_id, v.key, v.version_id, v.actor, v.seq, 'attribute', "
+    "a.name || ' ' || a.set_actor || '.' || a.set_seq FROM storage_objectversion v "
+    "JOIN storage_versionattribute a ON v.actor = a.actor AND v.seq = a.seq "
+    "WHERE v.hlc <= %s AND {where} AND a.set_hlc <= %s"
+)
+_IN_SPAN = "v.actor = %s AND v.seq BETWEEN %s AND %s"
+# By id, or SQLite would take the key from its own index and hide a damaged one in the row.
+_OF_KEYS = "v.id IN (SELECT id FROM storage_objectversion WHERE bucket_id = %s AND key IN ({}))"
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """What a node wants to know; `docs/wire-protocol.md` describes the fields."""
+
+    through: int
+    bucket: str = ""
+    wants_sections: bool = False
+    sections: Sequence[Range] = ()
+    spans: Sequence[Range] = ()
+    keys: Sequence[str] = ()
+    wants_leaves: bool = False
+    items: Sequence[int] = ()
+
+    @classmethod
+    def from_json(cls, value: Mapping[str, Any]) -> "Question":
+        """Read a question; raises `ValueError`, `TypeError` or `KeyError` for a malformed one."""
+        through, keys = int(value["through"]), list(value.get("keys", ()))
+        if abs(through) >= 2**63:
+            raise ValueError("Send a 64-bit number as `through`.")
+        if len(keys) > KEYS_MAX or not all(map(is_text, keys)):
+            raise ValueError(f"Send at most {KEYS_MAX} keys, as text.")
+        return cls(
+            through=through,
+            bucket=str(value.get("bucket", "")),
+            wants_sections=bool(value.get("wants_sections")),
+            sections=_ranges(value.get("sections", ())),
+            spans=_ranges(value.get("spans", ())),
+            keys=keys,
+            wants_leaves=bool(value.get("wants_leaves")),
+            items=[int(leaf) for leaf in value.get("items", ())][:LEAVES],
+        )
+
+
+def _ranges(pairs: Iterable[Sequence[int]]) -> list[Range]:
+    found = [(int(actor), int(number)) for actor, number in pairs]
+    if len(found) > RANGES_MAX or any(max(abs(a), abs(n) * SPAN_ENTRIES) >> 63 for a, n in found):
+        raise ValueError(f"Send at most {RANGES_MAX} pairs of writer and number.")
+    return found
+
+
+def answer(question: Question) -> dict[str, Any]:
+    """Answer a question. Entries younger than its `through` count only in sections and spans."""
+    through = question.through
+    if question.wants_sections:
+        is_ready = index_sums.update(recount_rows=index_sums.COMPARISON_ROWS)
+        return {"sums": index_sums.of_sections() if is_ready else None}
+    if question.sections:
+        return {"sums": index_sums.of_spans(question.sections)}
+    if question.bucket == CONTROL:
+        return {"control": control_root(through)}
+    buckets = compared_buckets(question.bucket)
+    found: list[Row] = []
+    if question.spans:
+        for actor, span in question.spans:
+            first = span * SPAN_ENTRIES
+            found += _items(through, _IN_SPAN, actor, first, first + SPAN_ENTRIES - 1)
+        return {"items": [(buckets[row[0]], *row[1:]) for row in found if row[0] in buckets]}
+    if question.keys:
+        where = _OF_KEYS.format(", ".join(["%s"] * len(question.keys)))
+        for bucket_id in buckets:
+            found += _items(through, where, bucket_id, *question.keys)
+        return {"items": [row[1:] for row in found]}
+    return _answer_by_leaves(question, buckets)
+
+
+def compared_buckets(name: str = "") -> dict[int, str]:
+    """Return the names of all buckets, or of one, by id; aliases are part of another bucket."""
+    found = Bucket.objects.filter(state__in=SERVED_STATES, alias_of=None)
+    return dict((found.filter(name=name) if name else found).values_list("pk", "name"))
+
+
+def control_root(through: int) -> str:
+    """Return one sum of this node's registers, and of the buckets that exist."""
+    total = 0
+    registers = Register.objects.filter(hlc__lte=through)
+    for row in registers.values_list("scope", "name", "actor", "seq", "is_deleted").iterator():
+        total ^= hash_of(*row)
+    buckets = Bucket.objects.filter(create_hlc__lte=through).exclude(delete_hlc__gt=through)
+    for incarnation, deleted in buckets.values_list("incarnation", "delete_hlc"):
+        total ^= hash_of(incarnation, deleted or 0)
+    return f"{total:x}"
+
+
+def _items(through: int, where: str, *values: object) -> list[Row]:
+    """Return some items. One whose key is damaged beyond reading counts as missing."""
+    found = fetch_all(_ITEMS.format(where=where), (*(through, *values) * 2, through))
+    return [row for row in found if is_text(row[1])]
+
+
+def _answer_by_leaves(question: Question, buckets: Mapping[int, str]) -> dict[str, Any]:
+    found = _scan(question, buckets)
+    if leaves := set(question.items):
+        return {"items": [row[1:] for row in found if leaf_of(row[1]) in leaves]}
+    digests = {name: Digest() for name in buckets.values()}
+    add_entries({bucket_id: digests[name] for bucket_id, name in buckets.items()}, found)
+    if question.wants_leaves:
+        return {"leaves": digests.get(question.bucket, Digest()).to_json()}
+    roots = {name: digest.root() for name, digest in digests.items()}
+    return {
+        "control": "" if question.bucket else control_root(question.through),
+        "buckets": {name: [f"{total:x}", count] for name, (total, count) in roots.items()},
+    }
+
+
+def _scan(question: Question, buckets: Mapping[int, str]) -> Iterator[Row]:
+    where = f"v.bucket_id = {min(buckets, default=0)}" if question.bucket else "1 = 1"
+    with connection.chunked_cursor() as cursor:
+        cursor.execute(_ITEMS.format(where=where), [question.through] * 3)
+        while found := cursor.fetchmany(CHUNK_ROWS):
+            yield from (row for row in found if row[0] in buckets)

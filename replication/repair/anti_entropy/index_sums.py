@@ -1,0 +1,190 @@
+"""Keeps sums of the index up to date, so that two nodes can compare without reading their entries.
+
+`triggers` record each change, and `fold` adds the records to the sums. `recount` computes sums from
+the index itself. That gives an old database its sums, and reveals rows that a disk lost or changed.
+"""
+
+import logging
+import uuid
+from collections.abc import Iterable, Mapping, Sequence
+
+from replication.models import IndexSumState
+from replication.repair.anti_entropy.triggers import SOURCES, install
+from replication.repair.core.index_sums import (
+    MODULUS,
+    SECTION_SPANS,
+    SPAN_ENTRIES,
+    Range,
+    runs,
+    sum_by_span,
+)
+from rs3gw.common import clock, stopping
+from rs3gw.common.database import Row, execute_many, fetch_all
+from rs3gw.storage import commit
+from rs3gw.storage.models import Bucket
+
+logger = logging.getLogger(__name__)
+START: Range = (0, 0)
+FOLD_ROWS = 2000
+RECOUNT_ROWS = 10_000
+# Each comparison recounts about this many entries: all of a small index, a part of a large one.
+COMPARISON_ROWS = 100_000
+TURN_SECONDS = 3.0
+_LAST_SPAN = 2**63 // SPAN_ENTRIES - 1
+
+_COLUMNS = "bucket_id, actor, seq, text FROM replication_indexchange"
+_CHANGES = f"SELECT id, sign, {_COLUMNS} ORDER BY id LIMIT %s"
+_DELETE_CHANGES = "DELETE FROM replication_indexchange WHERE id BETWEEN %s AND %s"
+_ADD = (
+    "INSERT INTO replication_indexsum (actor, section, span, total) VALUES (%s, %s, %s, %s) "
+    "ON CONFLICT (actor, section, span) "
+    "DO UPDATE SET total = (replication_indexsum.total + excluded.total) %% %s"
+)
+_DELETE_EMPTY = (
+    "DELETE FROM replication_indexsum WHERE actor = %s AND section = %s AND span = %s AND total = 0"
+)
+_SECTIONS = "SELECT actor, section, SUM(total) FROM replication_indexsum GROUP BY actor, section"
+_SPANS = (
+    "SELECT actor, span, total FROM replication_indexsum "
+    "WHERE actor = %s AND section BETWEEN %s AND %s"
+)
+# The index minus the changes that wait. It is one statement, so it sees both at the same moment.
+_RECOUNT = " UNION ALL ".join(
+    f"{select} WHERE actor = %s AND seq BETWEEN %s AND %s"
+    for select in (
+        *(f"SELECT 1, {source.values('t')} FROM {source.table} t" for source in SOURCES),  # noqa: S608
+        f"SELECT -sign, {_COLUMNS}",
+    )
+)
+_END_OF_STEP = (
+    "SELECT seq FROM storage_objectversion WHERE actor = %s AND seq >= %s "
+    "ORDER BY seq LIMIT 1 OFFSET %s"
+)
+_NEXT_ACTORS = " UNION ALL ".join(
+    f"SELECT MIN(actor) FROM {table} WHERE actor > %s"  # noqa: S608
+    for table in (*(s.table for s in SOURCES), "replication_indexsum", "replication_indexchange")
+)
+
+
+def of_sections() -> list[Row]:
+    """Return (writer, section, sum) of the whole index."""
+    return [(actor, n, int(total) % MODULUS) for actor, n, total in fetch_all(_SECTIONS, ())]
+
+
+def of_spans(sections: Iterable[Range]) -> list[Row]:
+    """Return the current (writer, span, sum) within some sections."""
+    fold()
+    return [row for actor, n in sections for row in fetch_all(_SPANS, (actor, n, n))]
+
+
+def update(*, recount_rows: int = 0) -> bool:
+    """Work on the sums for a few seconds at most; return whether they match the index now.
+
+    Incomplete sums are recounted to the end, complete ones for the next `recount_rows` entries.
+    """
+    if recount_rows:
+        install()
+    if not fold():
+        return False
+    ends_at = clock.monotonic() + TURN_SECONDS
+    state = _state()
+    while (recount_rows > 0 or not state.is_complete) and _has_time(ends_at):
+        position = {"next_actor": state.next_actor, "next_span": state.next_span}
+        following, count = recount((state.next_actor, state.next_span))
+        actor, span = following or START
+        IndexSumState.objects.filter(**position, is_complete=state.is_complete).update(
+            next_actor=actor, next_span=span, is_complete=state.is_complete or not following
+        )
+        recount_rows = recount_rows - count if following else 0
+        state = _state()
+    return state.is_complete
+
+
+def fold() -> bool:
+    """Add recorded changes to the sums, for a few seconds at most; return whether all are added."""
+    ends_at = clock.monotonic() + TURN_SECONDS
+    while _has_time(ends_at):
+        state = _state()
+        found = fetch_all(_CHANGES, (FOLD_ROWS,))
+        changes = [row[1:] for row in found]
+        buckets = _incarnations(changes)
+        if found and not _add(state, sum_by_span(changes, buckets), [row[0] for row in found]):
+            continue
+        # The hash of an entry cannot be computed any more once its bucket's row is gone.
+        for actor, span in {(c[2], c[3] // SPAN_ENTRIES) for c in changes if c[1] not in buckets}:
+            _recount_spans(actor, span, span, warns=False)
+        if len(found) < FOLD_ROWS:
+            return True
+    return False
+
+
+def recount(start: Range) -> tuple[Range | None, int]:
+    """Compute the sums of some spans from the index itself.
+
+    Returns:
+        The span at which to continue, or None at the end, and the number of rows that were read.
+    """
+    actor, first = start
+    end = fetch_all(_END_OF_STEP, (actor, first * SPAN_ENTRIES, RECOUNT_ROWS))
+    last = max(first, end[0][0] // SPAN_ENTRIES) if end else _LAST_SPAN
+    count = _recount_spans(actor, first, last, warns=True)
+    if count is None:
+        return start, 0
+    if last < _LAST_SPAN:
+        return (actor, last + 1), count
+    actors = [a for (a,) in fetch_all(_NEXT_ACTORS, (actor,) * 4) if isinstance(a, int)]
+    return ((min(actors), 0) if actors else None), count
+
+
+def _recount_spans(actor: int, first: int, last: int, *, warns: bool) -> int | None:
+    """Correct sums; return the number of rows read, or None if another process interfered."""
+    state = _state()
+    found = fetch_all(_RECOUNT, (actor, first * SPAN_ENTRIES, (last + 1) * SPAN_ENTRIES - 1) * 3)
+    errors = sum_by_span(found, _incarnations(found))
+    for _, span, total in fetch_all(_SPANS, (actor, first // SECTION_SPANS, last // SECTION_SPANS)):
+        if first <= span <= last:
+            errors[actor, span] = errors.get((actor, span), 0) - total
+    if not any(errors.values()):
+        return len(found) if _state().revision == state.revision else None
+    if not _add(state, errors):
+        return None
+    if warns and state.is_complete:
+        logger.warning(
+            "index entries of writer %s did not match their sums: check the database's disk. "
+            "The next comparison repairs entries that differ from another node's",
+            actor,
+        )
+    return len(found)
+
+
+def _add(
+    state: IndexSumState, amounts: Mapping[Range, int], change_ids: Sequence[int] = ()
+) -> bool:
+    """Add to sums and delete the changes, unless another process has changed sums since `state`."""
+    values = [(a, span // SECTION_SPANS, span, n, MODULUS) for (a, span), n in amounts.items() if n]
+    # On PostgreSQL a gap between ids may be a change that is not committed yet.
+    id_runs = runs(change_ids)
+
+    def write() -> bool:
+        unchanged = IndexSumState.objects.filter(revision=state.revision)
+        if not unchanged.update(revision=uuid.uuid4().hex):
+            return False
+        execute_many(_ADD, values)
+        execute_many(_DELETE_EMPTY, [row[:3] for row in values])
+        execute_many(_DELETE_CHANGES, id_runs)
+        return True
+
+    return commit.run(write)
+
+
+def _incarnations(changes: Iterable[Row]) -> dict[int, str]:
+    buckets = Bucket.objects.filter(pk__in={change[1] for change in changes})
+    return {0: ""} | {pk: found.hex for pk, found in buckets.values_list("pk", "incarnation")}
+
+
+def _state() -> IndexSumState:
+    return IndexSumState.objects.get_or_create(pk=1)[0]
+
+
+def _has_time(ends_at: float) -> bool:
+    return clock.monotonic() < ends_at and not stopping.is_stopping()

@@ -1,0 +1,83 @@
+"""Database triggers that record each change of the index for `index_sums`.
+
+They only append to a table, so writers never wait for each other. They also record what somebody
+changes by hand, and what a process of an earlier release writes during an upgrade.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from django.db import connection, transaction
+
+from replication.models import IndexChange, IndexSumState
+from rs3gw.common.database import fetch_all
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """A table of the index, and the columns that two nodes must agree on beside the dot."""
+
+    table: str
+    columns: tuple[str, ...]
+    has_bucket: bool
+
+    def values(self, row: str) -> str:
+        """Return SQL for bucket id, writer, sequence number and text of the row of that name."""
+        text = " || ' ' || ".join(f"{row}.{column}" for column in self.columns)
+        bucket = f"{row}.bucket_id" if self.has_bucket else "0"
+        # A damaged row may hold anything, and deleting it must still work.
+        numbers = (
+            f"COALESCE(CAST({n} AS bigint), 0)" for n in (bucket, f"{row}.actor", f"{row}.seq")
+        )
+        return f"{', '.join(numbers)}, COALESCE({text}, '')"
+
+
+SOURCES = (
+    Source("storage_objectversion", ("version_id", "state", "key"), has_bucket=True),
+    Source("storage_versionattribute", ("name", "set_actor", "set_seq"), has_bucket=False),
+)
+_EXISTING = {
+    "sqlite": "SELECT name FROM sqlite_master WHERE type = 'trigger'",
+    "postgresql": "SELECT tgname FROM pg_trigger WHERE pg_table_is_visible(tgrelid)",
+}
+_CREATE = {
+    "sqlite": "CREATE TRIGGER IF NOT EXISTS {name} AFTER {event} BEGIN {insert}; END",
+    "postgresql": (
+        "CREATE OR REPLACE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql "
+        "AS $$ BEGIN {insert}; RETURN NULL; END $$; "
+        "CREATE TRIGGER {name} AFTER {event} FOR EACH ROW EXECUTE FUNCTION {name}()"
+    ),
+}
+
+
+def install(**_: object) -> None:
+    """Create missing triggers, and have the sums computed anew if any was missing.
+
+    SQLite drops the triggers of a table that a migration rebuilds. So this runs after `migrate`,
+    and before each comparison.
+    """
+    if IndexChange._meta.db_table not in connection.introspection.table_names():
+        return
+    existing = {name for (name,) in fetch_all(_EXISTING[connection.vendor], ())}
+    for name, statement in _definitions():
+        if name not in existing:
+            with transaction.atomic(), connection.cursor() as cursor:
+                cursor.execute(statement)
+                IndexSumState.objects.all().delete()
+
+
+def _definitions() -> Iterator[tuple[str, str]]:
+    for source in SOURCES:
+        new, old = f"(1, {source.values('NEW')})", f"(-1, {source.values('OLD')})"
+        columns = ", ".join(["actor", "seq", *source.columns, *["bucket_id"] * source.has_bucket])
+        events = {"insert": new, "delete": old, f"update of {columns}": f"{old}, {new}"}
+        for event, rows in events.items():
+            name = f"{source.table}_sum_{event.split()[0]}"
+            insert = (
+                "INSERT INTO replication_indexchange (sign, bucket_id, actor, seq, text) VALUES "
+            )
+            create = _CREATE[connection.vendor]
+            yield (
+                name,
+                create.format(name=name, event=f"{event} ON {source.table}", insert=insert + rows),
+            )
