@@ -91,7 +91,8 @@ def logged(dots: Iterable[tuple[int, int]]) -> frozenset[tuple[int, int]]:
     marks = ", ".join(["(%s, %s)"] * len(wanted))
     statement = (
         "SELECT actor, seq FROM replication_replicationeventrecord "  # noqa: S608
-        f"WHERE (actor, seq) IN (VALUES {marks})"
+        # Without the inner SELECT, SQLite reads the whole log.
+        f"WHERE (actor, seq) IN (SELECT * FROM (VALUES {marks}) AS dots)"
     )
     found = rows.fetch_all(statement, [number for dot in wanted for number in dot])
     return frozenset((int(actor), int(seq)) for actor, seq in found)

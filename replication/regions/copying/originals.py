@@ -95,7 +95,8 @@ def held_dots(dots: Sequence[Dot]) -> set[Dot]:
         marks = ", ".join(["(%s, %s)"] * len(some))
         statement = (
             "SELECT actor, seq FROM storage_objectversion "  # noqa: S608
-            f'WHERE (actor, seq) IN (VALUES {marks}) AND "placing" %% 2 = {HERE}'
+            f"WHERE (actor, seq) IN (SELECT * FROM (VALUES {marks}) AS dots) "
+            f'AND "placing" %% 2 = {HERE}'
         )
         rows_found = rows.fetch_all(statement, [number for dot in some for number in dot])
         found |= {(int(actor), int(seq)) for actor, seq in rows_found}
