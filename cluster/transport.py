@@ -19,7 +19,7 @@ from cluster.core import protocol
 from cluster.core.node import NodeInfo
 from cluster.errors import PeerError, PeerRefused, PeerUnreachable
 from cluster.signals import refused_as_removed
-from rs3gw.common import clock, identity, request_ids
+from rs3gw.common import clock, database, identity, request_ids
 from rs3gw.common.errors import SettingError
 from rs3gw.common.signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
 
@@ -251,6 +251,7 @@ class PeerClient:
         return connection.getresponse()
 
     def _send_head(self, connection: http.client.HTTPConnection, call: _Call) -> None:
+        database.wait_for_sync()
         connection.putrequest(call.method, call.path, skip_accept_encoding=True)
         for name, value in {**call.headers, **self._signature(call)}.items():
             connection.putheader(name, value)

@@ -1,13 +1,18 @@
-"""How many web processes this machine or container has room for."""
+"""How many web processes a machine or container has room for, and on which cores they run."""
 
+import contextlib
 import math
 import os
+import secrets
+import threading
 from pathlib import Path
 
 PROCESSES_MAX = 64
 # All processes together must stay below PostgreSQL's default of 100 connections.
 POSTGRESQL_PROCESSES_MAX = 8
 MEMORY_PER_PROCESS_BYTES = 256 * 2**20
+# Nodes that share a large machine should not all use its first cores.
+_FIRST_CORE = secrets.randbelow(2**16)
 
 
 def default_web_processes(*, has_postgresql: bool) -> int:
@@ -30,3 +35,30 @@ def _group_limit(name: str) -> list[int]:
     except (OSError, ValueError):
         # There is no such file, or it says `max`.
         return []
+
+
+class Affinity:
+    """Keeps the threads of a web process on one core while it answers many requests.
+
+    They take turns at Python's lock, which costs up to twice as much across cores. With few
+    requests the kernel places them, so that large bodies are hashed on all cores.
+    """
+
+    INTERVAL_SECONDS = 0.25
+    BUSY_REQUESTS = 40
+
+    def __init__(self, process: int) -> None:
+        self._all = self._cores = sorted(os.sched_getaffinity(0))
+        self._own = [self._all[(_FIRST_CORE + process) % len(self._all)]]
+        self._answered_count = 0
+
+    def follow(self, answered_count: int) -> None:
+        """Call it every `INTERVAL_SECONDS` with the number of requests so far."""
+        is_busy = answered_count - self._answered_count >= self.BUSY_REQUESTS
+        self._answered_count = answered_count
+        if (cores := self._own if is_busy else self._all) != self._cores:
+            self._cores = cores
+            for thread in threading.enumerate():
+                # The thread has ended, or this service may not choose its cores.
+                with contextlib.suppress(OSError):
+                    os.sched_setaffinity(thread.native_id or 0, cores)

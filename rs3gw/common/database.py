@@ -51,6 +51,20 @@ def release_connections() -> None:
         wrapper.close()
 
 
+def wait_for_sync() -> None:
+    """Wait until all that was read so far survives a loss of power.
+
+    Call it before anything leaves the node or is deleted because of what the database says: SQLite
+    shows commits of the data path a moment before they are synced.
+
+    Raises:
+        OperationalError: The disk fails.
+    """
+    wrapper: Any = _own.wrapper or own_connection()
+    if wrapper.vendor == "sqlite":
+        wrapper.wait_for_sync()
+
+
 def fetch_all(statement: str, parameters: Sequence[Any]) -> list[Row]:
     """Run a query and return its rows.
 
@@ -155,6 +169,7 @@ def _run(
     if wrapper.connection is None:
         wrapper.ensure_connection()
     raw: sqlite3.Connection = wrapper.connection
+    wrapper.has_read = True  # type: ignore[attr-defined]
     # A write by itself has to wait for the lock of all writers.
     if not raw.in_transaction and not statement.startswith("SELECT"):
         return None

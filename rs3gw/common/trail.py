@@ -3,16 +3,14 @@
 Code that changes a value notes it here. Without a gatherer above it that does nothing.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from contextvars import ContextVar, copy_context
+from contextvars import ContextVar
 from dataclasses import dataclass
-from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 CHANGES_MAX = 100
 
-T = TypeVar("T")
 Value = Mapping[str, Any] | None
 
 
@@ -38,11 +36,6 @@ def gathering() -> Iterator[list[Change]]:
         yield changes
     finally:
         _gathered.reset(token)
-
-
-def carried(change: Callable[[], T]) -> Callable[[], T]:
-    """Return a function that works for this request, and notes its changes here, in any thread."""
-    return partial(copy_context().run, change)
 
 
 def note(what: str, name: str, before: Value, after: Value) -> None:

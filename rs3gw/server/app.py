@@ -5,6 +5,7 @@ handler without any: they have their own authentication, and each middleware cos
 whole small request.
 """
 
+import logging
 import re
 from collections.abc import Callable, Iterable
 from functools import lru_cache, partial
@@ -13,18 +14,22 @@ from urllib.parse import unquote_to_bytes
 
 from django.core.handlers.base import BaseHandler
 from django.core.handlers.wsgi import WSGIHandler, WSGIRequest
+from django.db import OperationalError
 from django.http.response import HttpResponseBase, HttpResponseNotFound
 from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
 
 from rs3gw.common import access_log, clock, request_ids
-from rs3gw.common.database import release_connections
+from rs3gw.common.database import own_connection, release_connections
+from rs3gw.s3.core.errors import S3Error, error_xml
 from rs3gw.s3.hosts import bucket_in
 from rs3gw.server.admission import Admission, AdmissionConfig
 from rs3gw.server.protocol import Request, WsgiApp
 
+logger = logging.getLogger(__name__)
 CONTROL_PREFIXES = ("/admin", "/api", "/metrics", "/healthz", "/static")
 _is_control = re.compile(rf"({'|'.join(CONTROL_PREFIXES)})(/|\Z)").match
+_is_monitoring = re.compile(r"/(healthz|metrics|static)").match
 PEER_PREFIX = "/_cluster/"
 WAIT_SECONDS_MAX = 5.0
 View = Callable[..., HttpResponseBase]
@@ -59,12 +64,17 @@ class LeanHandler(WSGIHandler):
         self, environ: dict[str, Any], start_response: Any
     ) -> Iterable[bytes]:
         """Answer one request."""
+        database: Any = own_connection()
+        database.has_read = True
         try:
             response = self._view(self._request_class(environ))
         except BaseException:
             release_connections()
             raise
         answer = _Answer(response)
+        if database.has_read and not _is_durable(database, environ):
+            answer.close()
+            return _disk_fails(start_response)
         try:
             status = f"{response.status_code} {response.reason_phrase}"
             start_response(status, list(response.items()))
@@ -101,6 +111,31 @@ class _Answer:
             request_ids.end()
 
 
+def _is_durable(database: Any, environ: dict[str, Any]) -> bool:
+    """Wait until what an answer says is on the disk; return whether it may be sent.
+
+    While the disk fails, clients can still read. Other nodes cannot: they would keep changes that
+    this node may lose.
+    """
+    if database.vendor != "sqlite":
+        return True
+    is_read = environ["REQUEST_METHOD"] in ("GET", "HEAD")
+    may_go_on = is_read and not environ["PATH_INFO"].startswith(PEER_PREFIX)
+    try:
+        database.wait_for_sync(may_repair=not may_go_on)
+    except OperationalError:
+        return may_go_on
+    return True
+
+
+def _disk_fails(start_response: Any) -> Iterable[bytes]:
+    error = S3Error("ServiceUnavailable", "The disk of this node fails. Retry at another node.")
+    logger.error("the disk fails to sync the database")
+    headers = [("Content-Type", "application/xml"), ("Retry-After", "1")]
+    start_response("503 Service Unavailable", headers, (S3Error, error, None))
+    return [error_xml(error, resource="", request_id="", host_id="")]
+
+
 def _is_signed(environ: dict[str, Any]) -> bool:
     """Return whether an S3 client asks, who must hear in S3's terms that such a name is kept."""
     authorization: str = environ.get("HTTP_AUTHORIZATION", "")
@@ -120,7 +155,10 @@ def s3_port_app() -> WsgiApp:
         ):
             set_urlconf(None)
             chunks: Iterable[bytes] = control(environ, start_response)
-            return chunks
+            if _is_monitoring(environ["PATH_INFO"]) or _is_durable(own_connection(), environ):
+                return chunks
+            chunks.close()  # type: ignore[attr-defined]
+            return _disk_fails(start_response)
         return endpoint(environ, start_response)
 
     return app

@@ -43,6 +43,7 @@ class Host:
     """
 
     admission: Admission | None = None
+    answered_count = 0
 
     def is_stopping(self) -> bool:
         """Return whether the server is going down."""
@@ -155,6 +156,7 @@ class Connection:
 
     def _admit_and_answer(self, app: WsgiApp, request: Request, host: Host) -> Verdict | None:
         """Answer one request when it may run, or send it away; None when the next may follow."""
+        host.answered_count += 1
         admission = host.admission
         door = Door.FREE if admission is None else admission.ask(self, request)
         if door is Door.WAIT:

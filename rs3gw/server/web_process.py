@@ -14,6 +14,7 @@ from cluster.certificates import TlsMode
 from cluster.services import joining
 from replication.repair import catch_up
 from rs3gw.common import clock, stopping
+from rs3gw.common.cores import Affinity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
 from rs3gw.console import process_metrics
@@ -108,7 +109,10 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
         first_buckets.make_in_region()
     server.start(number)
     supervisor.accept_signals()
-    signals.wait()
+    affinity = Affinity(number)
+    while not signals.asked.wait(affinity.INTERVAL_SECONDS):
+        if settings.RS3GW_HOME_CORE:
+            affinity.follow(sum(listener.answered_count for listener in server.listeners))
     if not supervisor.is_node_stopping():
         clock.sleep(SIGNAL_SECONDS_MAX)
     if supervisor.is_node_stopping():

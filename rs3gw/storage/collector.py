@@ -16,7 +16,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.storage import blobs, rows, s3_bodies
 from rs3gw.storage.errors import BodyStoreAway
 from rs3gw.storage.models import InlineBody
@@ -40,7 +40,11 @@ _DELETE_INLINE = (
 
 def is_named(sha256: str) -> bool:
     """Return whether anything on this node needs a body."""
-    return rows.fetch_one(_IS_NAMED, (sha256,) * 4) is not None
+    if rows.fetch_one(_IS_NAMED, (sha256,) * 4) is not None:
+        return True
+    # A loss of power must not bring back an object whose body was deleted meanwhile.
+    database.wait_for_sync()
+    return False
 
 
 def collect(*, now: float, grace_seconds: float) -> int:

@@ -1,19 +1,21 @@
 """Where changes of the data path become durable.
 
-SQLite syncs its log once a commit, so one thread takes the changes of all request threads and
-commits those that wait together in one transaction. When one of them fails, they are run again,
-each in a savepoint of its own: a change that fails takes none of its neighbours along. PostgreSQL
-groups commits by itself; there each change runs in its caller's own transaction.
+On SQLite, one thread of each process commits all waiting changes in one transaction, and a second
+thread syncs it while the next transaction runs. A change that fails takes no other one along.
+PostgreSQL groups commits by itself; there each change runs in its caller's own transaction.
 """
 
+import contextlib
 import queue
 import threading
 from collections.abc import Callable
+from contextvars import copy_context
 from typing import Any, TypeVar
 
-from django.db import OperationalError, connection, transaction
+from django.db import DatabaseError, OperationalError, transaction
 
-from rs3gw.common import trail
+from rs3gw.common.database import own_connection
+from rs3gw.common.sqlite.wal_sync import HAS_FAILED, WalSync
 from rs3gw.storage.errors import StorageBusy
 
 T = TypeVar("T")
@@ -25,125 +27,23 @@ _RETRYABLE_SQLSTATES = frozenset({"40001", "40P01"})
 
 
 class _Job:
-    """A change, and what came of it once `wait` has returned.
+    """A change and what came of it. A `Future` would cost as much as a statement of SQL."""
 
-    A lock is all that one waiter needs. A `Future` costs as much as a statement of SQL.
-    """
-
-    __slots__ = ("_error", "_is_done", "_result", "change")
+    __slots__ = ("change", "context", "done", "error", "result")
 
     def __init__(self, change: Callable[[], Any]) -> None:
         self.change = change
-        self._is_done = threading.Lock()
-        self._is_done.acquire()
-        self._result: Any = None
-        self._error: BaseException | None = None
-
-    def end(self, result: Any, error: BaseException | None = None) -> None:
-        """Let the waiter go on."""
-        self._result, self._error = result, error
-        self._is_done.release()
-
-    def wait(self) -> Any:
-        """Return the change's result, or raise its error, once it is durable."""
-        if not self._is_done.acquire(timeout=COMMIT_TIMEOUT_SECONDS):
-            raise StorageBusy
-        if self._error is not None:
-            raise self._error
-        return self._result
+        self.context = copy_context()
+        self.result: Any = None
+        self.error: Exception | None = None
+        self.done = threading.Lock()
+        self.done.acquire()
 
 
-class GroupCommitter:
-    """One writer thread and the queue in front of it."""
-
-    def __init__(self) -> None:
-        self._jobs: queue.SimpleQueue[_Job] = queue.SimpleQueue()
-        self._start_lock = threading.Lock()
-        self._thread: threading.Thread | None = None
-
-    def run(self, change: Callable[[], T]) -> T:
-        """Run a change in the writer thread and return its result once it is durable.
-
-        Raises:
-            StorageBusy: The queue is full, or the commit took over `COMMIT_TIMEOUT_SECONDS`.
-        """
-        if self._jobs.qsize() >= QUEUE_MAX:
-            raise StorageBusy
-        self._ensure_thread()
-        job = _Job(trail.carried(change))
-        self._jobs.put(job)
-        result: T = job.wait()
-        return result
-
-    def give(self, change: Callable[[], Any]) -> None:
-        """Have the writer thread run a change, without waiting for it."""
-        self._ensure_thread()
-        if self._jobs.qsize() < QUEUE_MAX:
-            self._jobs.put(_Job(change))
-
-    def _ensure_thread(self) -> None:
-        if self._thread is not None and self._thread.is_alive():
-            return
-        with self._start_lock:
-            if self._thread is None or not self._thread.is_alive():
-                self._thread = threading.Thread(target=self._loop, name="commit", daemon=True)
-                self._thread.start()
-
-    def _loop(self) -> None:
-        while True:
-            group = [self._jobs.get()]
-            while len(group) < GROUP_MAX:
-                try:
-                    group.append(self._jobs.get_nowait())
-                except queue.Empty:
-                    break
-            _commit_group(group)
-
-
-def _commit_group(group: list[_Job]) -> None:
-    """Commit changes together; when one of them fails, the others again without it."""
-    results: list[Any] = []
-    try:
-        with transaction.atomic():
-            results.extend([job.change() for job in group])
-    except Exception as error:  # noqa: BLE001  (every waiter must hear of it)
-        if len(results) == len(group):
-            _fail(group, error)
-        else:
-            _commit_apart(group)
-        return
-    for job, result in zip(group, results, strict=True):
-        job.end(result)
-
-
-def _commit_apart(group: list[_Job]) -> None:
-    settled: list[tuple[_Job, Any, BaseException | None]] = []
-    try:
-        with transaction.atomic():
-            for job in group:
-                settled.append((job, *_attempt(job.change)))
-    except Exception as error:  # noqa: BLE001  (every waiter must hear of it)
-        _fail(group, error)
-        return
-    for job, result, failure in settled:
-        job.end(result, failure)
-
-
-def _fail(group: list[_Job], error: BaseException) -> None:
-    connection.close()
-    for job in group:
-        job.end(None, error)
-
-
-def _attempt(change: Callable[[], Any]) -> tuple[Any, BaseException | None]:
-    try:
-        with transaction.atomic():
-            return change(), None
-    except Exception as error:  # noqa: BLE001  (it belongs to the one who asked)
-        return None, error
-
-
-_committer = GroupCommitter()
+_waiting: queue.SimpleQueue[_Job] = queue.SimpleQueue()
+_unsynced: queue.SimpleQueue[tuple[WalSync, int, list[_Job]]] = queue.SimpleQueue()
+# The first thread that takes it starts the two threads.
+_has_threads = threading.Lock()
 
 
 def run(change: Callable[[], T]) -> T:
@@ -152,25 +52,103 @@ def run(change: Callable[[], T]) -> T:
     `change` must touch nothing but the database, and may run more than once.
 
     Raises:
-        StorageBusy: The change could not be made durable in time.
+        StorageBusy: Too many changes wait, or this one was not durable in time.
     """
-    if connection.in_atomic_block:
+    database: Any = own_connection()
+    if database.in_atomic_block:
         with transaction.atomic():
             return change()
-    if connection.vendor == "sqlite":
-        return _committer.run(change)
-    return _run_alone(change)
+    if database.vendor != "sqlite":
+        return _run_alone(change)
+    job = _Job(change)
+    if not _enqueue(job) or not job.done.acquire(timeout=COMMIT_TIMEOUT_SECONDS):
+        raise StorageBusy
+    if job.error is not None:
+        raise job.error
+    # Its sync was also for all earlier commits.
+    database.has_read = False
+    result: T = job.result
+    return result
 
 
 def run_soon(change: Callable[[], Any]) -> None:
-    """Run a small `change` that nobody waits for; where too much waits already, it is dropped.
-
-    `change` must touch nothing but the database, and may run more than once.
-    """
-    if connection.vendor == "sqlite" and not connection.in_atomic_block:
-        _committer.give(change)
+    """Like `run`, for a small change that nobody waits for; it is dropped if too many wait."""
+    database = own_connection()
+    if database.vendor == "sqlite" and not database.in_atomic_block:
+        _enqueue(_Job(change))
     else:
         run(change)
+
+
+def _enqueue(job: _Job) -> bool:
+    if _has_threads.acquire(blocking=False):
+        threading.Thread(target=_commit_forever, name="commit", daemon=True).start()
+        threading.Thread(target=_sync_forever, name="sync", daemon=True).start()
+    if _waiting.qsize() + _unsynced.qsize() >= QUEUE_MAX:
+        return False
+    _waiting.put(job)
+    return True
+
+
+def _commit_forever() -> None:
+    database: Any = own_connection()
+    database.sync_later()
+    while True:
+        group = [_waiting.get()]
+        try:
+            wal = database.wal_sync
+            if wal.numbers[HAS_FAILED]:
+                database.wait_for_sync()
+            _commit_group(group)
+        except Exception as error:  # noqa: BLE001  (the callers raise it)
+            _fail(group, error)
+            with contextlib.suppress(DatabaseError):
+                database.close()
+        else:
+            _unsynced.put((wal, database.last_commit, group))
+
+
+def _commit_group(group: list[_Job]) -> None:
+    """Commit these changes and all that come while another process writes."""
+    with transaction.atomic():
+        while len(group) < GROUP_MAX and not _waiting.empty():
+            group.append(_waiting.get())
+        try:
+            for job in group:
+                job.result = job.context.run(job.change)
+        except Exception:  # noqa: BLE001  (it happens again below)
+            transaction.set_rollback(True)
+        else:
+            return
+    # Savepoints are slow, so they are used only after a change has failed.
+    with transaction.atomic():
+        for job in group:
+            try:
+                with transaction.atomic():
+                    job.result = job.context.run(job.change)
+            except Exception as error:  # its caller raises it
+                job.error = error
+                # After some errors of the disk, SQLite has rolled back the whole transaction.
+                if transaction.get_rollback():
+                    raise
+
+
+def _sync_forever() -> None:
+    while True:
+        wal, commit, group = _unsynced.get()
+        try:
+            wal.sync(commit)
+        except (OperationalError, OSError) as error:
+            _fail(group, error)
+        else:
+            for job in group:
+                job.done.release()
+
+
+def _fail(group: list[_Job], error: Exception) -> None:
+    for job in group:
+        job.error = error
+        job.done.release()
 
 
 def _run_alone(change: Callable[[], T]) -> T:

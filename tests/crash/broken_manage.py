@@ -45,18 +45,18 @@ def answer_before_commit():
     from rs3gw.storage.core.objects import Entry
 
     def commit_group(group):
-        later = []
         with transaction.atomic():
-            for job in group:
-                result, failure = commit._attempt(job.change)
+            for job in list(group):
+                try:
+                    with transaction.atomic():
+                        job.result = job.context.run(job.change)
+                except Exception as error:
+                    job.error = error
                 # Buckets and uploads are read back at once; the fault would show without any crash.
-                if isinstance(result, tuple) and isinstance(result[0], Entry):
-                    job.end(result)
-                else:
-                    later.append((job, result, failure))
+                if isinstance(job.result, tuple) and isinstance(job.result[0], Entry):
+                    group.remove(job)
+                    job.done.release()
             time.sleep(WINDOW_SECONDS / 5)
-        for job, result, failure in later:
-            job.end(result, failure)
 
     commit._commit_group = commit_group
 
@@ -102,6 +102,20 @@ def body_in_place():
     blobs._stage_file = stage_file
 
 
+def never_syncs():
+    """Commits are acknowledged without a sync."""
+    os.fdatasync = lambda _: None
+
+
+def reads_before_the_sync():
+    """Clients can read commits that are not synced yet."""
+    from rs3gw.common.sqlite.base import DatabaseWrapper
+
+    DatabaseWrapper.wait_for_sync = lambda *_, **__: None
+
+
+# Only a loss of power shows these.
+UNSYNCED = {"never-syncs": never_syncs, "reads-before-the-sync": reads_before_the_sync}
 MUTANTS = {
     function.__name__.replace("_", "-"): function
     for function in (row_before_body, answer_before_commit, event_apart, body_in_place)
@@ -126,7 +140,7 @@ def main():
     import django
 
     django.setup()
-    _break_when_it_serves(MUTANTS[sys.argv[1]])
+    _break_when_it_serves((MUTANTS | UNSYNCED)[sys.argv[1]])
     from django.core.management import execute_from_command_line
 
     execute_from_command_line([sys.argv[0], *sys.argv[2:]])

@@ -1,5 +1,6 @@
 """A node as a process that is made to be killed."""
 
+import contextlib
 import os
 import signal
 import subprocess
@@ -78,8 +79,15 @@ class CrashNode:
         wait_until(self._is_live, seconds=60, what="the node answers")
 
     def kill(self):
-        """Send SIGKILL; harmless when the process is gone."""
+        """Kill all its processes at once; harmless when they are gone."""
+        pids = []
+        with contextlib.suppress(OSError):
+            children = Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children")
+            pids = children.read_text().split()
         self.process.send_signal(signal.SIGKILL)
+        for child in pids:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(int(child), signal.SIGKILL)
 
     def wait_dead(self):
         """Wait until the killed process is gone, and fail when it ended by itself."""

@@ -292,6 +292,7 @@ class Points:
         is_dead = bool(site.shim.fired())
         site.shim.clear()
         if is_dead:
+            site.node.kill()
             site.node.wait_dead()
             site.client.close()
             Audit(site.node).check()

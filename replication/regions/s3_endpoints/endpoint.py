@@ -30,6 +30,7 @@ from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused
 from replication.regions import addresses
 from replication.regions.s3_endpoints.errors import is_absent, translated
+from rs3gw.common.database import wait_for_sync
 from rs3gw.common.targets import refusal_of
 
 BLOCK_BYTES = 1024 * 1024
@@ -220,6 +221,7 @@ def _client(access: Access) -> Any:
 
     client.meta.events.register("before-send.s3", stay)
     client.meta.events.register("before-call.s3", _keep_region)
+    client.meta.events.register("before-call.s3", lambda **_: wait_for_sync())
     return client
 
 

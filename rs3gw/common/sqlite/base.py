@@ -12,10 +12,13 @@ import os
 import re
 import sqlite3
 from collections.abc import Iterator
+from functools import cache
 from typing import Any
 
 from django.db import OperationalError
 from django.db.backends.sqlite3 import base
+
+from rs3gw.common.sqlite.wal_sync import BEGUN, HAS_FAILED, SYNCED, WRITTEN, WalSync
 
 # FULL: an acknowledged write must survive power loss; NORMAL in WAL mode loses the tail.
 SYNC_DURABLE = "PRAGMA synchronous=FULL;"
@@ -30,6 +33,7 @@ PRAGMAS = (
     "PRAGMA journal_size_limit=67108864;"
 )
 _READS = re.compile(r"^\s*(SELECT|PRAGMA|EXPLAIN|SAVEPOINT|RELEASE|ROLLBACK)\b", re.IGNORECASE)
+_wal_sync_of = cache(WalSync)
 
 
 class _Connection(sqlite3.Connection):
@@ -73,6 +77,12 @@ class WriterLock:
         if self.is_held and self._fd is not None:
             self.is_held = False
             fcntl.flock(self._fd, fcntl.LOCK_UN)
+
+    def __enter__(self) -> None:
+        self.acquire()
+
+    def __exit__(self, *_: object) -> None:
+        self.release()
 
     def close(self) -> None:
         """Give the lock back and close its file."""
@@ -122,7 +132,16 @@ class LockingCursor(base.SQLiteCursorWrapper):
 
 
 class DatabaseWrapper(base.DatabaseWrapper):
-    """Django's SQLite backend plus the writer lock."""
+    """Django's SQLite backend plus the writer lock, and commits that are synced later.
+
+    Attributes:
+        last_commit: The number of this connection's last commit, if it `sync_later`.
+        has_read: This thread may have read commits that are not synced yet.
+    """
+
+    last_commit = 0
+    has_read = True
+    _syncs_later = False
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -135,6 +154,30 @@ class DatabaseWrapper(base.DatabaseWrapper):
         if self._writer_lock is None and not self.is_in_memory_db():
             self._writer_lock = WriterLock(f"{name}.lock")
         return self._writer_lock
+
+    @property
+    def wal_sync(self) -> WalSync:
+        return _wal_sync_of(self.settings_dict["NAME"])
+
+    def sync_later(self) -> None:
+        """Commit without a sync from now on; the caller syncs `last_commit` by `wal_sync`."""
+        self._syncs_later = True
+
+    def wait_for_sync(self, *, may_repair: bool = True) -> None:
+        """Wait until all that can be read is on the disk; repair the log after a failed sync."""
+        wal = _wal_sync_of(self.settings_dict["NAME"])
+        numbers = wal.numbers
+        if numbers[HAS_FAILED] and may_repair:
+            lock = self.writer_lock
+            with contextlib.nullcontext() if lock is None or lock.is_held else lock:
+                wal.sync(numbers[BEGUN], may_repair=True)
+        elif numbers[SYNCED] < numbers[BEGUN]:
+            wal.sync(numbers[BEGUN])
+
+    def init_connection_state(self) -> None:
+        super().init_connection_state()
+        if self._syncs_later:
+            self.connection.execute(SYNC_RELAXED)
 
     def get_connection_params(self) -> dict[str, Any]:
         """Return connection parameters; transactions begin by taking the write lock."""
@@ -154,14 +197,20 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     def create_cursor(self, name: str | None = None) -> LockingCursor:
         """Return a cursor that knows this connection's lock."""
+        self.has_read = True
         cursor: LockingCursor = self.connection.cursor(factory=LockingCursor)
         cursor.writer_lock = self._writer_lock or self.writer_lock
         return cursor
 
     def _commit(self) -> None:
+        numbers = _wal_sync_of(self.settings_dict["NAME"]).numbers if self._syncs_later else None
+        if numbers is not None:
+            self.last_commit = numbers[BEGUN] = numbers[BEGUN] + 1
         try:
             super()._commit()  # type: ignore[misc]
         finally:
+            if numbers is not None:
+                numbers[WRITTEN] = self.last_commit
             self._release_if_done()
 
     def _rollback(self) -> None:

@@ -1,8 +1,12 @@
 """Servers on free ports."""
 
 import pytest
+from django.db import connection
 
 from tests.integration.server.raw import Servers
+
+# PostgreSQL syncs by itself.
+collect_ignore = [] if connection.vendor == "sqlite" else ["test_syncs.py"]
 
 
 @pytest.fixture

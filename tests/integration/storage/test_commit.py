@@ -5,7 +5,7 @@ import threading
 import pytest
 from django.db import IntegrityError, connection
 
-from rs3gw.common import clock
+from rs3gw.common import clock, request_ids
 from rs3gw.storage import clock_shards, commit, rows
 from rs3gw.storage.models import ClockShard
 
@@ -81,6 +81,12 @@ def test_a_commit_that_fails_is_not_tried_again():
         commit.run(change)
     assert len(runs) == 1
     assert ClockShard.objects.get(shard=0).seq == 0
+
+
+def test_a_change_knows_its_request_though_another_thread_runs_it():
+    ids = request_ids.begin()
+    assert commit.run(request_ids.current) == ids
+    request_ids.end()
 
 
 def test_the_clock_never_runs_backwards():

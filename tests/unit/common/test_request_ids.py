@@ -1,11 +1,10 @@
 """Requests have ids of their own; a client may choose the trace, and nothing else."""
 
-import threading
 from uuid import UUID
 
 import pytest
 
-from rs3gw.common import request_ids, trail
+from rs3gw.common import request_ids
 
 TRACE, SPAN = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 
@@ -71,16 +70,6 @@ def test_an_event_names_its_request(parent):
     assert str(UUID(event_id)) == event_id
     assert request_ids.request_of(event_id) == ids.request_id
     assert request_ids.trace_of(event_id) == ("" if parent else ids.trace_id)
-
-
-def test_an_event_names_its_request_though_another_thread_writes_it():
-    ids = request_ids.begin()
-    written = []
-    work = trail.carried(lambda: written.append(request_ids.new_event_id()))
-    thread = threading.Thread(target=work)
-    thread.start()
-    thread.join()
-    assert request_ids.request_of(written[0]) == ids.request_id
 
 
 def test_events_of_no_request_have_ids_of_their_own():

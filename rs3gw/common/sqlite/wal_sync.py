@@ -1,0 +1,99 @@
+"""Syncs SQLite's write-ahead log after a commit, so that the next commit need not wait for it.
+
+Other connections see such a commit before it is on the disk. So commits are numbered in a small
+file that all processes map, and whoever passes on what it has read first waits for the sync.
+"""
+
+import fcntl
+import mmap
+import os
+import threading
+
+from django.db import OperationalError
+
+WAIT_SECONDS_MAX = 60.0
+REWRITE_BYTES = 2**20
+# The numbers in the file: the last commit that was begun, written and synced; the last sync that
+# was begun and ended; and whether a sync has failed.
+BEGUN, WRITTEN, SYNCED, SYNCS_BEGUN, SYNCS_ENDED, HAS_FAILED = range(6)
+FILE_BYTES = 64
+
+
+class WalSync:
+    def __init__(self, database: str) -> None:
+        self._wal_path = f"{database}-wal"
+        self._wal: int | None = None
+        self._lock = threading.Lock()
+        try:
+            self._file = os.open(f"{database}.sync", os.O_RDWR | os.O_CREAT, 0o600)
+            if os.fstat(self._file).st_size < FILE_BYTES:
+                os.posix_fallocate(self._file, 0, FILE_BYTES)
+        except OSError as error:
+            raise OperationalError(f"{database}.sync cannot be opened: {error}") from error
+        self.numbers = memoryview(mmap.mmap(self._file, FILE_BYTES)).cast("q")
+
+    def sync(self, commit: int, *, may_repair: bool = False) -> None:
+        """Return when the commits up to this one are on the disk, as far as they can be read.
+
+        Args:
+            may_repair: The caller holds the writer lock.
+
+        Raises:
+            OperationalError: The disk fails or hangs.
+        """
+        numbers = self.numbers
+        syncs_before = numbers[SYNCS_BEGUN]
+        if not self._lock.acquire(timeout=WAIT_SECONDS_MAX):
+            raise OperationalError(f"the disk has not synced {self._wal_path} for a minute")
+        try:
+            if numbers[SYNCED] >= commit and not may_repair:
+                return
+            fcntl.flock(self._file, fcntl.LOCK_EX)
+            try:
+                if numbers[HAS_FAILED] and not may_repair:
+                    raise OperationalError(f"the disk has failed to sync {self._wal_path}")
+                is_done = numbers[SYNCED] >= commit or numbers[SYNCS_ENDED] > syncs_before
+                if numbers[HAS_FAILED] or not is_done:
+                    self._sync_now()
+            finally:
+                fcntl.flock(self._file, fcntl.LOCK_UN)
+        finally:
+            self._lock.release()
+
+    def _sync_now(self) -> None:
+        numbers = self.numbers
+        numbers[SYNCS_BEGUN] += 1
+        written = numbers[WRITTEN]
+        try:
+            if (wal := self._open_wal()) is not None:
+                if numbers[HAS_FAILED]:
+                    _rewrite(wal)
+                os.fdatasync(wal)
+        except OSError as error:
+            numbers[HAS_FAILED] = True
+            raise OperationalError(f"the disk cannot sync {self._wal_path}: {error}") from error
+        numbers[SYNCED], numbers[SYNCS_ENDED] = written, numbers[SYNCS_BEGUN]
+        numbers[HAS_FAILED] = False
+
+    def _open_wal(self) -> int | None:
+        """Keep the log open: Linux reports a failed write only to files that were open by then."""
+        if self._wal is not None and not os.fstat(self._wal).st_nlink:
+            os.close(self._wal)
+            self._wal = None
+        if self._wal is None:
+            try:
+                self._wal = os.open(self._wal_path, os.O_RDWR)
+            except FileNotFoundError:
+                # The last connection has moved the log into the database, and synced that.
+                return None
+        return self._wal
+
+
+def _rewrite(file: int) -> None:
+    """Write a file again, because Linux does not retry pages after a failed sync.
+
+    A hole in the log would make SQLite drop all later commits after a loss of power.
+    """
+    position = 0
+    while data := os.pread(file, REWRITE_BYTES, position):
+        position += os.pwrite(file, data, position)

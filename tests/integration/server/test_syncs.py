@@ -1,0 +1,66 @@
+"""SQLite syncs one commit while the next one runs, and nothing leaves the node before its sync."""
+
+import errno
+import os
+import threading
+from concurrent.futures import ThreadPoolExecutor, wait
+
+import pytest
+from django.db import OperationalError
+
+from cluster.transport import PeerClient
+from rs3gw.common import database, identity
+from rs3gw.storage import clock_shards, collector, commit
+from rs3gw.storage.models import ClockShard
+from tests.integration.server.raw import Recorder
+from tests.servers import wait_until
+
+pytestmark = pytest.mark.django_db(transaction=True)
+
+
+@pytest.fixture(autouse=True)
+def _clock():
+    identity.ensure()
+    clock_shards.init_clock()
+
+
+def count_up():
+    commit.run(lambda: database.execute("UPDATE storage_clockshard SET seq = seq + 1", ()))
+
+
+def count():
+    return ClockShard.objects.get().seq
+
+
+def test_commits_go_on_during_a_sync_and_all_else_waits(monkeypatch, servers):
+    is_synced = threading.Event()
+    monkeypatch.setattr(os, "fdatasync", lambda _: is_synced.wait(60))
+    peer = PeerClient(f"127.0.0.1:{servers.start(Recorder()).port}", scope="s", secret="s" * 32)
+    with ThreadPoolExecutor(4) as pool:
+        waiting = [pool.submit(count_up)]
+        wait_until(lambda: count() == 1, seconds=30, what="the first commit")
+        waiting.append(pool.submit(count_up))
+        wait_until(lambda: count() == 2, seconds=30, what="the second commit")
+        waiting.append(pool.submit(peer.send_stream, "PUT", "/", [b"x"], 1))
+        waiting.append(pool.submit(collector.is_named, "0" * 64))
+        early = wait(waiting, timeout=0.3).done
+        is_synced.set()
+    assert not early
+    assert [future.exception() for future in waiting] == [None] * 4
+
+
+def test_after_a_failed_sync_nothing_is_committed_until_the_log_is_written_again(monkeypatch):
+    def fail(_):
+        raise OSError(errno.EIO, "Input/output error")
+
+    with monkeypatch.context() as failing:
+        failing.setattr(os, "fdatasync", fail)
+        for refused in (count_up, count_up, database.wait_for_sync):
+            with pytest.raises(OperationalError, match="cannot sync"):
+                refused()
+    assert count() == 1
+
+    offsets, pwrite = [], os.pwrite
+    monkeypatch.setattr(os, "pwrite", lambda *args: offsets.append(args[2]) or pwrite(*args))
+    count_up()
+    assert (count(), offsets[0]) == (2, 0)
