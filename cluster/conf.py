@@ -10,6 +10,7 @@ from cluster.core import protocol
 from cluster.core.config import ClusterConfig, ReplicationMode
 from cluster.core.node import (
     LABEL_COMMIT,
+    LABEL_FEATURES,
     LABEL_PROTOCOL,
     LABEL_SECRETS,
     LABEL_SETTINGS,
@@ -104,6 +105,7 @@ def metadata() -> Mapping[str, str]:
         labels[LABEL_PROTOCOL] = protocol.told()
     if commit():
         labels[LABEL_COMMIT] = commit()
+    labels[LABEL_FEATURES] = "people timed-pauses"
     labels[LABEL_SETTINGS] = to_label(shared_settings())
     return labels
 

@@ -11,6 +11,7 @@ from cluster.core import shared_settings
 from cluster.core.electorate import Electorate
 from cluster.core.membership import Facts, MemberRecord, Membership, Status
 from cluster.core.node import (
+    LABEL_FEATURES,
     LABEL_SETTINGS,
     ClusterHealth,
     Lifecycle,
@@ -241,6 +242,12 @@ def node_counts() -> dict[str, int]:
 
 def peer_views() -> list[PeerView]:
     return list(PeerView.objects.filter(observer=identity.load().node_id))
+
+
+def nodes_without(feature: str) -> list[str]:
+    """Return the other nodes whose release is too old for a feature."""
+    others = [node for node in registered() if not node.is_self]
+    return [n.node_id for n in others if feature not in n.metadata.get(LABEL_FEATURES, "").split()]
 
 
 def differing_settings() -> dict[str, dict[str, list[str]]]:

@@ -46,6 +46,8 @@ urlpatterns = [
     api_path("bandwidth/lift", bandwidth.LiftView.as_view(), name="bandwidth-lift"),
     api_path("regions/invite", pairing.InviteView.as_view(), name="region-invite"),
     api_path("regions/pair", pairing.PairView.as_view(), name="region-pair"),
+    api_path("replication/pause", regions.PauseAllView.as_view(), name="pause-all"),
+    api_path("replication/resume", regions.ResumeAllView.as_view(), name="resume-all"),
     api_path("regions/try", regions.TryRegionView.as_view(), name="region-try"),
     api_path("regions/<str:name>/pause", regions.PauseRegionView.as_view(), name="region-pause"),
     api_path(

@@ -28,6 +28,7 @@ APPS = [
     "replication",
     "rs3gw.alerts",
     "rs3gw.audit",
+    "rs3gw.console",
     "rs3gw.storage",
     "rs3gw.s3",
     "rs3gw.usage",
@@ -131,8 +132,9 @@ def _schedule() -> dict[str, object]:
         **_comparisons(),
         # Three times a minute: the first that comes in a minute writes it down.
         "take-history": _tick("replication.tasks.take_history", "maintain", 20.0),
-        "watch-for-alerts": _tick("rs3gw.alerts.tasks.watch", "maintain", 30.0),
+        "watch-for-alerts": _tick("rs3gw.alerts.tasks.watch", "maintain", 15.0),
         "send-alerts": _tick("rs3gw.alerts.tasks.send", "maintain", 15.0),
+        "end-pauses": _tick("rs3gw.console.tasks.end_pauses", "maintain", 10.0),
         "look-again": _tick("replication.tasks.look_again", "maintain", 15.0),
         "trim-log": _tick(
             "replication.tasks.trim_log", "maintain", settings.RS3GW_TRIM_INTERVAL_SECONDS

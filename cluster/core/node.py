@@ -24,6 +24,8 @@ LABEL_TLS = "rs3gw.tls"
 LABEL_PROTOCOL = "rs3gw.protocol"
 LABEL_SETTINGS = "rs3gw.settings"
 LABEL_COMMIT = "rs3gw.commit"
+# What a node can do that older releases cannot, as words.
+LABEL_FEATURES = "rs3gw.features"
 
 
 class NodeState(StrEnum):

@@ -19,8 +19,13 @@ BYTES_MAX = 2**62
 
 
 def measure() -> tuple[int, int]:
+    """Return free and total bytes; like `df`, leave out what is reserved for others."""
     found = shutil.disk_usage(settings.RS3GW_DATA_DIR)
-    return found.free, found.total
+    return found.free, found.used + found.free
+
+
+def used_share(free_bytes: int, total_bytes: int) -> float:
+    return (total_bytes - free_bytes) / max(1, total_bytes)
 
 
 def produce() -> list[int] | None:

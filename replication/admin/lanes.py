@@ -153,7 +153,7 @@ class LaneAdmin(ReadOnlyModelAdmin):
     @admin.action(description="Pause", permissions=["operate"])
     def pause(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:
         for lane in queryset:
-            operator_actions.pause_lane(lane)
+            operator_actions.pause_lane(lane, request.user.get_username())
         messages.success(request, f"{len(queryset)} paused; what waits is kept.")
 
     @admin.action(description="Resume", permissions=["operate"])

@@ -83,11 +83,13 @@ def begin_of(moment: datetime, span_seconds: int) -> datetime:
 
 
 def _keep_sizes(statuses: Iterable[selectors.LaneStatus]) -> None:
-    changed = [s.lane for s in statuses if s.lane.waiting_bytes != s.pending_bytes]
-    sizes = {status.lane.pk: status.pending_bytes for status in statuses}
-    for lane in changed:
-        lane.waiting_bytes = sizes[lane.pk]
-    Lane.objects.bulk_update(changed, ["waiting_bytes"])
+    changed = []
+    for status in statuses:
+        lane, measured = status.lane, (status.pending_bytes, status.left_out, status.waiting_since)
+        if (lane.waiting_bytes, lane.left_out, lane.waiting_since) != measured:
+            lane.waiting_bytes, lane.left_out, lane.waiting_since = measured
+            changed.append(lane)
+    Lane.objects.bulk_update(changed, ["waiting_bytes", "left_out", "waiting_since"])
 
 
 def _sampled_links(statuses: Iterable[selectors.LaneStatus]) -> dict[Link, Figures]:
@@ -281,11 +283,6 @@ def _in_steps(
 
 def last_sample() -> NodeSample | None:
     return NodeSample.objects.filter(span=Span.MINUTE).order_by("-at").first()
-
-
-def links_of(sample: NodeSample) -> dict[Link, Figures]:
-    rows = LinkSample.objects.filter(span=sample.span, at=sample.at)
-    return {(row.kind, row.destination): row.to_figures() for row in rows}
 
 
 def late_rules(sample: NodeSample | None) -> list[MissedTarget]:

@@ -8,7 +8,7 @@ that shows them.
 import logging
 import threading
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from itertools import groupby
 
@@ -17,7 +17,7 @@ from django.conf import settings
 from replication.log import selectors
 from replication.log.core.link_reports import ReportedLink, Way, links_from_json
 from replication.log.selectors import LaneStatus
-from replication.models import DestinationKind, LaneState, ToldLinks
+from replication.models import DestinationKind, LaneState, ReplicationRegion, ToldLinks
 from rs3gw.common import clock, shared
 
 logger = logging.getLogger(__name__)
@@ -91,6 +91,13 @@ def _read_own() -> list[ReportedLink]:
     statuses = selectors.lanes_overview(events_read_max=EVENTS_READ_MAX)
     words = [
         _word(*link, list(lanes)) for link, lanes in groupby(sorted(statuses, key=link_of), link_of)
+    ]
+    paused = set(ReplicationRegion.objects.filter(is_enabled=False).values_list("name", flat=True))
+    words = [
+        replace(w, way=Way.PAUSED)
+        if w.kind == DestinationKind.REGION and w.destination in paused
+        else w
+        for w in words
     ]
     late = settings.RS3GW_LAG_TARGET_SECONDS
     return [

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from django.db import transaction
 from django.db.models import QuerySet
 
+from replication.core.pause import Pause
 from replication.log import failures, links, other_regions, progress
 from replication.log.core.circuit_breaker import BreakerState
 from replication.log.doorbell import doorbell
@@ -20,9 +21,10 @@ BATCH_ROWS = 500
 SECONDS_MAX = 20.0
 
 
-def pause_lane(lane: Lane) -> None:
+def pause_lane(lane: Lane, author: str = "") -> None:
     """Stop a lane after the batch under way; its events stay in the log."""
-    Lane.objects.filter(pk=lane.pk).update(state=LaneState.PAUSED)
+    pause = Pause(author, clock.utcnow()).to_json()
+    Lane.objects.filter(pk=lane.pk).update(state=LaneState.PAUSED, pause=pause)
     lane.state = LaneState.PAUSED
 
 

@@ -5,7 +5,7 @@ regions get and may send. The log does not know them, so `replication.regions` r
 here.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from replication.core.events import ReplicationEvent
@@ -17,6 +17,10 @@ class OtherRegions(Protocol):
 
     def with_shared_settings(self) -> Sequence[str]:
         """Return the regions that get settings of this one even without a rule."""
+        ...
+
+    def shared_events(self, name: str) -> Callable[[ReplicationEvent], bool]:
+        """Return a test for changes of those settings that a region gets."""
         ...
 
     def region_route(self, name: str) -> Route | None:

@@ -6,8 +6,6 @@ position; the region recognises what it has already. If more waits than the log 
 region, the position is given up, and a comparison finds what is missing.
 """
 
-from dataclasses import dataclass
-
 from django.conf import settings
 from django.db.models import Count, Min, QuerySet, Sum
 
@@ -25,14 +23,6 @@ from rs3gw.common import clock
 
 # This ends a running lease: its worker would save an outdated position.
 _LEASE_LOST = {"lease_token": "", "lease_until": None}
-
-
-@dataclass(frozen=True, slots=True)
-class Waiting:
-    """The changes in a paused rule's bucket since it was paused, on this node."""
-
-    changes: int = 0
-    size_bytes: int = 0
 
 
 def follow(rule: BucketReplicationConfig) -> None:
@@ -75,15 +65,6 @@ def _since(pause: RulePause) -> QuerySet[ReplicationEventRecord]:
     return ReplicationEventRecord.objects.filter(
         shard=pause.lane.shard, position__gt=pause.position, bucket=pause.rule.bucket
     )
-
-
-def waiting(rule: BucketReplicationConfig) -> Waiting:
-    changes = size_bytes = 0
-    for pause in rule.pauses.select_related("lane", "rule"):
-        found = _since(pause).aggregate(changes=Count("pk"), size=Sum("body_size_bytes"))
-        changes += found["changes"]
-        size_bytes += int(found["size"] or 0)
-    return Waiting(changes, size_bytes)
 
 
 def enforce_limits() -> None:

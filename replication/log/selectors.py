@@ -8,13 +8,16 @@ import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cache
 from itertools import groupby
 from typing import Any
 
 from django.db.models import Count, Max, Min, OuterRef, Q, Subquery, Sum
 
 from replication.core.rules import Rule, by_rank
+from replication.log import unsent
 from replication.log.core.applied import AppliedRanges
+from replication.log.unsent import Unsent
 from replication.models import (
     AppliedActor,
     BucketReplicationConfig,
@@ -22,6 +25,7 @@ from replication.models import (
     CopyKind,
     Delivery,
     DeliveryState,
+    DestinationKind,
     JobState,
     Lane,
     ReplicationEventRecord,
@@ -138,6 +142,8 @@ class LaneStatus:
         parked: Number of events that wait for a person.
         retrying: Number of events that failed and are sent again later.
         waiting_seconds: Age of the oldest pending event; 0 if there is none.
+        left_out: Number of events behind the cursor that no rule sends; they are not pending.
+        waiting_since: Date of the oldest other event behind the cursor.
     """
 
     lane: Lane
@@ -147,6 +153,8 @@ class LaneStatus:
     parked: int
     retrying: int
     waiting_seconds: float = 0.0
+    left_out: int = 0
+    waiting_since: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -214,12 +222,15 @@ def highest_applied() -> dict[int, int]:
     return found
 
 
-def lanes_overview(*, events_read_max: int | None = None) -> list[LaneStatus]:
-    """Return every lane with what waits for it, with a constant number of queries.
+def lanes_overview(
+    *, events_read_max: int | None = None, counts_all: bool = False
+) -> list[LaneStatus]:
+    """Return every lane with what waits for it.
 
     Args:
         events_read_max: If more events wait, return the bytes measured within the last minute
             instead of reading them all. None always reads them.
+        counts_all: Whether events that no rule sends count too: the log has to keep them.
     """
     lanes = list(Lane.objects.all())
     behind = behind_cursors()
@@ -228,19 +239,27 @@ def lanes_overview(*, events_read_max: int | None = None) -> list[LaneStatus]:
     is_measured = events_read_max is None or events <= events_read_max
     sizes = bytes_behind_cursors() if is_measured and events else {}
     carried_bytes = _carried_bytes() if is_measured and events else {}
-    now = clock.utcnow()
+    now, counter = clock.utcnow(), cache(unsent.Counter)
     found = []
     for lane in lanes:
         lacks = behind.get(lane.pk, Behind(lane.shard, lane.cursor))
         row = aside.get(lane.pk, _NOTHING_BESIDE)
+        waits = Unsent(lacks.events, sizes.get((lacks.shard, lacks.cursor), 0), lacks.oldest_at)
+        if lacks.events and lane.destination_kind == DestinationKind.REGION and not counts_all:
+            if is_measured:
+                waits = sum(counter().by_rule(lane).values(), Unsent())
+            elif lane.left_out or lane.waiting_since:
+                waits = Unsent(max(0, lacks.events - lane.left_out), 0, lane.waiting_since)
         size_bytes = lane.waiting_bytes
         if is_measured:
-            size_bytes = sizes.get((lacks.shard, lacks.cursor), 0) + carried_bytes.get(lane.pk, 0)
-        pending = [lacks.oldest_at, dates.get(row["carried_oldest"])]
+            size_bytes = waits.size_bytes + carried_bytes.get(lane.pk, 0)
+        pending = [waits.since, dates.get(row["carried_oldest"])]
         found.append(
             LaneStatus(
                 lane=lane,
-                pending=lacks.events + row["carried"],
+                left_out=lacks.events - waits.changes,
+                waiting_since=waits.since,
+                pending=waits.changes + row["carried"],
                 pending_bytes=size_bytes,
                 lag_seconds=_age_seconds([*pending, dates.get(row["oldest"])], now),
                 parked=row["parked"],

@@ -90,6 +90,10 @@ class Lane(models.Model):
     last_lag_seconds = models.FloatField(default=0.0)
     throttled_seconds = models.FloatField(default=0.0)
     waiting_bytes = models.BigIntegerField(default=0, help_text="As measured a minute ago.")
+    # Measured with `waiting_bytes`: events that no rule sends, and the oldest one that is sent.
+    left_out = models.BigIntegerField(default=0, db_default=0, editable=False)
+    waiting_since = models.DateTimeField(null=True, editable=False)
+    pause = models.JSONField(null=True, editable=False)
     bytes_saved = models.BigIntegerField(default=0, help_text="What compression kept off the link.")
 
     class Meta:

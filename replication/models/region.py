@@ -62,6 +62,9 @@ class ReplicationRegion(models.Model):
         default=True, help_text="Make a bucket there that a rule leads to and that is missing."
     )
     is_enabled = models.BooleanField("enabled", default=True)
+    pause = models.JSONField(
+        null=True, editable=False, help_text="While it is paused: author, since, until and reason."
+    )
     home = models.CharField(
         "shared by",
         max_length=63,

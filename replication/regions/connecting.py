@@ -1,4 +1,4 @@
-"""Regions that are tried before they are saved, and paused or removed as a whole.
+"""Regions that are tried before they are saved, and removed as a whole.
 
 The connection test finds what works from this node, and what will not be replicated.
 """
@@ -15,9 +15,8 @@ from django.conf import settings
 
 from cluster import transport as cluster_transport
 from replication.core.rules import by_rank
-from replication.log import links, registers, transport
+from replication.log import links, transport
 from replication.log.errors import ControlError
-from replication.log.publishing import put_register
 from replication.models import (
     BucketReplicationConfig,
     RegionKind,
@@ -27,7 +26,6 @@ from replication.models import (
 from replication.regions import pairing_keys
 from replication.regions.core.pairing import BadToken, PairingToken
 from replication.regions.core.region_checks import Check, Verdict, clock_check, worst
-from replication.regions.core.shared_settings import Share, place_of
 from replication.regions.pairing import ASK_SECONDS, INVITE_SCOPE, PAIR_PATH, join_region
 from replication.regions.region_rows import CREDENTIALS
 from replication.regions.region_writes import (
@@ -315,31 +313,6 @@ def add_region(wish: RegionWish, *, author: str) -> ReplicationRegion:
     if wish.found:
         keep_region_test(region, wish.found, author=author)
     return region
-
-
-def pause_region(region: ReplicationRegion, *, author: str) -> None:
-    """Send nothing to a region any more, from any node of this one; changes wait in the log."""
-    _set_enabled(region, is_enabled=False, author=author)
-
-
-def resume_region(region: ReplicationRegion, *, author: str) -> None:
-    """Let what waits for a region go there."""
-    _set_enabled(region, is_enabled=True, author=author)
-
-
-def _set_enabled(region: ReplicationRegion, *, is_enabled: bool, author: str) -> None:
-    """Change nothing else of the region.
-
-    Raises:
-        ControlError: It is so already, or the region is not complete.
-    """
-    scope, name = place_of(Share.REGIONS, region.name, region.home)
-    value = registers.read(scope, name)
-    if value is None:
-        raise ControlError(f"{region.name} is not complete yet: give it endpoints and a key.")
-    if bool(value.get("is_enabled", True)) == is_enabled:
-        raise ControlError(f"{region.name} is {'not ' if is_enabled else ''}paused.")
-    put_register(scope=scope, name=name, value={**value, "is_enabled": is_enabled}, author=author)
 
 
 def remove_region(region: ReplicationRegion, *, rules: Sequence[str] = (), author: str) -> None:

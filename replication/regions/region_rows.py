@@ -5,6 +5,7 @@ from collections.abc import Mapping
 
 from django.conf import settings
 
+from replication.core.pause import Pause
 from replication.core.rules import OPTION_NAMES, matches_more
 from replication.log import lanes, links, paused_rules
 from replication.models import (
@@ -28,6 +29,8 @@ def write_region(name: str, value: Value, *, home: str = "") -> None:
     """Make a region's row what a register says; `home` is "" for one of this region."""
     endpoints = value["endpoints"]
     is_s3 = value.get("kind") == RegionKind.S3
+    pause = Pause.from_json(value.get("pause"))
+    is_enabled = bool(value.get("is_enabled", True)) or pause.is_over(clock.utcnow())
     ReplicationRegion.objects.update_or_create(
         name=name,
         defaults={
@@ -36,7 +39,8 @@ def write_region(name: str, value: Value, *, home: str = "") -> None:
             "label": str(value.get("label", "")),
             "endpoints": endpoints if isinstance(endpoints, list) else [],
             "priority": int(str(value.get("priority", 1))),
-            "is_enabled": bool(value.get("is_enabled", True)),
+            "is_enabled": is_enabled,
+            "pause": None if is_enabled else pause.to_json(),
         },
     )
     links.probe_soon(links.of_region(name))
@@ -71,7 +75,7 @@ def drop_region(name: str) -> None:
     rules.exclude(home="").delete()
     if rules.exists():
         ReplicationRegion.objects.filter(name=name).update(
-            home="", is_enabled=False, sealed_pairing_key=""
+            home="", is_enabled=False, pause=None, sealed_pairing_key=""
         )
         return
     ReplicationRegion.objects.filter(name=name).delete()

@@ -24,7 +24,7 @@ from replication.models import (
     RegionKind,
     ReplicationRegion,
 )
-from replication.regions import routing, shared_settings, sharing
+from replication.regions import pauses, routing, shared_settings, sharing
 from replication.regions.copying.removal import snapshot
 from replication.regions.core.preview import Leaving
 from replication.regions.core.rewriting import body_steps, check_rule, may_leave
@@ -100,7 +100,7 @@ def save_region(  # noqa: PLR0913  (what a region's or rule's form holds)
         "endpoints": list(endpoints),
         "priority": priority,
         "pairing_key": sealed,
-        "is_enabled": is_enabled,
+        **pauses.state(current, is_enabled=is_enabled, author=author),
     }
     put_register(scope=REGION_SCOPE, name=name, value=value, author=author)
     return ReplicationRegion.objects.get(name=name)
@@ -392,7 +392,7 @@ def save_s3_region(  # noqa: PLR0913  (what a region's form holds)
         "signing_region": options.signing_region,
         "addressing": options.addressing,
         "creates_buckets": options.creates_buckets,
-        "is_enabled": is_enabled,
+        **pauses.state(current, is_enabled=is_enabled, author=author),
         "created_ms": known.get("created_ms", clock.now_ms()),
     }
     put_register(scope=scope, name=register, value=value, author=author)

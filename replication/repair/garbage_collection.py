@@ -327,7 +327,7 @@ def enforce_limits() -> None:
     """Give up destinations that more waits for than may wait."""
     for row in MemberFrontier.objects.all():
         lanes.confirm_frontiers(row.node_id, {int(a): seq for a, seq in row.frontiers.items()})
-    statuses = selectors.lanes_overview()
+    statuses = selectors.lanes_overview(counts_all=True)
     links: dict[tuple[str, str], list[LaneStatus]] = {}
     for status in statuses:
         lane = status.lane

@@ -1,18 +1,20 @@
 """Reads what the alert rules watch. Everything is recorded by other packages already."""
 
-import shutil
 from collections import defaultdict
 from collections.abc import Collection, Mapping
 from datetime import timedelta
+from pathlib import Path
 
+from cryptography import x509
 from django.conf import settings
 from django.db import transaction
 
 from cluster import certificates
 from cluster import selectors as cluster
 from cluster.core.node import NodeState
-from replication.log import failures, link_history
-from replication.models import DestinationKind, LinkState, NodeSample
+from cluster.services import disk_space
+from replication.log import failures, link_history, selectors
+from replication.models import DestinationKind, LinkState
 from replication.repair.healing import report
 from rs3gw.alerts.core.decisions import Key
 from rs3gw.alerts.core.episodes import GAP_SECONDS, Span
@@ -22,19 +24,17 @@ from rs3gw.common import clock
 from rs3gw.storage import quota_usage
 
 FRESH = timedelta(minutes=3)
+EVENTS_READ_MAX = 10_000
 CERTIFICATE_SECONDS = 14 * 86_400
 
 
-def take() -> dict[Key, float] | None:
-    """Return all values that are not 0; None while the worker has recorded nothing lately."""
-    sample = link_history.last_sample()
-    if sample is None or clock.utcnow() - sample.at > FRESH:
-        return None
+def take() -> dict[Key, float]:
+    """Return all values that are not 0, as they are now."""
     down = {node.node_id for node in cluster.registered() if node.state == NodeState.FAILED}
     found = {
         **{("node_failed", node): 1.0 for node in down},
         **{("node_evicted", node): 1.0 for node in failures.evicted()},
-        **_of_links(sample, down),
+        **_of_links(down),
         **_of_node(),
         **{
             ("quota_used", f"The {one.kind} {one.name}"): 100 * one.used_ratio
@@ -45,28 +45,29 @@ def take() -> dict[Key, float] | None:
     return {key: value for key, value in values.items() if value}
 
 
-def _of_links(sample: NodeSample, down: Collection[str]) -> dict[Key, float]:
+def _of_links(down: Collection[str]) -> dict[Key, float]:
     """Return the problems of links. For a node that is down, its own alert is enough."""
-    found: dict[Key, float] = {}
-    for (kind, name), figures in link_history.links_of(sample).items():
-        found["parked", name] = figures.parked
-        if kind != DestinationKind.MEMBER or name not in down:
-            found["oldest_waiting", name] = figures.oldest_seconds
+    found: dict[Key, float] = defaultdict(float)
+    for status in selectors.lanes_overview(events_read_max=EVENTS_READ_MAX):
+        name = status.lane.destination
+        found["parked", name] += status.parked
+        if status.lane.destination_kind != DestinationKind.MEMBER or name not in down:
+            found["oldest_waiting", name] = max(found["oldest_waiting", name], status.lag_seconds)
     for (kind, name, _), state in failures.breaker_states().items():
         if state != LinkState.CLOSED and not (kind == DestinationKind.MEMBER and name in down):
             found["left_alone", name] = 1.0
     for name, count in failures.lanes_given_up().items():
         found["lanes_given_up", name] = count
-    for late in link_history.late_rules(sample):
+    for late in link_history.late_rules(link_history.last_sample()):
         found["target_missed", late.rule] = late.waiting_seconds - late.target_seconds
     return found
 
 
 def _of_node() -> dict[Key, float]:
     bodies, scrubbed_at = report.summary(), report.last_scrub_at()
-    certificate_ends_at = certificates.expiry_seconds()
+    ends = (certificates.expiry_seconds(), https_certificate_end())
     found = {
-        "certificate_ends": 0 < certificate_ends_at < clock.now() + CERTIFICATE_SECONDS,
+        "certificate_ends": any(0 < end < clock.now() + CERTIFICATE_SECONDS for end in ends),
         "no_quorum": not cluster.is_quorum_available(),
         "held_deletes": failures.held_deletes(),
         "open_conflicts": failures.open_conflicts().count,
@@ -76,15 +77,18 @@ def _of_node() -> dict[Key, float]:
         "quarantined": failures.quarantined(),
         "tombstones_held": bool(failures.forgetting_held()),
         "scrub_age": clock.now() - scrubbed_at if scrubbed_at else 0.0,
-        "disk_used": 100.0 * disk_used_share(),
+        "disk_used": 100.0 * disk_space.used_share(*disk_space.measure()),
     }
     return {(name, ""): float(value) for name, value in found.items()}
 
 
-def disk_used_share() -> float:
-    """Return the used share of the disk that this node may use, from 0 to 1."""
-    disk = shutil.disk_usage(settings.RS3GW_DATA_DIR)
-    return disk.used / max(1, disk.used + disk.free)
+def https_certificate_end() -> float:
+    """Return when RS3GW_TLS_CERT expires, in seconds since 1970; 0 if there is none to read."""
+    try:
+        found = x509.load_pem_x509_certificate(Path(settings.RS3GW_TLS_CERT).read_bytes())
+    except (OSError, ValueError):
+        return 0.0
+    return found.not_valid_after_utc.timestamp()
 
 
 WEEK_SECONDS = 7 * 86_400

@@ -22,8 +22,6 @@ _sending = threading.Lock()
 def watch(**_: object) -> None:
     """Measure, and decide which alerts begin and end."""
     values, now = measuring.take(), clock.now()
-    if values is None:
-        return
     measuring.keep(values, now)
     steps = decide(_known(values, now), now)
     _act(steps, now)

@@ -9,10 +9,10 @@ from prometheus_client.registry import Collector
 
 from cluster import certificates
 from cluster import selectors as cluster
+from cluster.services import disk_space
 from replication.log import backlog, failures, rpo_targets
 from replication.log import selectors as replication
 from replication.repair.healing import report
-from rs3gw.alerts.measuring import disk_used_share
 from rs3gw.console import process_metrics
 from rs3gw.console.states import link_facts
 from rs3gw.storage import quota_usage
@@ -110,7 +110,7 @@ def _cluster() -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_disk_used_ratio",
         "How full the disk of the data directory is, from 0 to 1.",
-        disk_used_share(),
+        disk_space.used_share(*disk_space.measure()),
     )
     nodes = GaugeMetricFamily(
         "rs3gw_cluster_nodes_total", "Nodes of the region by state.", labels=["state"]
@@ -198,7 +198,7 @@ def _links(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
         pending.add_metric(values, link.waiting)
         parked.add_metric(values, link.parked)
         lag.add_metric(values, link.lag_seconds)
-        paused.add_metric(values, float(link.lanes_paused > 0 or link.paused_since is not None))
+        paused.add_metric(values, float(link.lanes_paused > 0 or link.is_region_paused))
     yield from (pending, parked, lag, paused, rate, throttled)
 
 

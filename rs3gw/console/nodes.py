@@ -88,7 +88,7 @@ class Disk:
 
     @property
     def used_percent(self) -> int:
-        return 100 - 100 * self.free_bytes // max(1, self.total_bytes)
+        return int(100 * disk_space.used_share(self.free_bytes, self.total_bytes))
 
     @property
     def is_scarce(self) -> bool:
@@ -137,7 +137,7 @@ def show(request: HttpRequest) -> HttpResponse:
     ]
     context = {
         "title": "Nodes",
-        "tiles": [_answering(rows), _majority(), _copies(plan), _least_room(rows)],
+        "tiles": [_answering(rows), majority_tile(), _copies(plan), _least_room(rows)],
         "rows": rows,
         "newcomers": tokens.waiting(),
         "warnings": list(filter(None, warnings)),
@@ -161,7 +161,7 @@ def _rows() -> list[Row]:
         row = Row(
             node=facts,
             pk=known[node.node_id].pk if node.node_id in known else None,
-            disk=_disk(node),
+            disk=disk_of(node),
             share_percent=100 * share if share else None,
             share_bytes=int(share * total_bytes),
             seen=_seen([view for view in seen if view.node_id == node.node_id], len(names)),
@@ -181,7 +181,7 @@ def _shares(plan: Plan, factor: int) -> Mapping[str, float]:
     return {name: load.bodies / len(sample) for name, load in loads.items()}
 
 
-def _disk(node: NodeInfo) -> Disk | None:
+def disk_of(node: NodeInfo) -> Disk | None:
     if node.is_self:
         return Disk(*disk_space.measure())
     if node.disk_free_bytes is None or node.disk_total_bytes is None:
@@ -260,7 +260,7 @@ def _answering(rows: Sequence[Row]) -> Tile:
     )
 
 
-def _majority() -> Tile:
+def majority_tile() -> Tile:
     members, answering = selectors.quorum_size(), len(selectors.routable())
     needed = majority(members)
     spare = answering - needed

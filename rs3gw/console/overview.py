@@ -1,8 +1,9 @@
 """The overview: is the data where it should be, and what needs a person.
 
-It needs a constant number of queries, and reads no waiting changes: there may be very many.
+Its work does not grow with the number of waiting changes: there may be very many.
 """
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -48,6 +49,7 @@ from rs3gw.console.core.findings import (
     verdict,
 )
 from rs3gw.console.first_steps import first_steps
+from rs3gw.console.risks import risks
 from rs3gw.console.states import link_facts, node_facts, told_links
 from rs3gw.console.tiles import overview_tiles
 
@@ -77,17 +79,19 @@ class LinkRow:
 def show(request: HttpRequest) -> HttpResponse:
     now = clock.utcnow()
     nodes, said = node_facts(cluster.members(), evicted=failures.evicted()), link_reports.recent()
-    own_links = link_facts(replication.lanes_overview(events_read_max=EVENTS_READ_MAX))
-    links = sorted([*own_links, *told_links(said, nodes)], key=_worst_first)
+    lanes = replication.lanes_overview(events_read_max=EVENTS_READ_MAX)
+    links = sorted(link_facts(lanes, told_links(said, nodes)), key=_worst_first)
     shown = len(links) if request.GET.get("links") == "all" else LINKS_SHOWN
     last_hour = link_history.read(
         HOUR_SECONDS, links=[link.key for link in links[:shown] if not link.node]
     )
     links = _with_limit_of_rule(_in_context(links, last_hour))
-    worries = _worries()
+    regions, jobs = region_selectors.regions(), work.under_way()
+    found = risks(links, jobs)
+    worries = replace(_worries(), risks=found, alerts=_alerts(found, links))
     headline = verdict(nodes, links, worries, now)
     needed = [finding for finding in needs(nodes, links, worries, now) if finding != headline]
-    regions, jobs = region_selectors.regions(), work.under_way()
+    needs_shown = len(needed) if request.GET.get("needs") == "all" else NEEDS_SHOWN
     asked = request.GET.get("seconds", "")
     span_seconds = next((span for span, _ in SPANS if str(span) == asked), HOUR_SECONDS)
     lag, lag_empty = _lag_by_link(
@@ -95,11 +99,12 @@ def show(request: HttpRequest) -> HttpResponse:
     )
     context = {
         "title": "Overview",
+        "has_regions": bool(regions),
         "verdict": headline,
         "steps": first_steps(has_others=len(nodes) > 1, has_regions=bool(regions)),
         "tiles": overview_tiles(links, worries, last_hour),
-        "needs": needed[:NEEDS_SHOWN],
-        "needs_left_out": max(0, len(needed) - NEEDS_SHOWN),
+        "needs": needed[:needs_shown],
+        "needs_left_out": max(0, len(needed) - needs_shown),
         "map": replication_map.draw(nodes, links, regions, said),
         "spans": SPANS,
         "span_seconds": span_seconds,
@@ -213,7 +218,6 @@ def _worries() -> Worries:
         differing_settings=shared_settings.in_words(cluster.differing_settings()),
         late_rule=_late_rule(link_history.late_rules(sample)),
         parked=[_parked(failure) for failure in failures.parked()[:GROUPS_MAX]],
-        alerts=_alerts(),
     )
 
 
@@ -246,9 +250,11 @@ def _parked(failure: failures.Failure) -> Finding:
     )
 
 
-def _alerts() -> list[Finding]:
+def _alerts(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> list[Finding]:
     """Return alerts that nothing else on the overview shows; muted ones were seen already."""
     own, now = {"", identity.load().node_id}, clock.utcnow()
+    headlines = {re.sub(r"\d+ %", "", finding.headline) for finding in shown}
+    paused = {("oldest_waiting", link.destination) for link in links if link.pause}
     return [
         Finding(
             tone=alert.tone,
@@ -258,6 +264,8 @@ def _alerts() -> list[Finding]:
         )
         for alert in alerts.firing()
         if not alert.is_muted
+        and re.sub(r"\d+ %", "", alert.text) not in headlines
+        and (alert.rule.measure, alert.standing.about) not in paused
         and not (alert.rule.watched.is_told_elsewhere and alert.standing.node in own)
     ]
 

@@ -1,6 +1,7 @@
 """Buttons of the overview: pause or retry a link, lift a limit, settle refused changes."""
 
 from collections.abc import Callable
+from functools import partial
 
 from django.contrib import messages
 from django.contrib.auth.decorators import permission_required
@@ -38,6 +39,8 @@ def change_link(request: HttpRequest, action: str) -> HttpResponse:
         messages.error(request, "This link no longer exists.")
         return back(request)
     change, said, reverse_action = LINK_ACTIONS[action]
+    if action == "pause":
+        change = partial(operator_actions.pause_lane, author=request.user.get_username())
     for lane in lanes:
         change(lane)
     undo = None

@@ -5,11 +5,12 @@ from dataclasses import replace
 from itertools import groupby
 
 from cluster.core.node import Liveness, NodeInfo, NodeState
+from replication.core.pause import Pause
 from replication.log import failures
 from replication.log import selectors as replication
 from replication.log.core.link_reports import ReportedLink, Way
 from replication.log.link_reports import LinkReport
-from replication.regions import selectors as region_selectors
+from replication.regions import pauses
 from rs3gw.common.commit import release
 from rs3gw.console.core.facts import LinkFacts, NodeFacts
 
@@ -26,23 +27,25 @@ NODE_TONES = {
 STILL_TRIED = failures.ShutLink(why="it does not answer", blocked="")
 
 
-def link_facts(statuses: Sequence[replication.LaneStatus]) -> list[LinkFacts]:
-    """Return a summary of each link, members first. A link is all lanes to one destination."""
+def link_facts(
+    statuses: Sequence[replication.LaneStatus], reported: Sequence[LinkFacts] = ()
+) -> list[LinkFacts]:
+    """Return the links of this node, then `reported`. A link is all lanes to one destination."""
 
     def link_of(status: replication.LaneStatus) -> tuple[str, str]:
         return status.lane.destination_kind, status.lane.destination
 
     ordered = sorted(statuses, key=link_of)
-    shut, paused = failures.shut_links(), region_selectors.paused_regions()
+    shut, paused = failures.shut_links(), pauses.current()
     found = [
         _link(*key, list(group), shut.get(key, STILL_TRIED))
         for key, group in groupby(ordered, key=link_of)
     ]
     return [
-        replace(link, paused_since=pause.since, paused_by=pause.author)
+        replace(link, pause=pause, is_region_paused=True)
         if link.kind == "region" and (pause := paused.get(link.destination))
         else link
-        for link in found
+        for link in (*found, *reported)
     ]
 
 
@@ -53,6 +56,7 @@ def _link(
     lanes = [status.lane for status in group]
     failing = [lane for lane in lanes if lane.attempts and lane.last_error]
     held = [lane for lane in lanes if lane.state in ("held", "resync")]
+    paused = [lane for lane in lanes if lane.state == "paused"]
     successes = [lane.last_success_at for lane in lanes if lane.last_success_at is not None]
     return LinkFacts(
         destination=destination,
@@ -63,7 +67,8 @@ def _link(
         rate_bytes_per_second=sums.bandwidth_bytes_per_second,
         parked=sums.events_parked,
         lanes=len(lanes),
-        lanes_paused=sum(lane.state == "paused" for lane in lanes),
+        lanes_paused=len(paused),
+        pause=Pause.from_json(paused[0].pause) if paused else None,
         lanes_held=len(held),
         error=held[0].last_error if held else shut.why if failing else "",
         last_success_at=max(successes, default=None),

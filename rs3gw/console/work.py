@@ -122,7 +122,7 @@ class Work:
     @property
     def amount_text(self) -> str:
         if not self.total:
-            return "nothing to do" if self.ended_at else "not counted yet"
+            return "nothing to do" if self.ended_at else "counting the objects"
         if self.unit == "bytes":
             return f"{format_bytes(self.done)} of {format_bytes(self.total)}"
         return f"{self.done:,} of {self.total:,} {self.unit}".rstrip()

@@ -179,7 +179,8 @@ class LaneViewSet(ReadOnlyViewSet):
     @action(detail=True, methods=["post"])
     def pause(self, request: Request, pk: str) -> Response:
         """Stop a lane after the batch under way; its changes are kept."""
-        return self._changed(operator_actions.pause_lane)
+        author = request.user.get_username()
+        return self._changed(lambda lane: operator_actions.pause_lane(lane, author))
 
     @extend_schema(request=None)
     @action(detail=True, methods=["post"])

@@ -11,7 +11,7 @@ from django.urls import reverse
 from django.views.decorators.http import require_POST
 
 from replication.models import Addressing, RegionKind, ReplicationRegion
-from replication.regions import connecting, pairing
+from replication.regions import connecting, pairing, pauses
 from replication.regions.connecting import run_region_test
 from replication.regions.core.pairing import TOKEN_CHARS_MAX
 from replication.regions.core.region_checks import Check, Verdict, worst
@@ -92,21 +92,24 @@ class ConnectForm(forms.Form):
         help_text="Needed where the keys may not make one. The test leaves nothing in it.",
     )
 
-    def wish(self, tried: connecting.RegionWish | None) -> connecting.RegionWish:
-        """Return what is asked for; a secret that is left out is the one that was tried."""
+    def secrets(self, tried: connecting.RegionWish | None) -> connecting.RegionWish:
+        """Return the secrets that were typed now, or else before."""
+        given, before = self.data, tried or connecting.RegionWish()
+        secret_key = given.get("secret_key", "").strip() or before.options.secret_key
+        token = given.get("token", "").strip() or before.token
+        return connecting.RegionWish(token=token, options=S3Options(secret_key=secret_key))
+
+    def wish(self, secrets: connecting.RegionWish) -> connecting.RegionWish:
         given = self.cleaned_data
         if given["kind"] != RegionKind.S3:
-            return connecting.RegionWish(
-                token=given["token"].strip() or (tried.token if tried else "")
-            )
-        known = tried.options if tried else S3Options()
+            return connecting.RegionWish(token=secrets.token)
         return connecting.RegionWish(
             kind=RegionKind.S3.value,
             name=given["name"],
             endpoints=tuple(given["endpoints"].split()),
             options=S3Options(
                 access_key=given["access_key"],
-                secret_key=given["secret_key"] or known.secret_key,
+                secret_key=secrets.options.secret_key,
                 signing_region=given["signing_region"] or "us-east-1",
                 addressing=given["addressing"] or Addressing.PATH.value,
                 creates_buckets=given["creates_buckets"],
@@ -122,11 +125,15 @@ def connect(request: HttpRequest) -> HttpResponse:
         raise PermissionDenied
     form = ConnectForm(request.POST or None)
     context: dict[str, Any] = {"title": "Connect a region", "form": form}
-    if request.method == "POST" and form.is_valid():
-        tried = connecting.open_wish(request.POST.get("tried", ""))
-        wish = form.wish(tried)
+    # A secret that was typed stays in the page, encrypted, whatever else is wrong.
+    tried = connecting.open_wish(request.POST.get("tried", ""))
+    typed = form.secrets(tried)
+    if typed.token or typed.options.secret_key:
+        context |= {"tried": typed.seal(), "has_token": bool(typed.token)}
+    if form.is_valid():
+        wish = form.wish(typed)
         try:
-            if "save" in request.POST and tried is not None and wish == tried:
+            if "save" in request.POST and tried is not None and tried.found and wish == tried:
                 return _saved(request, tried)
             context |= _outcome(wish, connecting.try_region(wish))
             context["has_changed"] = "save" in request.POST
@@ -180,21 +187,22 @@ def steer(request: HttpRequest, name: str, action: str) -> HttpResponse:
     right = "change_replicationregion" if action == "rotate" else "change_lane"
     if not request.user.has_perm(f"replication.{right}"):
         raise PermissionDenied
-    actions = {
-        "pause": (connecting.pause_region, "Paused all links to {}; changes wait.", "resume"),
-        "resume": (connecting.resume_region, "Resumed the links to {}.", "pause"),
-        "rotate": (pairing.rotate_pairing_key, "Changed the key shared with {}.", ""),
-    }
     region = ReplicationRegion.objects.filter(name=name).first()
-    if region is None or action not in actions:
+    if region is None or action not in ("pause", "resume", "rotate"):
         messages.error(request, "There is no such region any more.")
         return HttpResponseRedirect(reverse("admin:replication_replicationregion_changelist"))
-    change, said, reverse_action = actions[action]
+    author = request.user.get_username()
     try:
-        change(region, author=request.user.get_username())
-        url = reverse("admin:region_steer", args=[name, reverse_action or action])
-        undo = Undo(url, "region", name) if reverse_action else None
-        say_done(request, said.format(name), undo)
+        if action == "pause":
+            pauses.pause([region], author=author)
+            undo = Undo(reverse("admin:resume"), "regions", name)
+            say_done(request, f"Paused all links to {name}; changes wait.", undo)
+        elif action == "resume":
+            pauses.resume([region], author=author)
+            say_done(request, f"Resumed the links to {name}.")
+        else:
+            pairing.rotate_pairing_key(region, author=author)
+            say_done(request, f"Changed the key shared with {name}.")
     except Rs3gwError as error:
         messages.error(request, error.message)
     url = reverse("admin:replication_replicationregion_change", args=[region.pk])

@@ -278,7 +278,7 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
         if not region.sealed_pairing_key and not region.sealed_credentials:
             return badge("Incomplete: no pairing key yet", "warn")
         if not region.is_enabled:
-            return badge("Paused", "warn")
+            return badge("Paused", "info")
         return shared_badge(region)
 
     @admin.display(description="Endpoints")

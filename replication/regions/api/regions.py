@@ -10,10 +10,11 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
+from replication.core.pause import REASON_CHARS_MAX
 from replication.core.region import is_node_address
 from replication.log.api.viewsets import NamedViewSet
 from replication.models import Addressing, RegionKind, RegionTest, ReplicationRegion
-from replication.regions import connecting, region_writes
+from replication.regions import connecting, pauses, region_writes
 from replication.regions.connecting import run_region_test, verdict_of
 from replication.regions.core.pairing import TOKEN_CHARS_MAX
 from replication.regions.core.region_checks import Verdict, worst
@@ -138,6 +139,7 @@ class RegionSerializer(ModelSerializer):
             "endpoints",
             "priority",
             "is_enabled",
+            "pause",
             "pairing_key",
             "has_pairing_key",
             *S3_FIELDS,
@@ -295,37 +297,53 @@ class TryRegionView(APIView):
         return Response(TrySerializer({"verdict": verdict.value, "checks": checks}).data)
 
 
-class _SteerView(APIView):
-    queryset = ReplicationRegion.objects.all()
-    steer: Any = None
+class PauseSerializer(Serializer):
+    """Why replication is paused, and until when."""
 
-    def _steered(self, request: Request, name: str) -> Response:
-        region = get_object_or_404(self.queryset, name=name)
-        type(self).steer(region, author=request.user.get_username())
-        region.refresh_from_db()
-        return Response(RegionSerializer(region).data)
+    until = serializers.DateTimeField(default=None, allow_null=True, help_text="Null for no end.")
+    reason = serializers.CharField(default="", allow_blank=True, max_length=REASON_CHARS_MAX)
 
 
-class PauseRegionView(_SteerView):
-    """All links to a region, of all nodes of this one."""
+def _pause(request: Request, regions: list[ReplicationRegion]) -> None:
+    form = PauseSerializer(data=request.data)
+    form.is_valid(raise_exception=True)
+    pauses.pause(regions, **form.validated_data, author=request.user.get_username())
 
-    steer = staticmethod(connecting.pause_region)
 
-    @extend_schema(operation_id="regions_pause", request=None, responses=RegionSerializer)
+class PauseRegionView(APIView):
+    @extend_schema(
+        operation_id="regions_pause", request=PauseSerializer, responses=RegionSerializer
+    )
     def post(self, request: Request, name: str) -> Response:
-        """Send nothing there any more; changes wait in the log."""
-        return self._steered(request, name)
+        """Let no node send to a region; changes wait in the log."""
+        _pause(request, [get_object_or_404(ReplicationRegion, name=name)])
+        return Response(RegionSerializer(ReplicationRegion.objects.get(name=name)).data)
 
 
-class ResumeRegionView(_SteerView):
-    """The same links."""
-
-    steer = staticmethod(connecting.resume_region)
-
+class ResumeRegionView(APIView):
     @extend_schema(operation_id="regions_resume", request=None, responses=RegionSerializer)
     def post(self, request: Request, name: str) -> Response:
         """Send what has waited, and go on."""
-        return self._steered(request, name)
+        region = get_object_or_404(ReplicationRegion, name=name)
+        pauses.resume([region], author=request.user.get_username())
+        return Response(RegionSerializer(ReplicationRegion.objects.get(name=name)).data)
+
+
+class PauseAllView(APIView):
+    @extend_schema(request=PauseSerializer, responses=RegionSerializer(many=True))
+    def post(self, request: Request) -> Response:
+        """Pause replication to all regions; one that is paused already keeps its own pause."""
+        _pause(request, list(ReplicationRegion.objects.filter(is_enabled=True)))
+        return Response(RegionSerializer(ReplicationRegion.objects.all(), many=True).data)
+
+
+class ResumeAllView(APIView):
+    @extend_schema(request=None, responses=RegionSerializer(many=True))
+    def post(self, request: Request) -> Response:
+        """Resume replication to all regions."""
+        paused = ReplicationRegion.objects.filter(name__in=pauses.current())
+        pauses.resume(list(paused), author=request.user.get_username())
+        return Response(RegionSerializer(ReplicationRegion.objects.all(), many=True).data)
 
 
 class RemovalSerializer(Serializer):

@@ -1,5 +1,6 @@
 """Rules by REST: which bucket's objects go to which region."""
 
+from functools import cached_property
 from typing import Any
 
 from django.shortcuts import get_object_or_404
@@ -14,12 +15,12 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, Left
 from replication.core.schedule import BadLimit, parse_schedule
 from replication.log.api.viewsets import ModelSerializer, ModelViewSet, NamedViewSet, Serializer
-from replication.log.paused_rules import waiting
 from replication.models import (
     BucketReplicationConfig,
     ReplicationRegion,
 )
 from replication.regions import region_writes, rule_history
+from replication.regions.insight.rule_states import RuleState, states
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -65,8 +66,13 @@ class RuleSerializer(ModelSerializer):
         read_only_fields = ["home", "revision"]
 
     def get_waiting(self, rule: BucketReplicationConfig) -> int:
-        """Return how many changes in its bucket wait on this node while it is paused."""
-        return waiting(rule).changes if rule.is_paused else 0
+        """Return how many changes it still has to send from this node."""
+        return self._states[rule.pk].waiting
+
+    @cached_property
+    def _states(self) -> dict[int, RuleState]:
+        shown: Any = self.parent.instance if self.parent else [self.instance]
+        return states(shown)
 
     def validate_bucket(self, name: str) -> str:
         """Check that the bucket is there."""

@@ -1,8 +1,4 @@
-"""How rules do: what waits for each, for how long, and what went wrong last.
-
-Several rules of one bucket to one region share their lanes, so what waits is counted for the bucket
-on its way to the region. The number of queries does not grow with the rules.
-"""
+"""How rules do: what waits for each, for how long, and what went wrong last."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -11,30 +7,15 @@ from typing import Any
 
 from django.db.models import Count, Max, Min
 
+from replication.log import unsent
 from replication.models import (
     BucketReplicationConfig,
     Delivery,
     DeliveryState,
     DestinationKind,
     Lane,
-    ReplicationEventRecord,
 )
 from rs3gw.common import clock
-from rs3gw.storage import rows
-
-_BEHIND = (
-    "SELECT r.id, COUNT(e.id), MIN(e.id) FROM replication_bucketreplicationconfig r "
-    "JOIN replication_replicationregion g ON g.id = r.region_id "
-    "JOIN replication_lane l ON l.destination = g.name AND l.destination_kind = 'region' "
-    "JOIN replication_replicationeventrecord e ON e.shard = l.shard AND e.position > l.cursor "
-    "AND e.bucket = r.bucket WHERE r.is_enabled GROUP BY r.id"
-)
-_PAUSED = (
-    "SELECT r.id, COUNT(e.id), MIN(e.id) FROM replication_bucketreplicationconfig r "
-    "JOIN replication_rulepause p ON p.rule_id = r.id JOIN replication_lane l ON l.id = p.lane_id "
-    "JOIN replication_replicationeventrecord e ON e.shard = l.shard AND e.position > p.position "
-    "AND e.bucket = r.bucket GROUP BY r.id"
-)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,7 +23,7 @@ class RuleState:
     """How one rule does on this node.
 
     Attributes:
-        waiting: Changes in its bucket that its region has not got.
+        waiting: Changes that it has to send, without parked ones.
         lag_seconds: Age of the oldest of them; 0 when there is none.
         parked: Changes that need a person.
         problem: What went wrong last, "" when all is well.
@@ -57,23 +38,20 @@ class RuleState:
 
 def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
     """Return how each of these rules does, by its id; `region` must be loaded."""
-    behind = {row[0]: (int(row[1]), row[2]) for row in rows.fetch_all(_BEHIND, ())}
-    behind |= {row[0]: (int(row[1]), row[2]) for row in rows.fetch_all(_PAUSED, ())}
-    oldest = ReplicationEventRecord.objects.filter(pk__in=[event for _, event in behind.values()])
-    dates = dict(oldest.values_list("pk", "created_at"))
+    behind = unsent.of_rules()
     beside, failing = _beside(), _failing()
     now = clock.utcnow()
     found = {}
     for rule in rules:
-        count, event = behind.get(rule.pk, (0, None))
+        waits = behind[rule.name]
         place = (rule.region.name, rule.bucket)
         state = beside.get(place, (RuleState(), None))
-        since = min(filter(None, (dates.get(event), state[1])), default=None)
+        since = min(filter(None, (waits.since, state[1])), default=None)
         error, error_at = failing.get(rule.region.name, ("", None))
         told = state[0] if state[0].problem else RuleState(problem=error, problem_at=error_at)
         found[rule.pk] = replace(
             told,
-            waiting=count + state[0].waiting,
+            waiting=waits.changes + state[0].waiting - state[0].parked,
             parked=state[0].parked,
             lag_seconds=max(0.0, (now - since).total_seconds()) if since else 0.0,
         )

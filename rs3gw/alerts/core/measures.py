@@ -56,9 +56,10 @@ _ALL = (
     ),
     Measure(
         name="certificate_ends",
-        title="Certificate for the cluster port expires in 14 days or less",
+        title="A certificate expires in 14 days or less",
         unit=Unit.STATE,
-        sentence="The certificate of {node} for the cluster port expires in 14 days or less",
+        sentence="A certificate of {node} expires in 14 days or less",
+        is_told_elsewhere=True,
     ),
     Measure(
         name="oldest_waiting",
@@ -113,6 +114,7 @@ _ALL = (
         title="Objects without a readable copy",
         unit=Unit.COUNT,
         sentence="{node} found no readable copy of objects: {value}",
+        is_told_elsewhere=True,
     ),
     Measure(
         name="placement_broken",
@@ -120,12 +122,14 @@ _ALL = (
         unit=Unit.COUNT,
         sentence="Objects have too few copies, or copies in the same zone",
         is_of_region=True,
+        is_told_elsewhere=True,
     ),
     Measure(
         name="rebuild_withheld",
         title="Rebuilding copies of failed nodes is on hold",
         unit=Unit.STATE,
         sentence="{node} does not rebuild the copies of failed nodes",
+        is_told_elsewhere=True,
     ),
     Measure(
         name="quarantined",

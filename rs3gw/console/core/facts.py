@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 
+from replication.core.pause import Pause
 from rs3gw.common.units import format_duration
 from rs3gw.console.core.acts import Act, on_link
 
@@ -43,7 +44,7 @@ class LinkFacts:
         waiting: Changes that have not arrived, without refused ones.
         lag_seconds: Age of the oldest of them; 0 if none waits.
         parked: Changes that the destination refused.
-        paused_since: When somebody paused the whole region.
+        pause: Who paused it and why; `is_region_paused` says whether for all nodes.
         error: Why the last attempt failed; "" if it succeeded.
         limit_name: Scope and name of the tightest bandwidth limit; "" for none.
         p50_seconds: Half of the changes of the last minute arrived faster.
@@ -61,8 +62,8 @@ class LinkFacts:
     lanes: int = 1
     lanes_paused: int = 0
     lanes_held: int = 0
-    paused_since: datetime | None = None
-    paused_by: str = ""
+    pause: Pause | None = None
+    is_region_paused: bool = False
     error: str = ""
     last_success_at: datetime | None = None
     target_seconds: float = LAG_TARGET_SECONDS
@@ -85,7 +86,7 @@ class LinkFacts:
 
     @property
     def state(self) -> LinkState:
-        if self.paused_since is not None:
+        if self.is_region_paused:
             return LinkState.PAUSED
         if self.lanes_paused:
             whole = self.lanes_paused == self.lanes
@@ -105,10 +106,10 @@ class LinkFacts:
     @property
     def acts(self) -> tuple[Act, ...]:
         """Return the possible actions; links of other nodes are changed there."""
-        if self.node:
+        if self.node and not self.is_region_paused:
             label = f"Open {self.node}"
             return (Act(label=label, url=self.node_url),) if self.node_url else ()
-        if self.lanes_paused or self.paused_since is not None:
+        if self.lanes_paused or self.is_region_paused:
             return (self.resume,)
         pause = on_link("pause", "Pause", *self.key)
         return (on_link("retry", "Try now", *self.key), pause) if self.error else (pause,)
@@ -116,13 +117,12 @@ class LinkFacts:
     @property
     def resume(self) -> Act:
         """Return the button that resumes the link, or its whole region."""
-        if self.paused_since is None:
+        if not self.is_region_paused:
             return on_link("resume", "Resume", *self.key)
         return Act(
             label="Resume",
-            page="admin:region_steer",
-            args=(self.destination, "resume"),
-            field="region",
+            page="admin:resume",
+            field="regions",
             value=self.destination,
             permission="replication.change_lane",
         )

@@ -13,7 +13,13 @@ from rs3gw.console.core.acts import Act, listed, on_link
 from rs3gw.console.core.facts import LinkFacts, LinkState, NodeFacts
 
 HARM = ("bad", "warn", "info", "ok")
-SLOW_STATES = (LinkState.FAILING, LinkState.HELD, LinkState.BEHIND, LinkState.PAUSED)
+SLOW_STATES = (
+    LinkState.FAILING,
+    LinkState.HELD,
+    LinkState.BEHIND,
+    LinkState.PAUSED,
+    LinkState.PARTLY_PAUSED,
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,6 +52,7 @@ class Worries:
         newcomers: New nodes that wait for approval.
         late_rule: The rule that misses its RPO target most.
         parked: Changes that a destination refuses, by destination and cause.
+        risks: What other pages warn of.
     """
 
     is_refusing: bool = False
@@ -64,6 +71,7 @@ class Worries:
     late_rule: str = ""
     parked: Sequence[Finding] = ()
     alerts: Sequence[Finding] = ()
+    risks: Sequence[Finding] = ()
 
 
 def needs(
@@ -74,6 +82,8 @@ def needs(
         *_of_nodes(nodes, links, worries, now),
         *worries.parked,
         *_of_worries(links, worries, now),
+        *_of_links(nodes, links),
+        *worries.risks,
         *worries.alerts,
     ]
     return sorted(found, key=lambda finding: HARM.index(finding.tone))
@@ -88,16 +98,7 @@ def verdict(
     refusing = [link for link in links if link.parked and not link.node]
     if refusing:
         return _refused(refusing)
-    others = list(_of_worries(links, worries, now))
-    if others:
-        return min(others, key=lambda finding: HARM.index(finding.tone))
-    slow = [link for link in links if link.state in SLOW_STATES or link.lanes_paused]
-    if slow:
-        order = {state: place for place, state in enumerate(SLOW_STATES)}
-        return _slow_link(
-            min(slow, key=lambda link: (order.get(link.state, len(order)), -link.lag_seconds)), now
-        )
-    return _all_well(nodes, links)
+    return next(iter(needs(nodes, links, worries, now)), None) or _all_well(nodes, links)
 
 
 # --- nodes -----------------------------------------------------------------------------------
@@ -294,24 +295,34 @@ def _refused(links: Sequence[LinkFacts]) -> Finding:
 # --- links -------------------------------------------------------------------------------------
 
 
-def _slow_link(link: LinkFacts, now: datetime) -> Finding:
-    found = _own_slow_link(link, now)
+def _of_links(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Iterator[Finding]:
+    """Yield the worst link to each destination whose trouble no other finding explains."""
+    seen = {("member", node.node_id) for node in nodes if not node.is_up and node.counts}
+    seen |= {link.key for link in links if link.blocked or link.is_region_paused}
+    slow = [
+        link for link in links if link.state in SLOW_STATES and (link.waiting or not link.parked)
+    ]
+    for link in sorted(slow, key=lambda link: (SLOW_STATES.index(link.state), -link.lag_seconds)):
+        if link.key not in seen:
+            seen.add(link.key)
+            yield _slow_link(link)
+
+
+def _slow_link(link: LinkFacts) -> Finding:
+    found = _own_slow_link(link)
     if not link.node:
         return found
     detail = f"{link.node} reports this of its own link. {found.detail}".strip()
     return replace(found, detail=detail, acts=link.acts)
 
 
-def _own_slow_link(link: LinkFacts, now: datetime) -> Finding:
+def _own_slow_link(link: LinkFacts) -> Finding:
     name, waiting = link.destination, changes(link.waiting)
     size = f" ({format_bytes(link.waiting_bytes)})" if link.waiting_bytes else ""
     show = listed("Show link", "replication_lane", f"?q={quote(name)}")
     if link.state in (LinkState.PAUSED, LinkState.PARTLY_PAUSED):
         waits = f"{waiting}{size} waiting" if link.waiting else "no change waits yet"
-        who = ""
-        if link.paused_since is not None:
-            since = since_text(link.paused_since, now)
-            who = f"{link.paused_by or 'Somebody'} paused it at {since}. "
+        who = f"{link.pause} " if link.pause else ""
         return Finding(
             tone="info",
             headline=f"The link to {name} is {str(link.state).lower()}: {waits}",

@@ -90,7 +90,7 @@ _CHANGES = tuple(
         (r"lanes(/|$)", "replication.change_lane"),
         (r"outage/?$", "cluster.view_node"),
         (r"quarantine(/|$)", "replication.change_quarantinedversion"),
-        (r"regions/[^/]+/(pause|resume)(/|$)", "replication.change_lane"),
+        (r"(regions/[^/]+|replication)/(pause|resume)(/|$)", "replication.change_lane"),
         (r"regions(/|$)", "replication.change_replicationregion"),
         # Each kind of work asks for its own right, too.
         (r"work(/|$)", "replication.change_copyjob"),

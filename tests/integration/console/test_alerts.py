@@ -13,7 +13,6 @@ from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
 
-from replication.log import link_history
 from rs3gw.alerts import measuring, selectors, services, tasks
 from rs3gw.alerts.core.messages import signature
 from rs3gw.alerts.models import AlertMessage, AlertStanding, Reading
@@ -155,9 +154,7 @@ def test_a_webhook_cannot_be_pointed_at_the_machine_itself(node, receiver, setti
 
 
 def test_what_a_node_knows_of_itself_is_measured(node, lane, make_events, park):
-    assert measuring.take() is None
     park(make_events(3, age_seconds=500))
-    link_history.write_samples()
     found = measuring.take()
     assert found["parked", "node-2"] == 3
     assert found["oldest_waiting", "node-2"] >= 490

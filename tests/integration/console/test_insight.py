@@ -12,7 +12,7 @@ from replication.core.filters import ReplicationFilter
 from replication.log import link_history, object_writes, rpo_targets, transport
 from replication.log.errors import ControlError
 from replication.log.lanes import ensure_lanes
-from replication.models import CopyJob, Lane, ReplicationEventRecord
+from replication.models import BucketReplicationConfig, CopyJob, Lane, ReplicationEventRecord
 from replication.regions import region_writes
 from replication.regions.core.topology import Edge, Place
 from replication.regions.insight import preview
@@ -156,6 +156,8 @@ def test_a_rule_that_misses_its_target_is_said_first(console, objects, region):
     assert rpo_targets.missed() == []
     long_ago = clock.utcnow() - timedelta(seconds=90)
     ReplicationEventRecord.objects.filter(bucket="photos").update(created_at=long_ago)
+    assert rpo_targets.missed() == [], "the objects are old, but the rule is new"
+    BucketReplicationConfig.objects.update(selects_since_ms=0)
     (late,) = rpo_targets.missed()
     assert (late.rule, late.target_seconds) == ("out", 60)
     assert 90 <= late.waiting_seconds < 200

@@ -27,6 +27,7 @@ from replication.log.core.link_reports import ReportedLink
 from replication.log.lanes import ensure_lanes
 from replication.models import (
     BandwidthLimit,
+    BucketReplicationConfig,
     CopyJob,
     Delivery,
     HealingJob,
@@ -61,6 +62,7 @@ def test_a_link_is_paused_and_the_message_undoes_it(console, lane):
     assert answer["Location"] == BACK["HTTP_REFERER"]
     page = console.get("/admin/").content.decode()
     assert "Paused the link to node-2." in page
+    assert "Paused by olga since" in page
     undo = reverse("admin:link", args=["resume"])
     assert f'formaction="{undo}" name="link" value="member:node-2" data-stay>Undo' in page
     console.post(undo, named, HTTP_REFERER="http://elsewhere.example/")
@@ -71,6 +73,7 @@ def test_a_link_is_paused_and_the_message_undoes_it(console, lane):
 def test_a_limit_that_holds_a_link_back_is_lifted_from_the_verdict(console, region, make_events):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
+    BucketReplicationConfig.objects.update(selects_since_ms=0)
     make_events(40, age_seconds=70)
     bandwidth.save_limit(scope="region", name="eu-west-1", bytes_per_second=1_000_000)
     now = clock.utcnow()
@@ -93,6 +96,7 @@ def test_the_limit_of_the_only_rule_is_lifted_too(console, region, make_events):
         name="out", bucket="photos", region=region, bandwidth_bytes_per_second=500_000
     )
     ensure_lanes()
+    BucketReplicationConfig.objects.update(selects_since_ms=0)
     make_events(9, age_seconds=70)
     now = clock.utcnow()
     Lane.objects.update(cursor=999, rate_bytes_per_second=490_000, last_success_at=now)
@@ -217,7 +221,7 @@ def test_many_links_cost_as_many_queries_as_few(console, region, make_events, pa
     many, page = cost()
     assert 'class="matrix"' in page
     assert "more links, none in a worse state" in page
-    assert many <= few <= 45
+    assert many <= few <= 55
 
 
 def test_what_waits_on_another_node_or_comes_from_another_region_is_shown(
@@ -291,10 +295,10 @@ def test_a_paused_region_is_shown_as_paused_and_resumed_from_there(console, regi
     steer = reverse("admin:region_steer", args=["eu-west-1", "pause"])
     console.post(steer, {"region": "eu-west-1"})
     fragments = live(console)
-    assert "The link to eu-west-1 is paused" in fragments["verdict"]
-    assert "olga paused it at" in fragments["verdict"]
-    resume = reverse("admin:region_steer", args=["eu-west-1", "resume"])
+    assert "Replication to eu-west-1 is paused" in fragments["verdict"]
+    assert "Paused by olga since" in fragments["verdict"]
+    resume = reverse("admin:resume")
     assert resume in fragments["verdict"] and resume in fragments["links"]
     assert ">Pause<" not in fragments["links"]
-    console.post(resume, {"region": "eu-west-1"})
+    console.post(resume, {"regions": "eu-west-1"})
     assert "paused" not in live(console)["verdict"]

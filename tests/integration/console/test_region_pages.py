@@ -1,6 +1,7 @@
 """Regions as operators connect, pause and remove them."""
 
 import json
+from unittest.mock import ANY
 
 import pytest
 from django.urls import reverse
@@ -79,7 +80,7 @@ def test_all_links_to_a_region_are_paused_on_every_node(console, region):
     before = registers.read("region", region.name)
     steered = console.post(reverse("admin:region_steer", args=[region.name, "pause"]), follow=True)
     assert "Resume all links" in steered.content.decode()
-    assert registers.read("region", region.name) == {**before, "is_enabled": False}
+    assert registers.read("region", region.name) == {**before, "is_enabled": False, "pause": ANY}
     assert console.post(f"/api/regions/{region.name}/pause/").status_code == 400
     assert console.post(f"/api/regions/{region.name}/resume/").json()["is_enabled"]
 

@@ -36,7 +36,7 @@ def lanes(settings):
     )
     names = {"done": 19, "near": 17, "far": 12, "lost": 0}
     return {
-        name: Lane.objects.create(destination_kind="region", destination=name, cursor=cursor)
+        name: Lane.objects.create(destination_kind="member", destination=name, cursor=cursor)
         for name, cursor in names.items()
     }
 

@@ -1,0 +1,122 @@
+"""What rules still have to send to other regions: the numbers of links, rules, targets and alerts.
+
+A lane passes every event of the log, but only those that a rule selects are waiting. The oldest
+events are judged like the lane judges them; later ones by bucket and key prefix, in the database.
+"""
+
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cache
+
+from django.conf import settings
+from django.db.models import Case, Count, Exists, Min, OuterRef, Q, Sum, Value, When
+
+from replication.core.rules import OnExit, Rule, by_rank, choose, choose_leaving
+from replication.log import other_regions, outbox
+from replication.models import BucketReplicationConfig, Lane, ReplicationEventRecord, RulePause
+from rs3gw.common import clock
+
+JUDGED_MAX = 1000
+SHARED_SETTINGS = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Unsent:
+    changes: int = 0
+    size_bytes: int = 0
+    since: datetime | None = None
+
+    def __add__(self, other: "Unsent") -> "Unsent":
+        since = min(filter(None, (self.since, other.since)), default=None)
+        return Unsent(self.changes + other.changes, self.size_bytes + other.size_bytes, since)
+
+    @property
+    def seconds(self) -> float:
+        return max(0.0, clock.now() - self.since.timestamp()) if self.since else 0.0
+
+
+class Counter:
+    """Counts by the rules as they are now."""
+
+    def __init__(self) -> None:
+        rows = BucketReplicationConfig.objects.filter(is_enabled=True).select_related("region")
+        self._rows = {row.name: row for row in rows}
+        self._ranked: dict[str, list[Rule]] = defaultdict(list)
+        for rule in by_rank(row.to_rule() for row in rows):
+            self._ranked[rule.region].append(rule)
+        self._sharing = other_regions.known().with_shared_settings()
+
+    def by_rule(self, lane: Lane, paused_at: Mapping[str, int] | None = None) -> dict[str, Unsent]:
+        """Return what each rule selects after a lane's cursor, or after where it was paused."""
+        starts = defaultdict(lambda: lane.cursor, paused_at or {})
+        position = min([lane.cursor, *starts.values()])
+        ranked, own = self._ranked[lane.destination], settings.RS3GW_REGION
+        cases = [
+            When(_may_select(rule), position__gt=starts[rule.name], then=Value(rule.name))
+            for rule in ranked
+        ]
+        is_shared = None
+        if lane.destination in self._sharing:
+            is_shared = other_regions.known().shared_events(lane.destination)
+            cases.append(When(bucket="", position__gt=lane.cursor, then=Value(SHARED_SETTINGS)))
+        if not cases:
+            return {}
+        log = ReplicationEventRecord.objects.filter(shard=lane.shard, position__gt=position)
+        likely = log.annotate(rule=Case(*cases)).filter(rule__isnull=False)
+        dates = dict(likely.order_by("position").values_list("pk", "created_at")[:JUDGED_MAX])
+        found: dict[str, Unsent] = defaultdict(Unsent)
+        for entry in outbox.read_rows(list(dates)):
+            event, position = entry.event, max(position, entry.position)
+            rules = [rule for rule in ranked if rule.bucket == event.bucket]
+            rule = choose(rules, event, own_region=own) or choose_leaving(
+                rules, event, own_region=own
+            )
+            name = rule.name if rule else SHARED_SETTINGS
+            if (rule or (is_shared and is_shared(event))) and entry.position > starts[name]:
+                found[name] += Unsent(1, event.body_size_bytes, dates[entry.row_id])
+        if len(dates) == JUDGED_MAX:
+            later = likely.filter(position__gt=position).values_list("rule")
+            for name, *sums in later.annotate(
+                Count("pk"), Sum("body_size_bytes"), Min("created_at")
+            ):
+                found[name] += Unsent(*sums)
+        return {name: self._since_rule_began(name, lane, one) for name, one in found.items()}
+
+    def _since_rule_began(self, name: str, lane: Lane, found: Unsent) -> Unsent:
+        """Count the wait of old objects from when the rule began; an edit hides no outage."""
+        row = self._rows.get(name)
+        if row is None or found.since is None:
+            return found
+        began = clock.from_ms(row.selects_since_ms)
+        if row.revision > 1:
+            began = min(began, lane.last_success_at or found.since)
+        return Unsent(found.changes, found.size_bytes, max(found.since, began))
+
+
+def _may_select(rule: Rule) -> Q:
+    prefix = rule.filter.fixed_prefix() if rule.on_exit == OnExit.KEEP else ""
+    origin = (
+        ~Q(origin_region=rule.region) if rule.forwards else Q(origin_region=settings.RS3GW_REGION)
+    )
+    objects = Q(key__startswith=prefix, hlc__gte=rule.since_hlc)
+    return Q(bucket=rule.bucket) & origin & (Q(key="") | objects)
+
+
+def of_rules() -> dict[str, Unsent]:
+    """Return what each rule has to send from this node, apart from changes that failed before."""
+    paused_at: dict[int, dict[str, int]] = defaultdict(dict)
+    for lane_id, name, position in RulePause.objects.values_list("lane", "rule__name", "position"):
+        paused_at[lane_id][name] = position
+    later = ReplicationEventRecord.objects.filter(
+        shard=OuterRef("shard"), position__gt=OuterRef("cursor")
+    )
+    counter = cache(Counter)
+    found: dict[str, Unsent] = defaultdict(Unsent)
+    for lane in Lane.objects.filter(
+        Exists(later) | Q(pk__in=list(paused_at)), destination_kind="region"
+    ):
+        for name, waits in counter().by_rule(lane, paused_at[lane.pk]).items():
+            found[name] += waits
+    return found

@@ -1,0 +1,10 @@
+"""Scheduled tasks of the console."""
+
+from celery import shared_task
+
+from replication.regions import pauses
+
+
+@shared_task(name="rs3gw.console.tasks.end_pauses", ignore_result=True, time_limit=60)
+def end_pauses(**_: object) -> None:
+    pauses.end_expired()

@@ -1,0 +1,88 @@
+"""A pause says who, why and until when; what waits is one number everywhere."""
+
+from datetime import timedelta
+
+import pytest
+
+from cluster import selectors as cluster
+from replication.core.filters import ReplicationFilter
+from replication.log import link_history, selectors, unsent
+from replication.models import Lane, ReplicationEventRecord, ReplicationRegion
+from replication.regions import pauses, region_writes
+from rs3gw.alerts import measuring
+from rs3gw.common import clock
+from rs3gw.console import tasks
+from rs3gw.people import services as people
+
+FORM = {"until": "in 2 h", "reason": "<b>New router</b>", "regions": "eu-west-1"}
+
+
+def pass_hours(monkeypatch, hours):
+    then = clock.utcnow() + timedelta(hours=hours)
+    monkeypatch.setattr(clock, "utcnow", lambda: then)
+    tasks.end_pauses()
+
+
+def test_a_pause_is_explained_survives_an_edit_and_ends_by_itself(console, region, monkeypatch):
+    page = console.post("/admin/pause/", FORM, follow=True)
+    assert page.context["verdict"].tone == "info"
+    assert "Paused by olga since" in page.text
+    assert "“&lt;b&gt;New router" in page.text
+    console.patch("/api/regions/eu-west-1/", {"label": "Cork"}, "application/json")
+    pass_hours(monkeypatch, 1)
+    assert console.get("/api/regions/eu-west-1/").json()["pause"]["reason"] == FORM["reason"]
+
+    pass_hours(monkeypatch, 1)
+
+    assert ReplicationRegion.objects.get().is_enabled
+    assert console.post("/api/regions/eu-west-1/pause").json()["pause"]["until"] is None
+
+
+def test_pausing_all_does_not_end_an_earlier_pause(api, region, monkeypatch):
+    region_writes.save_region(name="ap-1", endpoints=["127.0.0.1:9"], pairing_key="p" * 40)
+    api.post("/api/regions/ap-1/pause")
+    api.post("/api/replication/pause", {"until": clock.utcnow() + timedelta(hours=1)})
+    assert pauses.current().keys() == {"ap-1", "eu-west-1"}
+    pass_hours(monkeypatch, 2)
+    assert pauses.current().keys() == {"ap-1"}
+    assert all(row["is_enabled"] for row in api.post("/api/replication/resume").json())
+
+
+def test_a_pause_that_cannot_be_kept_is_refused(console, region, monkeypatch):
+    assert "next 90 days" in console.post("/admin/pause/", FORM | {"until": "1 h ago"}).text
+    monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
+    assert "older release on node-2" in console.post("/admin/pause/", FORM).text
+    console.force_login(people.make_person(username="vera", role="viewer"))
+    for path in ("/admin/pause/", "/admin/resume/", "/api/replication/pause"):
+        assert console.post(path, {}).status_code == 403
+    assert not pauses.current()
+
+
+@pytest.mark.parametrize("judged_max", [2, 1000])
+def test_only_what_a_rule_sends_is_waiting(
+    console, bucket, region, put_object, monkeypatch, judged_max
+):
+    monkeypatch.setattr(unsent, "JUDGED_MAX", judged_max)
+    cursor = ReplicationEventRecord.objects.latest("position").position
+    for key in ("tmp/1", "eu/1", "eu/2", "tmp/2", "eu/3"):
+        put_object(bucket, key)
+    ReplicationEventRecord.objects.update(created_at=clock.utcnow() - timedelta(days=1))
+    chosen = ReplicationFilter.prefix("eu/")
+    region_writes.save_rule(name="out", bucket="photos", region=region, filter=chosen)
+    Lane.objects.create(destination_kind="region", destination=region.name, cursor=cursor)
+    pauses.pause([region], author="olga")
+    link_history.write_samples()
+
+    link = console.get("/admin/").context["links"][0].link
+    assert (link.waiting, link.waiting_bytes) == (3, 15)
+    assert link.lag_seconds < 3600, "the rule is new, whatever the age of the objects"
+    assert console.get("/api/rules/out/").json()["waiting"] == 3
+    assert console.get("/api/rules/").json()["results"][0]["waiting"] == 3
+    assert (
+        'events_pending{destination="eu-west-1",kind="region"} 3.0' in console.get("/metrics").text
+    )
+    assert selectors.lanes_overview(events_read_max=0)[0].pending == 3
+    assert selectors.lanes_overview(counts_all=True)[0].pending > 5
+    then = clock.utcnow() + timedelta(seconds=89)
+    monkeypatch.setattr(clock, "utcnow", lambda: then)
+    assert measuring.take()["oldest_waiting", "eu-west-1"] >= 89, "alerts use no old sample"
