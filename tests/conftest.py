@@ -52,9 +52,8 @@ def _fresh_node(request):
     from replication.regions.importing import read_through
     from replication.repair import index_repair, reads
     from rs3gw.alerts import selectors as alerts
-    from rs3gw.common import identity
+    from rs3gw.common import cache, identity
     from rs3gw.s3 import bucket_settings
-    from rs3gw.s3.accounts import cache
     from rs3gw.storage import clock_shards, usage
 
     for forget in (

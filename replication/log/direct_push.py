@@ -49,6 +49,7 @@ class PendingWrite:
             writer had seen one of them, the write is confirmed.
         newer: What a member shows instead of this write.
         counts_majorities: Also ask for a majority of each set of members that a peer reports.
+        sent_at: When it was queued for the members, by `clock.monotonic`.
     """
 
     event: ReplicationEvent
@@ -59,6 +60,7 @@ class PendingWrite:
     dots: Collection[Dot] = ()
     newer: Newer | None = None
     counts_majorities: bool = False
+    sent_at: float = 0.0
     _changed: threading.Condition = field(default_factory=threading.Condition)
     failed_members: set[str] = field(default_factory=set)
     _confirmed: set[str] = field(default_factory=set)

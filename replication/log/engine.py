@@ -1,6 +1,6 @@
 """Carries committed changes to the other nodes, and waits as long as the write mode asks."""
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from datetime import timedelta
 
@@ -9,7 +9,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ClusterConfig, ReplicationMode
 from replication.core.events import ReplicationEvent
-from replication.log import links, outbox, session_tokens
+from replication.log import links, outbox
 from replication.log.bodies import is_inline
 from replication.log.core.consistency import AckTracker, acks_needed, bodies_needed
 from replication.log.direct_push import PendingWrite, pusher
@@ -18,7 +18,7 @@ from replication.log.entries import event_bodies
 from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
 from replication.log.placement import taker_ids
 from replication.log.selectors import replication_stats
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, request_ids
 from rs3gw.storage.core.siblings import Dot, Newer
 
 BODY_BYTES_PER_SECOND_MIN = 1024 * 1024
@@ -109,6 +109,7 @@ def complete(
     inline: bytes | None = None,
     mode: ReplicationMode | None = None,
     restamp: Restamp | None = None,
+    pushed: PendingWrite | None = None,
 ) -> None:
     """Carry a committed event to the other nodes; return when its write mode is satisfied.
 
@@ -119,38 +120,36 @@ def complete(
         restamp: Called if a member shows something newer. Writes the change again with a later time
             and returns the new event, or None if somebody has already changed the key on top of it.
             Without it, such a member counts as a confirmation.
+        pushed: What `push` returned, if the caller has sent several events before it waits.
 
     Raises:
         WriteIndeterminate: Too few members confirmed in time. The change stays, and its lanes
             deliver it.
     """
     mode = mode or default_mode()
-    session_tokens.note_write(event.actor, event.seq)
+    request = request_ids.current()
+    written = {} if request is None else request.written
+    written[event.actor] = max(event.seq, written.get(event.actor, 0))
     waits = mode != ReplicationMode.ASYNCHRONOUS
-    peers = [node.node_id for node in cluster_selectors.registered_peers()] if waits else []
-    if not peers:
+    if not waits or not cluster_selectors.registered_peers():
         doorbell.ring(shard)
-        if waits:
-            _require_alone(event, needed_acks(mode))
+        if waits and (needed := needed_acks(mode)) > 1:
+            raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=needed)
         return
+    write = pushed or push(event, mode, inline=inline, can_be_overtaken=restamp is not None)
     extra_seconds = event.body_size_bytes / BODY_BYTES_PER_SECOND_MIN
-    deadline = clock.monotonic() + settings.RS3GW_WRITE_TIMEOUT_SECONDS + extra_seconds
-    dots: list[Dot] = []
+    deadline = write.sent_at + settings.RS3GW_WRITE_TIMEOUT_SECONDS + extra_seconds
     for attempt in range(RESTAMPS_MAX + 1):
-        dots.append((event.actor, event.seq))
-        write = _pending(event, inline, mode, dots, can_be_overtaken=restamp is not None)
-        pusher.push(write, peers)
         outcome = write.wait(max(0.0, deadline - clock.monotonic()))
         if outcome != "overtaken" or attempt == RESTAMPS_MAX:
             break
         assert restamp is not None and write.newer is not None
-        again = restamp(write.newer, dots)
+        again = restamp(write.newer, write.dots)
         if again is None:
             write.stand_back()
-            outcome = write.wait(max(0.0, deadline - clock.monotonic()))
-            break
-        event = again
-        session_tokens.note_write(event.actor, event.seq)
+        else:
+            written[again.actor] = again.seq
+            write = push(again, mode, inline=inline, former_dots=write.dots)
     # Lanes to members have something to do only if a push has failed just now. A member whose link
     # is open gets everything once it is back; until then, draining its lane would only take disk
     # time from writers.
@@ -164,14 +163,15 @@ def complete(
         )
 
 
-def _pending(
+def push(
     event: ReplicationEvent,
-    inline: bytes | None,
     mode: ReplicationMode,
-    dots: Sequence[Dot],
     *,
-    can_be_overtaken: bool,
+    inline: bytes | None = None,
+    former_dots: Collection[Dot] = (),
+    can_be_overtaken: bool = True,
 ) -> PendingWrite:
+    """Send a committed event to the members without waiting; `complete` waits for them."""
     own = identity.load().node_id
     peers = [node.node_id for node in cluster_selectors.registered_peers()]
     trackers = [AckTracker(needed=needed_acks(mode), members=[own, *peers])]
@@ -182,11 +182,13 @@ def _pending(
         trackers + [_body_tracker(names, mode) for names in takers.values()],
         takers=takers,
         can_be_overtaken=can_be_overtaken,
-        dots=tuple(dots),
+        dots=(*former_dots, (event.actor, event.seq)),
+        sent_at=clock.monotonic(),
         counts_majorities=mode == ReplicationMode.QUORUM,
     )
     write.confirm(own)
     write.consider([members for members, _ in cluster_selectors.electorate().sets()[1:]])
+    pusher.push(write, peers)
     return write
 
 
@@ -203,11 +205,6 @@ def _body_tracker(takers: list[str], mode: ReplicationMode) -> AckTracker:
     """
     needed = bodies_needed(mode, max(1, len(takers)))
     return AckTracker(needed=needed, members={identity.load().node_id, *takers})
-
-
-def _require_alone(event: ReplicationEvent, needed: int) -> None:
-    if needed > 1:
-        raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=needed)
 
 
 class ReplicationEngine:

@@ -62,7 +62,7 @@ def entry_event(
         actor=entry.actor,
         seq=entry.seq,
         hlc=entry.hlc,
-        kind=_kind(entry),
+        kind=EventKind.PUT_OBJECT if has_bytes else _delete_kind(entry),
         origin_node=entry.origin_node,
         origin_region=origin_region,
         bucket=bucket.name,
@@ -110,29 +110,33 @@ def event_changes(event: ReplicationEvent) -> list[Attribute]:
     ]
 
 
-def _kind(entry: Entry) -> EventKind:
+def _delete_kind(entry: Entry) -> EventKind:
     if entry.is_delete_marker:
         return EventKind.PUT_DELETE_MARKER
-    if not entry.is_tombstone:
-        return EventKind.PUT_OBJECT
     is_null = entry.version_id == NULL_VERSION
     return EventKind.DELETE_OBJECT if is_null else EventKind.DELETE_OBJECT_VERSION
 
 
 def _delete_payload(entry: Entry) -> dict[str, object]:
     """Return the payload of a delete; rules select by what the deleted object was like."""
-    payload: dict[str, object] = {"headers": entry.headers.to_json(), "was": _facts(entry)}
-    return {name: content for name, content in payload.items() if content}
+    payload: dict[str, object] = {}
+    if headers := entry.headers.to_json():
+        payload["headers"] = headers
+    if facts := _facts(entry):
+        payload["was"] = facts
+    return payload
 
 
 def _facts(entry: Entry) -> dict[str, object]:
+    headers = entry.headers
     facts: dict[str, object] = {
         "size": entry.size_bytes,
-        "tags": dict(entry.headers.tags),
-        "metadata": dict(entry.headers.metadata),
+        "tags": dict(headers.tags),
+        "metadata": dict(headers.metadata),
+        "content_type": ""
+        if headers.content_type == DEFAULT_CONTENT_TYPE
+        else headers.content_type,
     }
-    if entry.headers.content_type != DEFAULT_CONTENT_TYPE:
-        facts["content_type"] = entry.headers.content_type
     return {name: fact for name, fact in facts.items() if fact}
 
 

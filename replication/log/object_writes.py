@@ -1,8 +1,10 @@
 """Local writes: storing, copying and deleting objects, and changing their tags and locks."""
 
-from collections.abc import Callable, Collection, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from django.conf import settings
@@ -15,6 +17,7 @@ from replication.log.entries import attribute_event, entry_event
 from replication.log.selectors import importing_buckets
 from replication.models import AppliedActor
 from rs3gw.common import clock, identity, ids
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import attributes, clock_shards, commit, rows, selectors, versions
 from rs3gw.storage.attributes import VersionDot
 from rs3gw.storage.blobs import StagedBody
@@ -27,8 +30,8 @@ from rs3gw.storage.models import Bucket, BucketState
 # Called in the transaction with the version that a write replaces; raises to refuse the write.
 Condition = Callable[[Entry | None], None]
 Check = Callable[[Bucket], None]
-# Completes an entry for its bucket as it is in the transaction.
-Make = Callable[[Entry, Bucket], Entry]
+# Called in the transaction with the bucket as it is then; returns the entry to store, or raises.
+Make = Callable[[Bucket], Entry]
 
 
 def put_object(
@@ -64,7 +67,8 @@ def put_object(
         checksums=dict(body.checksums if checksums is None else checksums),
         checksum_type="FULL_OBJECT" if body.checksums else "",
     )
-    return _commit_entry(bucket, entry, _Steps(_check_of(condition, key), inline=body.inline))
+    make = partial(_new_version, entry, condition)
+    return _write(bucket, key, make, inline=body.inline, is_exclusive=condition is not None)
 
 
 def copy_object(
@@ -83,7 +87,8 @@ def copy_object(
     """
     # The copy is a local write, even if its source was imported.
     entry = _copy_of(source, _new_entry(bucket, key, replace(headers, imported={})))
-    return _commit_entry(bucket, entry, _Steps(_check_of(condition, key)))
+    make = partial(_new_version, entry, condition)
+    return _write(bucket, key, make, is_exclusive=condition is not None)
 
 
 def _copy_of(source: Entry, entry: Entry) -> Entry:
@@ -109,14 +114,15 @@ def decide_object(*, bucket: Bucket, source: Entry, author: str, check: Check) -
         NoSuchBucket, WriteIndeterminate: As in `copy_object`.
     """
 
-    def make(entry: Entry, current: Bucket) -> Entry:
+    def make(current: Bucket) -> Entry:
+        check(current)
+        entry = _new_entry(current, source.key, source.headers, settles=Settlement(by=author))
         if source.is_tombstone or source.is_delete_marker:
-            return _deleting(entry, current, None)
-        return _versioned(entry, current)
+            entry.is_delete_marker = bool(current.versioning)
+            entry.is_tombstone = not current.versioning
+        return _new_version(_copy_of(source, entry), None, current)
 
-    entry = _copy_of(source, _new_entry(bucket, source.key, source.headers))
-    entry = replace(entry, settles=Settlement(by=author))
-    return _commit_entry(bucket, entry, _Steps(check, make=make, is_exclusive=False))
+    return _write(bucket, source.key, make)
 
 
 def commit_upload(
@@ -133,7 +139,8 @@ def commit_upload(
         NoSuchBucket: The bucket was deleted in the meantime.
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
-    return _commit_entry(bucket, entry, _Steps(_check_of(condition, entry.key), also=end))
+    make = partial(_new_version, entry, condition)
+    return _write(bucket, entry.key, make, also=end, is_exclusive=condition is not None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,6 +155,42 @@ class Deleted:
 
     version_id: str | None = None
     is_delete_marker: bool = False
+
+
+@dataclass(slots=True)
+class Delete:
+    """One delete; see `delete_object`."""
+
+    key: str
+    version_id: str | None = None
+    condition: Condition | None = None
+    imported: Mapping[str, str] | None = None
+    result: Deleted | Rs3gwError | None = None
+
+    def make(self, bucket: Bucket) -> Entry:
+        """Check the condition, and return the tombstone or delete marker."""
+        found = selectors.find_version(bucket, self.key, self.version_id)
+        if self.condition is not None:
+            self.condition(found)
+        # Rules select a delete by what its object was like.
+        was = ObjectHeaders() if found is None else found.headers
+        headers = ObjectHeaders(
+            owner=bucket.owner,
+            imported=self.imported or {},
+            content_type=was.content_type,
+            metadata=was.metadata,
+            tags=was.tags,
+        )
+        entry = _new_entry(bucket, self.key, headers, size_bytes=found.size_bytes if found else 0)
+        if self.version_id is None and bucket.versioning:
+            entry = _new_version(entry, None, bucket)
+            entry.is_delete_marker = True
+            self.result = Deleted(entry.version_id, is_delete_marker=True)
+        else:
+            entry.version_id, entry.is_tombstone = self.version_id or NULL_VERSION, True
+            was_marker = bool(self.version_id and found and found.is_delete_marker)
+            self.result = Deleted(self.version_id, was_marker)
+        return entry
 
 
 def delete_object(
@@ -178,163 +221,158 @@ def delete_object(
         KeyClaimed: Another conditional write of the key is under way.
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
-    has_peers = bool(cluster_selectors.registered_peers())
-    is_plain = not bucket.versioning
-    is_known = has_peers or not is_plain or bool(rows.read_siblings(bucket.pk, key))
+    delete = Delete(key, version_id, condition, imported)
+    if _needed(bucket, [delete]):
+        _write(bucket, key, delete.make, is_exclusive=is_exclusive)
+    assert isinstance(delete.result, Deleted)
+    return delete.result
+
+
+def delete_objects(bucket: Bucket, deletes: Sequence[Delete]) -> None:
+    """Commit about a hundred deletes together, and wait for the members once.
+
+    Each of them gets its `result`, which may be an error. None is exclusive.
+    """
+    mode = consistency.write_mode(bucket)
+    by_shard: dict[int, list[Delete]] = defaultdict(list)
+    for delete in _needed(bucket, deletes):
+        by_shard[clock_shards.shard_of(bucket.name, delete.key)].append(delete)
+    sent = []
+    for shard, some in by_shard.items():
+        for delete, stored, event in commit.run(partial(_store_deletes, bucket, shard, some)):
+            pushed = None if mode == ReplicationMode.ASYNCHRONOUS else engine.push(event, mode)
+            sent.append((delete, _Stored(bucket, shard, stored), event, pushed))
+    for delete, write, event, pushed in sent:
+        try:
+            engine.complete(event, shard=write.shard, mode=mode, restamp=write.again, pushed=pushed)
+        except Rs3gwError as error:
+            delete.result = error
+
+
+def _needed(bucket: Bucket, deletes: Sequence[Delete]) -> Sequence[Delete]:
+    """Return the deletes that must be stored: a lone node skips keys that it does not have."""
+    if bucket.versioning or cluster_selectors.registered_peers():
+        return deletes
+    unknown = versions.keys_without_versions([(bucket.id, delete.key) for delete in deletes])
     # An import under way must not bring the object back.
-    is_known = is_known or bucket.name in importing_buckets()
-    if condition is None and not is_known:
-        return Deleted(version_id)
-    found: list[Entry | None] = []
-
-    def check(current: Bucket) -> None:
-        found[:] = [selectors.find_version(current, key, version_id)]
-        if condition is not None:
-            condition(found[0])
-
-    def make(entry: Entry, current: Bucket) -> Entry:
-        return _deleting(_like(entry, found[0]), current, version_id)
-
-    headers = ObjectHeaders(owner=bucket.owner, imported=imported or {})
-    entry = _new_entry(bucket, key, headers)
-    steps = _Steps(check, make=make, is_exclusive=is_exclusive)
-    stored = _commit_entry(bucket, entry, steps)
-    if version_id is not None:
-        was_marker = found[0] is not None and found[0].is_delete_marker
-        return Deleted(version_id, was_marker)
-    return (
-        Deleted(stored.version_id, is_delete_marker=True) if stored.is_delete_marker else Deleted()
-    )
+    if not unknown or bucket.name in importing_buckets():
+        return deletes
+    for delete in deletes:
+        if delete.condition is None and (bucket.id, delete.key) in unknown:
+            delete.result = Deleted(delete.version_id)
+    return [delete for delete in deletes if delete.result is None]
 
 
-def _deleting(entry: Entry, bucket: Bucket, version_id: str | None) -> Entry:
-    if version_id is not None:
-        return replace(entry, version_id=version_id, is_tombstone=True)
-    if not bucket.versioning:
-        return replace(entry, is_tombstone=True)
-    return replace(_versioned(entry, bucket), is_delete_marker=True)
-
-
-def _like(entry: Entry, deleted: Entry | None) -> Entry:
-    """Return the entry of a delete with the properties of its object, which rules select by."""
-    if deleted is None:
-        return entry
-    headers = replace(
-        entry.headers,
-        content_type=deleted.headers.content_type,
-        metadata=deleted.headers.metadata,
-        tags=deleted.headers.tags,
-    )
-    return replace(entry, headers=headers, size_bytes=deleted.size_bytes)
+def _store_deletes(
+    bucket: Bucket, shard: int, deletes: Sequence[Delete]
+) -> list[tuple[Delete, Entry, ReplicationEvent]]:
+    rows.observe_clock(shard, 0)
+    current, done = still_there(bucket), []
+    for delete in deletes:
+        try:
+            entry, siblings = delete.make(current), rows.read_siblings(current.id, delete.key)
+        except Rs3gwError as error:
+            delete.result = error
+            continue
+        # A refused delete must not take a number: other nodes would wait for it.
+        stamp, position = rows.take_stamp(shard, clock.now_ms())
+        stored = versions.write_entry(entry, stamp=stamp, inline=None, siblings=siblings)
+        done.append((delete, stored, _log(stored, current, shard, position)))
+    return done
 
 
 def _new_entry(bucket: Bucket, key: str, headers: ObjectHeaders, **known: Any) -> Entry:
     return Entry(
         **known,
-        bucket_id=bucket.pk,
+        bucket_id=bucket.id,
         key=key,
-        actor=0,
-        seq=0,
-        hlc=0,
         headers=headers,
-        last_modified=clock.utcnow(),
         origin_node=identity.load().node_id,
         origin_region=settings.RS3GW_REGION,
     )
 
 
-def _versioned(entry: Entry, bucket: Bucket) -> Entry:
-    """Return the entry of a new version, with the version id that its bucket asks for."""
-    if bucket.versioning == "Enabled":
-        return replace(entry, version_id=ids.new_version_id())
-    return entry if entry.version_id == NULL_VERSION else replace(entry, version_id=NULL_VERSION)
+def _new_version(entry: Entry, condition: Condition | None, bucket: Bucket) -> Entry:
+    """Check the condition of a write, and give its entry the version id that the bucket needs."""
+    if condition is not None:
+        condition(selectors.find_entry(bucket, entry.key))
+    entry.bucket_id = bucket.id
+    entry.version_id = ids.new_version_id() if bucket.versioning == "Enabled" else NULL_VERSION
+    return entry
 
 
 def still_there(bucket: Bucket) -> Bucket:
     """Return a bucket as it is now, in the transaction that changes something in it."""
-    return _same(bucket, selectors.find_bucket(bucket.name))
-
-
-def _same(bucket: Bucket, current: Bucket | None) -> Bucket:
     # The row may differ: two nodes may have created the bucket at the same time.
+    current = selectors.find_bucket(bucket.name)
     if current is None or current.owner != bucket.owner:
         raise NoSuchBucket(f"The bucket {bucket.name!r} does not exist.")
     return current
 
 
-def _check_of(condition: Condition | None, key: str) -> Check | None:
-    if condition is None:
-        return None
-    return lambda bucket: condition(selectors.find_entry(bucket, key))
+def _write(
+    bucket: Bucket,
+    key: str,
+    make: Make,
+    *,
+    inline: bytes | None = None,
+    also: Callable[[Entry], None] | None = None,
+    is_exclusive: bool = False,
+) -> Entry:
+    """Store an entry with its event, and carry it to the other nodes as the write mode asks.
 
-
-@dataclass(frozen=True, slots=True)
-class _Steps:
-    """What a write does in its transaction.
-
-    Attributes:
-        check: Called first; raises to refuse the write.
-        make: Returns the entry to store.
-        also: Called with the stored entry.
+    Args:
         inline: The small body, if the caller has it in memory.
-        is_exclusive: The check compares with what the key holds. Where other members confirm
-            writes, nobody else may change the key meanwhile.
+        also: Called in the transaction with the stored entry.
+        is_exclusive: `make` compares with what the key holds. Where other members confirm writes,
+            nobody else may change the key meanwhile.
     """
-
-    check: Check | None
-    make: Make = _versioned
-    also: Callable[[Entry], None] | None = None
-    inline: bytes | None = None
-    is_exclusive: bool = True
-
-
-def _commit_entry(bucket: Bucket, entry: Entry, steps: _Steps) -> Entry:
-    """Store an entry with its event, and carry it to the other nodes as the write mode asks."""
     mode = consistency.write_mode(bucket)
-    shard = clock_shards.shard_of(bucket.name, entry.key)
+    shard = clock_shards.shard_of(bucket.name, key)
 
     def change() -> tuple[Entry, ReplicationEvent]:
         stamp, position = rows.take_stamp(shard, clock.now_ms())
-        found, siblings = selectors.find_bucket_and_key(bucket.name, entry.key)
-        current = _same(bucket, found)
-        if steps.check is not None:
-            steps.check(current)
-        is_same = entry.bucket_id == current.pk
-        here = steps.make(entry if is_same else replace(entry, bucket_id=current.pk), current)
-        stored = versions.write_entry(here, stamp=stamp, inline=steps.inline, siblings=siblings)
-        if steps.also is not None:
-            steps.also(stored)
+        siblings = rows.read_siblings_if_unchanged(bucket, key)
+        current = still_there(bucket) if siblings is None else bucket
+        stored = versions.write_entry(make(current), stamp=stamp, inline=inline, siblings=siblings)
+        if also is not None:
+            also(stored)
         return stored, _log(stored, current, shard, position)
 
-    is_claimed = steps.is_exclusive and steps.check is not None
-    must_claim = is_claimed and mode != ReplicationMode.ASYNCHRONOUS
-    with quorum_reads.claimed(bucket, entry.key) if must_claim else nullcontext():
+    must_claim = is_exclusive and mode != ReplicationMode.ASYNCHRONOUS
+    with quorum_reads.claimed(bucket, key) if must_claim else nullcontext():
         stored, event = commit.run(change)
-
-        def again(newer: Newer, dots: Collection[Dot]) -> ReplicationEvent | None:
-            nonlocal stored
-            stored, event = commit.run(lambda: _write_above(bucket, stored, shard, newer, dots))
-            return event
-
+        write = _Stored(bucket, shard, stored)
         # A write that beats one under a claim is concurrent with it, so their order is free.
-        restamp = None if is_claimed else again
-        engine.complete(event, shard=shard, inline=steps.inline, mode=mode, restamp=restamp)
-    return stored
+        restamp = None if is_exclusive else write.again
+        engine.complete(event, shard=shard, inline=inline, mode=mode, restamp=restamp)
+    return write.entry
 
 
-def _write_above(
-    bucket: Bucket, stored: Entry, shard: int, newer: Newer, dots: Collection[Dot]
-) -> tuple[Entry, ReplicationEvent | None]:
-    """Store a version once more with a later time than what another node shows instead of it."""
-    current = still_there(bucket)
-    # A write whose writer had seen this version must not be undone.
-    if is_followed(rows.read_siblings(current.pk, stored.key), dots):
-        return stored, None
-    rows.observe_clock(shard, newer.hlc)
-    stamp, position = rows.take_stamp(shard, clock.now_ms())
-    here = replace(stored, bucket_id=current.pk, row_id=None)
-    again = versions.write_entry(here, stamp=stamp, inline=None, seen=newer.context)
-    return again, _log(again, current, shard, position)
+@dataclass(slots=True)
+class _Stored:
+    """A committed write that the members have not confirmed yet."""
+
+    bucket: Bucket
+    shard: int
+    entry: Entry
+
+    def again(self, newer: Newer, dots: Collection[Dot]) -> ReplicationEvent | None:
+        """Store it once more, with a later time than what another node shows instead of it."""
+
+        def change() -> tuple[Entry, ReplicationEvent | None]:
+            rows.observe_clock(self.shard, newer.hlc)
+            current = still_there(self.bucket)
+            # A write whose writer had seen this version must not be undone.
+            if is_followed(rows.read_siblings(current.id, self.entry.key), dots):
+                return self.entry, None
+            stamp, position = rows.take_stamp(self.shard, clock.now_ms())
+            entry = replace(self.entry, bucket_id=current.id, row_id=None)
+            stored = versions.write_entry(entry, stamp=stamp, inline=None, seen=newer.context)
+            return stored, _log(stored, current, self.shard, position)
+
+        self.entry, event = commit.run(change)
+        return event
 
 
 def _log(stored: Entry, bucket: Bucket, shard: int, position: int) -> ReplicationEvent:

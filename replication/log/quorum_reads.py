@@ -24,7 +24,7 @@ from replication.log import backfill, polling
 from replication.log.core.envelope import Batch, decode_batch, encode_batch
 from replication.log.errors import KeyClaimed, ReadRefused
 from replication.log.selectors import frontiers
-from replication.log.session_tokens import Token
+from replication.log.session_tokens import is_met
 from rs3gw.common import clock, identity, shared
 from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
@@ -219,13 +219,13 @@ def _release(scope: str, key: str, token: str) -> None:
     )
 
 
-def wait_for(token: Token) -> bool:
+def wait_for(token: Mapping[int, int]) -> bool:
     """Wait until this node has applied the changes of a session token; return whether it has.
 
     The wait is at most `TOKEN_WAIT_SECONDS_MAX`.
     """
     deadline = clock.monotonic() + TOKEN_WAIT_SECONDS_MAX
-    while not token.is_met(frontiers()):
+    while not is_met(token, frontiers()):
         if clock.monotonic() > deadline:
             return False
         clock.sleep(TOKEN_LOOK_SECONDS)

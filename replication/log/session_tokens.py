@@ -1,40 +1,27 @@
 """Session tokens let a client read its own writes on any node.
 
 A response names the newest change of each writer as `actor:seq`, separated by commas. If the client
-sends that back, a node answers once it has applied these changes. One thread serves a request and
-notes here what it writes.
+sends that back, a node answers once it has applied these changes.
 """
 
 import re
-import threading
 from collections.abc import Mapping
-from dataclasses import dataclass
 
 WRITERS_MAX = 32
 _TEXT = re.compile(r"\d{1,19}:\d{1,19}(, *\d{1,19}:\d{1,19})*", re.ASCII)
 NUMBER_MAX = 2**63 - 1
-_local = threading.local()
 
 
 class MalformedToken(ValueError):
     """The text is not a session token."""
 
 
-@dataclass(frozen=True, slots=True)
-class Token:
-    """The newest change of each writer: pairs of actor and sequence number."""
-
-    changes: tuple[tuple[int, int], ...] = ()
-
-    def __str__(self) -> str:
-        return ",".join([f"{actor}:{seq}" for actor, seq in self.changes])
-
-    def is_met(self, frontiers: Mapping[int, int]) -> bool:
-        """Return whether a node with these frontiers has applied the changes."""
-        return all(frontiers.get(actor, 0) >= seq for actor, seq in self.changes)
+def is_met(token: Mapping[int, int], frontiers: Mapping[int, int]) -> bool:
+    """Return whether a node with these frontiers has applied the changes of a token."""
+    return all(frontiers.get(actor, 0) >= seq for actor, seq in token.items())
 
 
-def parse_token(text: str) -> Token:
+def parse_token(text: str) -> dict[int, int]:
     """Read the token in a header; of several changes of a writer the newest counts.
 
     Raises:
@@ -50,20 +37,4 @@ def parse_token(text: str) -> Token:
         newest[actor] = max(seq, newest.get(actor, 0))
     if len(newest) > WRITERS_MAX:
         raise MalformedToken(f"A session token names at most {WRITERS_MAX} writers.")
-    return Token(tuple(sorted(newest.items())))
-
-
-def begin_request() -> None:
-    """Forget what this thread wrote for an earlier request."""
-    _local.written = {}
-
-
-def note_write(actor: int, seq: int) -> None:
-    written: dict[int, int] = getattr(_local, "written", {})
-    written[actor] = max(seq, written.get(actor, 0))
-    _local.written = written
-
-
-def token_of_request() -> Token:
-    """Return the token of what this request has written so far."""
-    return Token(tuple(sorted(getattr(_local, "written", {}).items())))
+    return newest

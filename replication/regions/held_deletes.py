@@ -177,9 +177,9 @@ def _write_again(bucket: Bucket, event: ReplicationEvent) -> bool:
     if event.kind != EventKind.PUT_DELETE_MARKER:
         values = [value for value in values if value.version_id == event.version_id]
     best = max(values, key=lambda value: value.stamp.order_key(), default=None)
-    if best is None or not isinstance(best.payload, tuple):
+    if best is None:
         return False
-    [entry] = rows.read_entries([best.payload[0]])
+    [entry] = rows.read_entries([best.row_id])
     stamp, position = rows.take_stamp(shard, clock.now_ms())
     fresh = replace(entry, row_id=None, origin_node=identity.load().node_id)
     seen = event.context.with_dot(event.actor, event.seq)

@@ -4,8 +4,6 @@ import base64
 import secrets
 import string
 
-from rs3gw.common import clock
-
 SHARD_BITS = 8
 ACTOR_BITS = 63
 _KEY_ALPHABET = string.ascii_uppercase + string.digits
@@ -29,19 +27,6 @@ def shard_actor(actor: int, shard: int) -> int:
 def is_actor_of(shard_actor_id: int, actor: int) -> bool:
     """Return whether a writer id is one of the shards of a data directory's writer."""
     return shard_actor_id >> SHARD_BITS == actor >> SHARD_BITS
-
-
-def uuid7_digits() -> str:
-    """Return a time-ordered UUID (version 7) as 32 hexadecimal digits."""
-    value = (clock.now_ms() & (2**48 - 1)) << 80 | secrets.randbits(76)
-    value = value & ~(0xF << 76) | 0x7 << 76
-    value = value & ~(0x3 << 62) | 0x2 << 62
-    return f"{value:032x}"
-
-
-def uuid_of(digits: str) -> str:
-    """Return 32 hexadecimal digits as a UUID in its usual text form."""
-    return f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:]}"
 
 
 def new_node_id() -> str:

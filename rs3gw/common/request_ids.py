@@ -5,11 +5,12 @@ client may choose (https://www.w3.org/TR/trace-context/). Nodes name both to eac
 keeps the id of its request as the end of its own, so neither rows nor the wire need another field.
 """
 
+import random
 import re
 from contextvars import ContextVar
-from typing import NamedTuple
+from dataclasses import dataclass, field, replace
 
-from rs3gw.common import ids
+from rs3gw.common import clock
 
 HEADER = "traceparent"
 ENVIRON_KEY = "HTTP_TRACEPARENT"
@@ -19,7 +20,8 @@ _REQUEST = re.compile(r"[0-9A-Fa-f]{16}")
 _TRACE = re.compile(r"[0-9a-f]{12}7[0-9a-f]{19}")
 
 
-class RequestIds(NamedTuple):
+@dataclass(slots=True)
+class RequestIds:
     """What names the work that is being done.
 
     Attributes:
@@ -27,12 +29,15 @@ class RequestIds(NamedTuple):
         trace_id: 32 lower-case ones, perhaps chosen by a client: several requests may share it.
         task: Name of the background task, "" for a request.
         parent_id: What the client calls its own part of the trace; "" when it says nothing.
+        written: The newest sequence number that the request has written, by writer id. The client
+            gets it as a session token.
     """
 
     request_id: str
     trace_id: str
     task: str = ""
     parent_id: str = ""
+    written: dict[int, int] = field(default_factory=dict)
 
 
 _current: ContextVar[RequestIds | None] = ContextVar("request_ids", default=None)
@@ -45,7 +50,7 @@ def begin(trace_parent: str = "", *, task: str = "") -> RequestIds:
         trace_parent: What a stranger sent as `traceparent`; its trace goes on when it is sound.
         task: Name of a background task.
     """
-    own = ids.uuid7_digits()
+    own = _uuid7()
     given = _TRACE_PARENT.fullmatch(trace_parent) if trace_parent else None
     request_id = own[-REQUEST_DIGITS:].upper()
     made = RequestIds(request_id, own, task)
@@ -67,7 +72,7 @@ def begin_batch() -> None:
     found = _current.get()
     made = begin()
     if found is not None:
-        _current.set(found._replace(request_id=made.request_id))
+        _current.set(replace(found, request_id=made.request_id))
 
 
 def end() -> None:
@@ -89,12 +94,17 @@ def trace_parent() -> str:
 def new_event_id() -> str:
     """Return the id of an event of this request: a UUID that ends in the request's id."""
     found = _current.get()
-    if found is None:
-        return ids.uuid_of(ids.uuid7_digits())
-    own, trace = found.request_id.lower(), found.trace_id
-    # Of a trace that is not named like its request, there is room for half of the name only. The
-    # digit that says of which version a UUID is tells the two apart.
-    return ids.uuid_of(trace if trace.endswith(own) else f"{trace[:12]}8{trace[13:16]}{own}")
+    digits = _uuid7() if found is None else found.trace_id
+    if found is not None and not digits.endswith(own := found.request_id.lower()):
+        # Only half of a client's trace id fits. The version digit of the UUID marks this case.
+        digits = f"{digits[:12]}8{digits[13:16]}{own}"
+    return f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:]}"
+
+
+def _uuid7() -> str:
+    """Return a time-ordered UUID as 32 hexadecimal digits; it is unique, but no secret."""
+    time_ms, bits = int(clock.now() * 1000), random.getrandbits(74)
+    return f"{time_ms:012x}7{bits & 0xFFF:03x}{2 << 62 | bits >> 12:016x}"
 
 
 def trace_of(event_id: str) -> str:

@@ -53,9 +53,7 @@ class VectorClock(Mapping[int, int]):
 
     def with_dot(self, actor: int, seq: int) -> "VectorClock":
         """Return the clock that has also seen (actor, seq) and all before it."""
-        if self.covers(actor, seq):
-            return self
-        return VectorClock({**self._entries, actor: seq})
+        return VectorClock({**self._entries, actor: max(seq, self._entries.get(actor, 0))})
 
     def merge(self, other: Mapping[int, int]) -> "VectorClock":
         """Return the least clock that has seen all that either side has seen."""
@@ -91,4 +89,7 @@ class VectorClock(Mapping[int, int]):
         Raises:
             ValueError: A key or a number is not an integer.
         """
-        return cls({int(actor): int(seq) for actor, seq in value.items()})
+        return cls(dict(zip(map(int, value), map(int, value.values()), strict=True)))
+
+
+NOTHING_SEEN = VectorClock()

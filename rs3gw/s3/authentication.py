@@ -4,10 +4,8 @@ import base64
 import hashlib
 import hmac
 import re
-import threading
 from collections.abc import Mapping
-from dataclasses import replace
-from typing import Any
+from functools import lru_cache
 
 from django.conf import settings
 
@@ -33,13 +31,8 @@ _SIGNING_FIELDS = ("x-amz-signature", "x-amz-credential", "signature", "awsacces
 
 
 # Signatures of version 2 have no scope.
-URL_V2 = replace(ANONYMOUS.claim, expires_seconds=0)
+URL_V2 = ANONYMOUS.claim._replace(expires_seconds=0)
 USE_V4 = "Please use AWS4-HMAC-SHA256 (signature_version='s3v4' in boto3)."
-
-
-_secrets: dict[tuple[str, int], str] = {}
-_signing_keys: dict[tuple[str, int, str], bytes] = {}
-_lock = threading.Lock()
 
 
 def _usable_key(access_key_id: str) -> cache.KeyFacts:
@@ -78,7 +71,8 @@ def authenticate(request: S3Request) -> Identity:
     if not "".join(headers.values()).isascii():
         headers = {name: wire_text(value) for name, value in headers.items()}
     signature_v4.check_time(claim, clock.now())
-    signing_key = _signing_key(claim, key)
+    is_presigned = claim.expires_seconds is not None
+    signing_key = _signing_key(key.sealed_secret, claim.scope, is_presigned=is_presigned)
     signature_v4.check_headers(claim, headers)
     canonical = signature_v4.canonical_request(
         method=request.method,
@@ -128,7 +122,7 @@ def _authenticate_url_v2(request: S3Request) -> Identity:
         headers={name: wire_text(value) for name, value in headers.items()},
         expires=claim.expires,
     )
-    secret = _secret(key)
+    secret = _secret(key.sealed_secret)
     if not any(
         signature_v4.matches(signature_v2.sign(secret, text), claim.signature) for text in texts
     ):
@@ -194,7 +188,7 @@ def authenticate_form(fields: Mapping[str, str]) -> Identity:
             "x-amz-signature, or AWSAccessKeyId and signature.",
         )
     key = _usable_key(fields["awsaccesskeyid"])
-    secret = _secret(key).encode()
+    secret = _secret(key.sealed_secret).encode()
     expected = hmac.new(secret, policy.encode("utf-8", "replace"), hashlib.sha1).digest()
     _check_signature(base64.b64encode(expected).decode(), fields["signature"].strip())
     return Identity(key.access_key_id, key.user_id, key.account_id, b"", ANONYMOUS.claim)
@@ -203,7 +197,7 @@ def authenticate_form(fields: Mapping[str, str]) -> Identity:
 def _authenticate_form_v4(policy: str, fields: Mapping[str, str]) -> Identity:
     claim = signature_v4.claim_from_form(fields)
     key = _usable_key(claim.access_key_id)
-    signing_key = _signing_key(claim, key)
+    signing_key = _signing_key(key.sealed_secret, claim.scope)
     _check_signature(signature_v4.sign(signing_key, policy), claim.signature)
     return Identity(claim.access_key_id, key.user_id, key.account_id, signing_key, claim)
 
@@ -259,29 +253,14 @@ def _payload_hash(request: S3Request, claim: signature_v4.Claim) -> str:
     return request.query.get("X-Amz-Content-Sha256") or signature_v4.UNSIGNED_PAYLOAD
 
 
-def _signing_key(claim: signature_v4.Claim, key: cache.KeyFacts) -> bytes:
-    """Return the signing key of a scope; each scope is checked once."""
-    name = (key.access_key_id, key.revision, claim.scope)
-    known = _signing_keys.get(name)
-    if known is not None:
-        return known
-    signature_v4.check_scope(claim, regions=(settings.RS3GW_REGION, CLASSIC_REGION))
-    made = signature_v4.signing_key(_secret(key), claim.scope)
-    _keep(_signing_keys, name, made)
-    return made
+@lru_cache(maxsize=CACHE_KEYS_MAX)
+def _signing_key(sealed_secret: str, scope: str, *, is_presigned: bool = False) -> bytes:
+    """Check a scope, and return its signing key."""
+    regions = (settings.RS3GW_REGION, CLASSIC_REGION)
+    signature_v4.check_scope(scope, regions=regions, is_presigned=is_presigned)
+    return signature_v4.signing_key(_secret(sealed_secret), scope)
 
 
-def _secret(key: cache.KeyFacts) -> str:
-    name = (key.access_key_id, key.revision)
-    known = _secrets.get(name)
-    if known is None:
-        known = secretbox.unseal(key.sealed_secret, purpose=PURPOSE).decode()
-        _keep(_secrets, name, known)
-    return known
-
-
-def _keep(cache: dict[Any, Any], name: object, value: object) -> None:
-    with _lock:
-        if len(cache) >= CACHE_KEYS_MAX:
-            cache.clear()
-        cache[name] = value
+@lru_cache(maxsize=CACHE_KEYS_MAX)
+def _secret(sealed_secret: str) -> str:
+    return secretbox.unseal(sealed_secret, purpose=PURPOSE).decode()

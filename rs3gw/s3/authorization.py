@@ -1,8 +1,8 @@
 """Whether the sender of a request may do what it asks for."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import lru_cache
+from typing import NamedTuple
 from urllib.parse import parse_qsl
 
 from replication.log import multipart_uploads
@@ -83,8 +83,7 @@ _QUERY_KEYS = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class Target:
+class Target(NamedTuple):
     """What an action is done to.
 
     Attributes:
@@ -110,7 +109,7 @@ def check(request: S3Request, operation: str) -> None:
         raise S3Error("AccessDenied", DENIED)
     if operation in _CHECKED_ELSEWHERE:
         return
-    version_id = request.version_id if request.query else None
+    version_id = request.version_id
     target = Target(bucket, request.target.key, version_id)
     for action in actions_of(operation, has_version=version_id is not None):
         require(request, action, target)
@@ -167,7 +166,7 @@ def require(request: S3Request, action: str, target: Target, *, is_implied: bool
         is_implied: The action only accompanies an allowed one, so only a Deny refuses it.
     """
     bucket, caller = target.bucket, request.caller
-    config = bucket_settings.of(bucket)
+    config = request.settings if bucket is request.bucket else bucket_settings.of(bucket)
     owns_bucket = caller.owner == bucket.owner and caller.user_id in ("", caller.owner)
     is_open = owns_bucket and config.is_open
     if is_open and (not target.key or action in _OF_BUCKET):

@@ -1,7 +1,6 @@
 """Receive request bodies in every framing that clients use, and check the digests they declare."""
 
 import base64
-import hashlib
 import re
 from collections.abc import Iterable, Iterator, Mapping
 
@@ -81,16 +80,9 @@ def read_document(request: S3Request, *, bytes_max: int = DOCUMENT_BYTES_MAX) ->
         if len(data) > bytes_max:
             raise S3Error("EntityTooLarge", f"The document exceeds {bytes_max} bytes.")
     document = bytes(data)
-    hashers = {name: checksums.new_hasher(name) for name in algorithms}
-    for hasher in hashers.values():
-        hasher.update(document)
-    received = blobs.StagedBody(
-        len(document),
-        hashlib.md5(document, usedforsecurity=False).hexdigest(),
-        hashlib.sha256(document).hexdigest(),
-        {name: hasher.base64() for name, hasher in hashers.items()},
-    )
-    _compare(request, received, md5_hex, declared, decoder)
+    digests = checksums.Digests(algorithms)
+    digests.update(document)
+    _compare(request, blobs.StagedBody(*digests.finish()), md5_hex, declared, decoder)
     known_elements.check(request.operation, document)
     return document
 
@@ -210,8 +202,8 @@ def _compare(
         declared = declared | _trailing_checksums(request.headers, trailers)
     if md5_hex and md5_hex != received.md5_hex:
         raise S3Error("BadDigest", "The Content-MD5 you specified did not match what we received.")
-    sha256 = request.declared_sha256
-    if _HEX_SHA256.fullmatch(sha256) and sha256.lower() != received.plain_sha256_hex:
+    sha256, actual = request.declared_sha256, received.plain_sha256_hex or received.sha256_hex
+    if sha256.lower() != actual and _HEX_SHA256.fullmatch(sha256):
         raise S3Error(
             "XAmzContentSHA256Mismatch",
             "The provided 'x-amz-content-sha256' header does not match what was computed.",

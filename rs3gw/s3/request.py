@@ -1,18 +1,19 @@
 """An S3 request: its names decoded once, and the bucket and version that it names."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from functools import cached_property
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from django.conf import settings
 from django.http import HttpRequest
+from django.utils.functional import cached_property
 
 from replication.regions.importing import read_through
 from replication.repair import reads
 from rs3gw.common import forwarded
+from rs3gw.common.cache import cached
 from rs3gw.s3 import bucket_settings, hosts
 from rs3gw.s3.bucket_settings import BucketSettings
 from rs3gw.s3.core import routes, signature_v2, signature_v4
@@ -48,8 +49,7 @@ _CRC32_OF_NOTHING = "AAAAAA=="
 _PATH_SAFE = "/!$&'()*+,;=:@-_.~"
 
 
-@dataclass(frozen=True, slots=True)
-class Identity:
+class Identity(NamedTuple):
     """Who sent a request, as its signature proves.
 
     Attributes:
@@ -88,6 +88,8 @@ class S3Request:
         is_behind: Whether the client has seen changes that this node has not applied yet.
         lag_seconds: How far other nodes lag behind, when the client is told; else "".
         error_code: Of the answer; "" for a success.
+        query: Parameters by name; of several with one name, the last.
+        declared_sha256: The `x-amz-content-sha256` of the request; "" without one.
     """
 
     method: str
@@ -101,6 +103,20 @@ class S3Request:
     lag_seconds: str = ""
     error_code: str = ""
     _versions: dict[tuple[int, str, str | None], Entry | None] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        self.declared_sha256 = self.headers.get("x-amz-content-sha256", "")
+        self.query_pairs = signature_v4.parse_query(self.raw_query) if self.raw_query else []
+        self.query = query = dict(self.query_pairs)
+        if not query:
+            self.version_id = None
+            return
+        for name in _MARKERS & query.keys():
+            query[name] = query[name].partition("\0")[0]
+        # A presigned URL may be bound to one body by a hash, which no header overrides.
+        bound = query.get("X-Amz-Content-Sha256", "")
+        if _SHA256.fullmatch(bound) or not self.declared_sha256:
+            self.declared_sha256 = bound
 
     @classmethod
     def of(cls, request: HttpRequest, request_id: str = "") -> "S3Request":
@@ -125,28 +141,13 @@ class S3Request:
         for name, value in environ.get(UNDERSCORED, {}).items():
             if name.startswith(META_PREFIX):
                 headers[name] = value
-        made = cls(request.method or "GET", path or "/", query, headers, environ, request_id)
-        if not query:
-            made.query = {}
-        return made
+        return cls(request.method or "GET", path or "/", query, headers, environ, request_id)
 
     def as_put(self, bucket: Bucket, key: str, headers: Mapping[str, str]) -> "S3Request":
         """Return the PutObject that a file in this request's body stands for."""
         put = S3Request("PUT", "", "", headers, self.environ, self.request_id)
         put.caller, put.bucket, put.target = self.caller, bucket, routes.Target(bucket.name, key)
         return put
-
-    @cached_property
-    def query_pairs(self) -> Sequence[tuple[str, str]]:
-        return signature_v4.parse_query(self.raw_query)
-
-    @cached_property
-    def query(self) -> Mapping[str, str]:
-        """Query parameters by name; of several with one name, the last."""
-        found = dict(self.query_pairs)
-        for name in _MARKERS & found.keys():
-            found[name] = found[name].partition("\0")[0]
-        return found
 
     @cached_property
     def target(self) -> routes.Target:
@@ -170,10 +171,11 @@ class S3Request:
     @cached_property
     def bucket(self) -> Bucket:
         name = self.target.bucket
-        bucket = selectors.find_bucket(name)
-        if bucket is None:
+        found = _bucket_with_settings(name)
+        if found is None:
             reads.seek_missing_bucket(name)
-            bucket = selectors.get_bucket(name)
+            return selectors.get_bucket(name)
+        bucket, self.settings = found
         return bucket
 
     @cached_property
@@ -186,8 +188,7 @@ class S3Request:
 
     def get_entry(self) -> Entry:
         """Return the object that the request names, in the version that it names."""
-        version_id = self.version_id if self.query else None
-        return self.get_version(self.bucket, self.target.key, version_id)
+        return self.get_version(self.bucket, self.target.key, self.version_id)
 
     def find_version(self, bucket: Bucket, key: str, version_id: str | None) -> Entry | None:
         """Return a version or delete marker; each is read once for a request."""
@@ -241,17 +242,6 @@ class S3Request:
         return f"{client.scheme}://{client.host or own}/{path}"
 
     @cached_property
-    def declared_sha256(self) -> str:
-        """The `x-amz-content-sha256` of the request; "" without one.
-
-        A presigned URL may be bound to one body by a hash in its query, which no header overrides.
-        """
-        bound = self.query.get("X-Amz-Content-Sha256", "")
-        if _SHA256.fullmatch(bound):
-            return bound
-        return self.headers.get("x-amz-content-sha256", "") or bound
-
-    @cached_property
     def headers_of_url(self) -> Mapping[str, str]:
         """Headers that SDKs write into the query of presigned URLs."""
         also = (
@@ -276,6 +266,12 @@ class S3Request:
         """Treat those headers like others; only after the signature was checked."""
         if self.headers_of_url:
             self.headers = {**self.headers_of_url, **self.headers}
+
+
+@cached
+def _bucket_with_settings(name: str) -> tuple[Bucket, BucketSettings] | None:
+    bucket = selectors.find_bucket(name)
+    return None if bucket is None else (bucket, bucket_settings.of(bucket))
 
 
 def wire_text(value: str) -> str:

@@ -11,7 +11,6 @@ from django.http.response import HttpResponseBase
 from replication.log import backlog, quorum_reads, session_tokens
 from replication.log.core.backpressure import decide
 from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefused
-from replication.log.session_tokens import Token
 from replication.repair import catch_up, index_repair
 from rs3gw.common import access_log, clock, identity, request_ids, spans
 from rs3gw.common.errors import Rs3gwError
@@ -40,7 +39,6 @@ WRITES = DELAYED | {"DeleteObject", "DeleteObjects", "UploadPart", "UploadPartCo
 def endpoint(request: HttpRequest) -> HttpResponseBase:
     """Answer one S3 request; every failure becomes an S3 error."""
     started = clock.monotonic()
-    session_tokens.begin_request()
     ids = request_ids.begin(request.META.get(request_ids.ENVIRON_KEY, ""))
     s3_request = S3Request.of(request, ids.request_id)
     operation = UNKNOWN
@@ -69,27 +67,24 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
     if "origin" in s3_request.headers and s3_request.method != "OPTIONS":
         cors.add_headers_for(s3_request, response)
     headers = {"x-amz-request-id": s3_request.request_id, "x-amz-id-2": identity.load().node_id}
-    written = session_tokens.token_of_request()
-    if written.changes:
-        headers[SESSION_HEADER] = str(written)
+    if ids.written:
+        headers[SESSION_HEADER] = ",".join([f"{a}:{seq}" for a, seq in sorted(ids.written.items())])
     if s3_request.lag_seconds:
         headers[LAG_HEADER] = s3_request.lag_seconds
     add_headers(response, headers)
     traffic.count(s3_request, operation, response, clock.monotonic() - started)
-    _log_when_sent(s3_request, operation, response, started, written)
+    _log_when_sent(s3_request, operation, response, started, ids.written)
     return response
 
 
 def slow_down(request: HttpRequest) -> HttpResponse:
     """Refuse a request unread, because the node is overloaded."""
-    session_tokens.begin_request()
     ids = request_ids.begin(request.META.get(request_ids.ENVIRON_KEY, ""))
     s3_request = S3Request.of(request, ids.request_id)
     response = _failure(s3_request, S3Error("SlowDown", "Please reduce your request rate."))
     response["x-amz-request-id"] = s3_request.request_id
     response["x-amz-id-2"] = identity.load().node_id
-    started, written = clock.monotonic(), session_tokens.token_of_request()
-    _log_when_sent(s3_request, UNKNOWN, response, started, written)
+    _log_when_sent(s3_request, UNKNOWN, response, clock.monotonic(), {})
     return response
 
 
@@ -211,7 +206,11 @@ def apply_backpressure(request: S3Request, operation: str) -> None:
 
 
 def _log_when_sent(
-    request: S3Request, operation: str, response: HttpResponseBase, started: float, written: Token
+    request: S3Request,
+    operation: str,
+    response: HttpResponseBase,
+    started: float,
+    written: dict[int, int],
 ) -> None:
     """Log a request after its answer was sent, so that no client waits for it."""
     is_change = request.method not in access_log.READS
@@ -227,7 +226,7 @@ def _log_when_sent(
             "bucket": target and target.bucket,
             "key": target and target.key,
             "error": request.error_code or None,
-            "dots": [f"{actor}.{seq}" for actor, seq in written.changes],
+            "dots": [f"{actor}.{seq}" for actor, seq in sorted(written.items())],
             "bytes_in": _length(request.headers.get("content-length")),
             "bytes_out": _length(response.headers.get("Content-Length")),
             "access_key": request.caller.access_key_id,

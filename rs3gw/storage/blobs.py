@@ -10,7 +10,6 @@ It is locked while somebody writes it, and the collector deletes it when nothing
 grace period. Its hash is checked over all of it, so it does not matter what a crash left of it.
 """
 
-import base64
 import contextlib
 import fcntl
 import hashlib
@@ -18,7 +17,7 @@ import os
 import secrets
 import tempfile
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
@@ -28,7 +27,7 @@ from rs3gw.common.private_file import sync_directory
 from rs3gw.storage import file_sums, rows, s3_bodies
 from rs3gw.storage.core import sealed
 from rs3gw.storage.core.block_sums import Summing
-from rs3gw.storage.core.checksums import new_hasher
+from rs3gw.storage.core.checksums import Digests
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyStoreAway, EntityTooLarge, StorageFull
 
 EMPTY_SHA256 = hashlib.sha256(b"").hexdigest()
@@ -47,7 +46,7 @@ class StagedBody:
         md5_hex: Of what was received.
         sha256_hex: Name of the body: the hash of what is stored.
         checksums: Of what was received, in base64, by algorithm.
-        plain_sha256_hex: Hash of what was received.
+        plain_sha256_hex: Hash of what was received, if the body is stored encrypted.
     """
 
     size_bytes: int
@@ -57,10 +56,6 @@ class StagedBody:
     inline: bytes | None = None
     temporary: Path | None = None
     plain_sha256_hex: str = ""
-
-    def __post_init__(self) -> None:
-        """Take the name for the hash of what was received, where they are one."""
-        self.plain_sha256_hex = self.plain_sha256_hex or self.sha256_hex
 
     def install(self) -> None:
         """Give the body its permanent name; must precede the row that names it.
@@ -88,46 +83,6 @@ class StagedBody:
             self.temporary = None
 
 
-class _Digests:
-    """The hashes of one body, all fed from one pass."""
-
-    def __init__(self, algorithms: Collection[str]) -> None:
-        self.sha256 = hashlib.sha256()
-        self.md5 = hashlib.md5(usedforsecurity=False)
-        self._always = {"sha256": self.sha256, "md5": self.md5}
-        self.declared = {name: new_hasher(name) for name in algorithms if name not in self._always}
-        self._names = tuple(algorithms)
-
-    def update(self, chunk: bytes) -> None:
-        self.sha256.update(chunk)
-        self.md5.update(chunk)
-        for hasher in self.declared.values():
-            hasher.update(chunk)
-
-    def md5_hex(self) -> str:
-        return self.md5.hexdigest()
-
-    def checksums(self) -> dict[str, str]:
-        values = {name: hasher.base64() for name, hasher in self.declared.items()}
-        for name, computed in self._always.items():
-            if name in self._names:
-                values[name] = base64.b64encode(computed.digest()).decode()
-        return values
-
-
-class _NameAlone(_Digests):
-    """The hash that names a body, and no other."""
-
-    def __init__(self) -> None:
-        super().__init__(())
-
-    def update(self, chunk: bytes) -> None:
-        self.sha256.update(chunk)
-
-    def md5_hex(self) -> str:
-        return ""
-
-
 def stage(
     chunks: Iterable[bytes], *, algorithms: Collection[str] = (), key: bytes | None = None
 ) -> StagedBody:
@@ -142,19 +97,13 @@ def stage(
         EntityTooLarge: The body exceeds RS3GW_OBJECT_SIZE_MAX.
         StorageFull: The disk does not take it.
     """
-    digests = _Digests(algorithms)
+    digests = Digests(algorithms)
     if key is None:
         return _stage(chunks, digests, settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
-    received = _Received(chunks, digests)
     salt = secrets.token_bytes(sealed.SALT_BYTES)
-    stored = stage_stored(sealed.seal(received, key, salt))
-    return replace(
-        stored,
-        size_bytes=received.size_bytes,
-        md5_hex=digests.md5_hex(),
-        checksums=digests.checksums(),
-        plain_sha256_hex=digests.sha256.hexdigest(),
-    )
+    body = stage_stored(sealed.seal(_hashed(chunks, digests), key, salt))
+    body.size_bytes, body.md5_hex, body.plain_sha256_hex, body.checksums = digests.finish()
+    return body
 
 
 def stage_stored(chunks: Iterable[bytes]) -> StagedBody:
@@ -165,47 +114,30 @@ def stage_stored(chunks: Iterable[bytes]) -> StagedBody:
         StorageFull: The disk does not take it.
     """
     size_max_bytes = sealed.sealed_size(settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
-    return _stage(chunks, _NameAlone(), size_max_bytes)
+    return _stage(chunks, Digests(also=["sha256"]), size_max_bytes)
 
 
-class _Received:
-    """What arrives, hashed and counted on its way to encryption."""
-
-    def __init__(self, chunks: Iterable[bytes], digests: _Digests) -> None:
-        self._chunks = chunks
-        self._digests = digests
-        self.size_bytes = 0
-
-    def __iter__(self) -> Iterator[bytes]:
-        for chunk in self._chunks:
-            self._digests.update(chunk)
-            self.size_bytes += len(chunk)
-            if self.size_bytes > settings.RS3GW_OBJECT_SIZE_MAX_BYTES:
-                raise EntityTooLarge
-            yield chunk
+def _hashed(chunks: Iterable[bytes], digests: Digests) -> Iterator[bytes]:
+    for chunk in chunks:
+        digests.update(chunk)
+        if digests.size_bytes > settings.RS3GW_OBJECT_SIZE_MAX_BYTES:
+            raise EntityTooLarge
+        yield chunk
 
 
-def _stage(chunks: Iterable[bytes], digests: _Digests, size_max_bytes: int) -> StagedBody:
+def _stage(chunks: Iterable[bytes], digests: Digests, size_max_bytes: int) -> StagedBody:
     head = bytearray()
-    size_bytes = 0
     iterator = iter(chunks)
     for chunk in iterator:
         digests.update(chunk)
-        size_bytes += len(chunk)
         head += chunk
-        if size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
+        if len(head) > settings.RS3GW_INLINE_BODY_MAX_BYTES:
             return _stage_file(head, iterator, digests, size_max_bytes)
-    return StagedBody(
-        size_bytes,
-        digests.md5_hex(),
-        digests.sha256.hexdigest(),
-        digests.checksums(),
-        inline=bytes(head),
-    )
+    return StagedBody(*digests.finish(), inline=bytes(head))
 
 
 def _stage_file(
-    head: bytearray, rest: Iterator[bytes], digests: _Digests, size_max_bytes: int
+    head: bytearray, rest: Iterator[bytes], digests: Digests, size_max_bytes: int
 ) -> StagedBody:
     directory, summing = incoming_directory(), Summing()
     try:
@@ -234,13 +166,7 @@ def _stage_file(
     except BaseException:
         _remove(temporary)
         raise
-    return StagedBody(
-        size_bytes,
-        digests.md5_hex(),
-        digests.sha256.hexdigest(),
-        digests.checksums(),
-        temporary=temporary,
-    )
+    return StagedBody(*digests.finish(), temporary=temporary)
 
 
 def _remove(temporary: Path) -> None:
@@ -482,7 +408,5 @@ def _write(file: IO[bytes], chunks: Iterable[bytes]) -> str:
         hasher.update(chunk)
     for chunk in chunks:
         hasher.update(chunk)
-        view = memoryview(chunk)
-        while view:
-            view = view[file.write(view) :]
+        _write_all(file, chunk)
     return hasher.hexdigest()

@@ -108,10 +108,9 @@ def _label(rule: str) -> str:
         return str(ConflictResolution.CUSTOM)
 
 
-def _entries(siblings: Iterable[Sibling]) -> list[Entry]:
-    payloads = [sibling.payload for sibling in siblings]
-    stored = rows.read_entries([found[0] for found in payloads if isinstance(found, tuple)])
-    return [*stored, *(found for found in payloads if isinstance(found, Entry))]
+def _entries(siblings: Sequence[Sibling]) -> list[Entry]:
+    stored = rows.read_entries([s.row_id for s in siblings if s.row_id])
+    return [*stored, *(s.payload for s in siblings if isinstance(s.payload, Entry))]
 
 
 def _add_values(record: ConflictRecord, stamps: Sequence[Stamp], known: Iterable[Entry]) -> None:

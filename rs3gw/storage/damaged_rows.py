@@ -10,8 +10,6 @@ from functools import lru_cache
 
 from django.db.migrations.recorder import MigrationRecorder
 
-from rs3gw.common import clock
-
 logger = logging.getLogger(__name__)
 NOTED_MAX = 1000
 OVERLAP_SECONDS = 3600.0
@@ -41,18 +39,13 @@ def take_noted() -> set[int]:
     return found
 
 
-def has_sums() -> bool:
-    """Return whether rows get sums by now.
-
-    After an upgrade, a process of the former release may go on for a moment. It changes rows and
-    not their sums, and these would then speak against sound rows.
-    """
-    return clock.now() >= _begins_at()
-
-
 @lru_cache(maxsize=1)
-def _begins_at() -> float:
-    """Return from when on rows get sums, in seconds since 1970."""
+def sums_begin_at() -> float:
+    """Return from when on rows get sums, in seconds since 1970.
+
+    After an upgrade, a process of the former release may go on for a moment. It changes rows but
+    not their sums, so good rows would look damaged.
+    """
     migrations = MigrationRecorder.Migration.objects.filter(app="storage", name__in=[_FIRST, _OWN])
     applied = {name: at.timestamp() for name, at in migrations.values_list("name", "applied")}
     is_new_node = applied[_OWN] - applied[_FIRST] < OVERLAP_SECONDS

@@ -157,7 +157,7 @@ def decision(text: str, siblings: Sequence[Sibling]) -> Decision:
 
 
 def _describe(siblings: Sequence[Sibling]) -> list[Candidate]:
-    stored = [s.payload[0] for s in siblings if isinstance(s.payload, tuple)]
+    stored = [s.row_id for s in siblings if s.row_id]
     entries = {(entry.actor, entry.seq): entry for entry in rows.read_entries(stored)}
     return [
         candidate_of(
@@ -192,4 +192,4 @@ def winning_row(bucket_id: int, key: str, version_id: str) -> int | None:
     """Return the row of one version that counts; None when there is no such version."""
     same = [s for s in rows.read_siblings(bucket_id, key) if s.version_id == version_id]
     best = winner(same, picker(bucket_id))
-    return None if best is None or not isinstance(best.payload, tuple) else int(best.payload[0])
+    return None if best is None else best.row_id

@@ -4,6 +4,7 @@ import json
 
 from django.db import connection
 
+from rs3gw.common import clock
 from rs3gw.storage import commit, damaged_rows, rows
 from rs3gw.storage.core import row_sums
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -31,7 +32,7 @@ def look_through(after: int) -> tuple[int, list[int]]:
     """
     found = rows.fetch_all(_PAGE, (after, PAGE_ROWS))
     lacking = [int(row[0]) for row in found if None in row[24:]]
-    if lacking and damaged_rows.has_sums():
+    if lacking and clock.now() >= damaged_rows.sums_begin_at():
         commit.run(lambda: _complete(lacking))
     rotten = [int(row[0]) for row in found if not row_sums.is_sound(row)]
     return (int(found[-1][0]) if found else 0), rotten

@@ -8,19 +8,21 @@ import hashlib
 import json
 from collections import deque
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any, NoReturn
 
-from django.db import connection
 from django.db.models import F
 
 from rs3gw.common import clock, hlc
 from rs3gw.common.database import Row as Row
 from rs3gw.common.database import execute as execute
+from rs3gw.common.database import execute_many
 from rs3gw.common.database import fetch_all as fetch_all
 from rs3gw.common.database import fetch_in as fetch_in
 from rs3gw.common.database import fetch_one as fetch_one
 from rs3gw.common.database import moment as moment
+from rs3gw.common.vector_clock import NOTHING_SEEN as NOTHING_SEEN
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import damaged_rows
 from rs3gw.storage.core import row_sums
@@ -30,6 +32,7 @@ from rs3gw.storage.core.siblings import (
     Stamp,
 )
 from rs3gw.storage.errors import EntryDamaged
+from rs3gw.storage.models import Bucket
 
 # PLACING is a word of SQL, so PostgreSQL wants it in quotes.
 ENTRY_COLUMNS = (
@@ -41,6 +44,8 @@ INSERT_ENTRY = (
     f"INSERT INTO storage_objectversion ({ENTRY_COLUMNS.removeprefix('id, ')}, last_modified) "  # noqa: S608
     f"VALUES ({', '.join(['%s'] * 26)})"
 )
+_INSERT_ONE = f"{INSERT_ENTRY} RETURNING id"
+_INSERT_PART = "INSERT INTO storage_partreference (version_id, sha256) VALUES (%s, %s)"
 SIBLING_COLUMNS = (
     "v.id, v.version_id, v.actor, v.seq, v.hlc, v.context, v.state, v.is_latest, "
     'v."placing", v.listed_sum, v.entry_sum'
@@ -48,6 +53,12 @@ SIBLING_COLUMNS = (
 _SIBLINGS = (
     f"SELECT {SIBLING_COLUMNS} FROM storage_objectversion v "  # noqa: S608  (our own columns)
     "WHERE v.bucket_id = %s AND v.key = %s"
+)
+_SIBLINGS_IF_UNCHANGED = (
+    f"SELECT {SIBLING_COLUMNS} FROM storage_bucket b "  # noqa: S608
+    "LEFT JOIN storage_objectversion v ON v.bucket_id = b.id AND v.key = %s "
+    "WHERE b.id = %s AND b.name = %s AND b.owner = %s AND b.versioning = %s "
+    "AND b.settings_revision = %s AND b.state = 'live'"
 )
 # Few versions have parts, or attributes that were changed by themselves.
 _DELETE_VERSION = (
@@ -84,7 +95,6 @@ _FORWARD = (
 _OBSERVE = (
     "UPDATE storage_clockshard SET hlc = CASE WHEN hlc > %s THEN hlc ELSE %s END WHERE shard = %s"
 )
-NOTHING_SEEN = VectorClock()
 _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
 
 
@@ -118,14 +128,25 @@ def observe_clock(shard: int, remote_hlc: int) -> None:
 
 
 def read_siblings(bucket_id: int, key: str) -> list[Sibling]:
-    """Return every version row of a key; `payload` is (row id, is_latest).
-
-    `is_latest` is None where the row and its sum say different things: it has to be set anew.
+    """Return all values of a key.
 
     Raises:
         EntryDamaged: A row is not what was written.
     """
     return [sibling_of(bucket_id, key, row) for row in fetch_all(_SIBLINGS, (bucket_id, key))]
+
+
+def read_siblings_if_unchanged(bucket: Bucket, key: str) -> list[Sibling] | None:
+    """Return all values of a key; None unless the bucket is live and still as the caller read it.
+
+    Raises:
+        EntryDamaged: A row is not what was written.
+    """
+    known = (bucket.id, bucket.name, bucket.owner, bucket.versioning, bucket.settings_revision)
+    found = fetch_all(_SIBLINGS_IF_UNCHANGED, (key, *known))
+    if not found:
+        return None
+    return [sibling_of(bucket.id, key, row) for row in found if row[0] is not None]
 
 
 def check_absence(bucket_id: int, key: str) -> None:
@@ -135,8 +156,8 @@ def check_absence(bucket_id: int, key: str) -> None:
         EntryDamaged: It may be.
     """
     for sibling in read_siblings(bucket_id, key):
-        if isinstance(sibling.payload, tuple) and sibling.payload[1] is None:
-            _deny(sibling.payload[0])
+        if sibling.is_latest is None:
+            _deny(sibling.row_id)
 
 
 def sibling_of(bucket_id: int, key: str, row: Row) -> Sibling:
@@ -155,10 +176,11 @@ def sibling_of(bucket_id: int, key: str, row: Row) -> Sibling:
             mark = None
     return Sibling(
         Stamp(actor, seq, stamp),
-        VectorClock.from_json(json.loads(context)),
+        NOTHING_SEEN if context == "{}" else VectorClock.from_json(json.loads(context)),
         state == "tombstone",
         version_id,
-        (row_id, mark),
+        row_id=row_id,
+        is_latest=mark,
         is_marker=state == "marker",
         placing=placing,
     )
@@ -192,20 +214,18 @@ def sound_entries(found: Iterable[Row]) -> list[Entry]:
     """
     entries = []
     for row in found:
-        if row_sums.is_sound(row):
-            entries.append(_entry_of(row))
-        else:
-            damaged_rows.note(row[0])
+        with suppress(EntryDamaged):
+            entries.append(to_entry(row))
     return entries
 
 
 def insert_entry(entry: Entry, *, is_latest: bool) -> int:
     """Insert a version row and return its id."""
-    row = fetch_one(INSERT_ENTRY + " RETURNING id", entry_values(entry, is_latest=is_latest))
+    row = fetch_one(_INSERT_ONE, entry_values(entry, is_latest=is_latest))
     assert row is not None
     row_id = int(row[0])
     if entry.parts:
-        insert_part_references(row_id, entry.parts)
+        execute_many(_INSERT_PART, [(row_id, part.sha256) for part in entry.parts])
     return row_id
 
 
@@ -221,7 +241,7 @@ def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
         entry.actor,
         entry.seq,
         entry.hlc,
-        row_sums.dump(entry.context.to_json()) if entry.context else "{}",
+        row_sums.dump(entry.context.to_json()),
         "tombstone" if entry.is_tombstone else "marker" if entry.is_delete_marker else "live",
         entry.etag,
         entry.sha256,
@@ -239,18 +259,8 @@ def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
         "{}" if entry.settles is None else row_sums.dump(entry.settles.to_json()),
         entry.placing,
     )
-    own = row_sums.of_row(values) if damaged_rows.has_sums() else (None, None)
+    own = row_sums.of_row(values) if clock.now() >= damaged_rows.sums_begin_at() else (None, None)
     return (*values[1:], *own, entry.last_modified)
-
-
-def insert_part_references(row_id: int, parts: Iterable[PartInfo]) -> None:
-    """Record which bodies a multipart version needs."""
-    rows = [(row_id, part.sha256) for part in parts]
-    if rows:
-        with connection.cursor() as cursor:
-            cursor.executemany(
-                "INSERT INTO storage_partreference (version_id, sha256) VALUES (%s, %s)", rows
-            )
 
 
 def delete_versions(row_ids: Sequence[int], *, keeps_attributes: bool = False) -> None:
@@ -341,10 +351,6 @@ def to_entry(row: Sequence[Any]) -> Entry:
     """
     if not row_sums.is_sound(row):
         _deny(row[0])
-    return _entry_of(row)
-
-
-def _entry_of(row: Sequence[Any]) -> Entry:
     return Entry(
         row_id=row[0],
         bucket_id=row[1],
@@ -361,9 +367,9 @@ def _entry_of(row: Sequence[Any]) -> Entry:
         sha256=row[10],
         size_bytes=row[11],
         headers=_headers(row[12], row[13], row[14], row[15]),
-        checksums=_mapping(row[16]),
+        checksums={} if row[16] == "{}" else json.loads(row[16]),
         checksum_type=row[17],
-        parts=_parts(row[18]),
+        parts=() if row[18] == "[]" else tuple(map(PartInfo.from_json, json.loads(row[18]))),
         last_modified=clock.from_ms(hlc.physical_ms(row[6])),
         origin_node=row[19],
         origin_region=row[21],
@@ -375,22 +381,10 @@ def _entry_of(row: Sequence[Any]) -> Entry:
 # Most objects are described like others: by their type and owner.
 @lru_cache(maxsize=512)
 def _headers(content_type: str, headers: str, metadata: str, tags: str) -> ObjectHeaders:
-    found = {**_mapping(headers), "content_type": content_type}
-    return ObjectHeaders.from_json(found, _mapping(metadata), _mapping(tags))
+    found = {**json.loads(headers), "content_type": content_type}
+    return ObjectHeaders.from_json(found, json.loads(metadata), json.loads(tags))
 
 
 def _deny(row_id: int) -> NoReturn:
     damaged_rows.note(row_id)
     raise EntryDamaged(row_id)
-
-
-def _mapping(text: str) -> dict[str, Any]:
-    # Most are empty, and a page of a listing has thousands.
-    if text == "{}":
-        return {}
-    value: dict[str, Any] = json.loads(text)
-    return value
-
-
-def _parts(text: str) -> tuple[PartInfo, ...]:
-    return () if text == "[]" else tuple(map(PartInfo.from_json, json.loads(text)))

@@ -18,7 +18,7 @@ from rs3gw.storage.core import listing
 from rs3gw.storage.core.attributes import TAGGING
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.core.resolution import ConflictResolution, Labels, merge_labels, parse_strategy
-from rs3gw.storage.core.siblings import Sibling, in_conflict
+from rs3gw.storage.core.siblings import in_conflict
 from rs3gw.storage.errors import NoSuchBucket
 from rs3gw.storage.models import (
     Bucket,
@@ -32,12 +32,6 @@ SERVED_STATES = (BucketState.LIVE, BucketState.DELETE_CONFLICT)
 _BUCKET_FIELDS = [field.attname for field in Bucket._meta.concrete_fields]
 _BUCKETS = f"SELECT {', '.join(_BUCKET_FIELDS)} FROM storage_bucket b WHERE "  # noqa: S608
 _BUCKET_SQL = _BUCKETS + "name = %s AND state IN ('live', 'delete_conflict')"
-_BUCKET_AND_KEY_SQL = (
-    f"SELECT {', '.join(f'b.{name}' for name in _BUCKET_FIELDS)}, "  # noqa: S608
-    f"{rows.SIBLING_COLUMNS} FROM storage_bucket b "
-    "LEFT JOIN storage_objectversion v ON v.bucket_id = b.id AND v.key = %s "
-    "WHERE b.name = %s AND b.state IN ('live', 'delete_conflict')"
-)
 _LIFE_SQL = _BUCKETS + "incarnation = %s"
 _IS_ONLY_LIFE = (
     " AND create_seq > 0 AND alias_of_id IS NULL "
@@ -55,29 +49,16 @@ def get_bucket(name: str) -> Bucket:
     Raises:
         NoSuchBucket: There is none.
     """
-    return find_bucket(name) or _no_bucket(name)
+    bucket = find_bucket(name)
+    if bucket is None:
+        raise NoSuchBucket(f"The bucket {name!r} does not exist.")
+    return bucket
 
 
 def find_bucket(name: str) -> Bucket | None:
     """Return the bucket that a name stands for now, or None."""
     row = rows.fetch_one(_BUCKET_SQL, (name,))
     return None if row is None else _bucket_of(row)
-
-
-def find_bucket_and_key(name: str, key: str) -> tuple[Bucket | None, list[Sibling]]:
-    """Return the bucket that a name stands for now, and all values that one of its keys holds.
-
-    Raises:
-        EntryDamaged: One of the values is not what was written.
-    """
-    found = rows.fetch_all(_BUCKET_AND_KEY_SQL, (key, name))
-    if not found:
-        return None, []
-    count = len(_BUCKET_FIELDS)
-    bucket = _bucket_of(found[0][:count])
-    if found[0][count] is None:
-        return bucket, []
-    return bucket, [rows.sibling_of(bucket.pk, key, row[count:]) for row in found]
 
 
 def find_life(incarnation: str, *, only: bool = False) -> Bucket | None:
@@ -186,7 +167,7 @@ def find_version(bucket: Bucket, key: str, version_id: str | None = None) -> Ent
     entry = rows.to_entry(row)
     if entry.is_tombstone:
         return None
-    return _merged(entry) if entry.is_latest and _merges(bucket) else entry
+    return _merged(entry) if bucket.resolution and entry.is_latest and _merges(bucket) else entry
 
 
 def newest_entries(bucket: Bucket, keys: Sequence[str]) -> dict[str, Entry]:
@@ -204,8 +185,6 @@ def newest_entries(bucket: Bucket, keys: Sequence[str]) -> dict[str, Entry]:
 
 
 def _merges(bucket: Bucket) -> bool:
-    if not bucket.resolution:
-        return False
     try:
         strategy = parse_strategy(bucket.resolution)
     except Rs3gwError:
@@ -216,7 +195,7 @@ def _merges(bucket: Bucket) -> bool:
 def _merged(entry: Entry) -> Entry:
     """Return what readers see of a key, with the labels of what it is in conflict with."""
     rivals = in_conflict(rows.read_siblings(entry.bucket_id, entry.key))
-    row_ids = [s.payload[0] for s in rivals if isinstance(s.payload, tuple) and not s.is_delete()]
+    row_ids = [s.row_id for s in rivals if not s.is_delete()]
     if entry.is_delete_marker or entry.row_id not in row_ids:
         return entry
     metadata, tags = merge_labels(_labels(rival) for rival in rows.read_entries(row_ids))
@@ -274,7 +253,3 @@ def list_uploads(
             after |= Q(key=key_marker, upload_id__gt=id_marker)
         uploads = uploads.filter(after)
     return list(uploads.order_by("key", "upload_id")[: limit + 1])
-
-
-def _no_bucket(name: str) -> Bucket:
-    raise NoSuchBucket(f"The bucket {name!r} does not exist.")

@@ -67,7 +67,7 @@ def write_entry(
     *,
     stamp: Stamp,
     inline: bytes | None,
-    seen: VectorClock = rows.NOTHING_SEEN,
+    seen: VectorClock | None = None,
     siblings: Sequence[Sibling] | None = None,
 ) -> Entry:
     """Store a local write over everything its key holds here, and return what was stored.
@@ -83,7 +83,7 @@ def write_entry(
     """
     if siblings is None:
         siblings = rows.read_siblings(entry.bucket_id, entry.key)
-    context = key_context(siblings) if siblings else rows.NOTHING_SEEN
+    context = key_context(siblings)
     stamped = replace(
         entry,
         actor=stamp.actor,
@@ -93,16 +93,17 @@ def write_entry(
         last_modified=clock.from_ms(hlc.physical_ms(stamp.hlc)),
         settles=_settlement(siblings, entry) if len(siblings) > 1 else None,
         placing=HERE,
+        is_latest=True,
     )
     if len(siblings) > 1 or (siblings and siblings[0].version_id != entry.version_id):
         return _put(stamped, siblings, inline)[0]
     # Most writes replace all that their key held, so readers see them.
     if siblings:
-        rows.delete_versions([row_id_of(siblings[0])])
-    row_id = rows.insert_entry(stamped, is_latest=True)
+        rows.delete_versions([siblings[0].row_id])
+    stamped.row_id = rows.insert_entry(stamped, is_latest=True)
     if inline is not None:
         rows.upsert_inline(entry.sha256, inline)
-    return replace(stamped, row_id=row_id, is_latest=True)
+    return stamped
 
 
 def _settlement(siblings: Sequence[Sibling], entry: Entry) -> Settlement | None:
@@ -168,17 +169,17 @@ def _put(entry: Entry, siblings: Sequence[Sibling], inline: bytes | None) -> tup
     if result.outcome != "applied":
         return entry, result.outcome
     others = [s for s in siblings if s not in result.dropped]
-    gone = rows.read_entries(list(map(row_id_of, result.dropped))) if entry.settles else []
+    gone = rows.read_entries([s.row_id for s in result.dropped]) if entry.settles else []
     for sibling in result.dropped:
         # What was changed of a copy stays while it is away.
         is_same = sibling.stamp == incoming.stamp
-        rows.delete_versions([row_id_of(sibling)], keeps_attributes=is_same)
+        rows.delete_versions([sibling.row_id], keeps_attributes=is_same)
     best = latest([*others, incoming], resolution.picker(entry.bucket_id))
     row_id = rows.insert_entry(entry, is_latest=best is incoming)
     for sibling in others:
-        was_latest, is_latest = _is_latest(sibling), sibling is best
+        was_latest, is_latest = sibling.is_latest, sibling is best
         if was_latest != is_latest:
-            rows.set_latest(row_id_of(sibling), is_latest=is_latest)
+            rows.set_latest(sibling.row_id, is_latest=is_latest)
     if inline is not None:
         rows.upsert_inline(entry.sha256, inline)
     before, after = in_conflict(siblings), in_conflict([*others, incoming])
@@ -200,18 +201,6 @@ def _join(siblings: Sequence[Sibling], change: Sibling) -> JoinResult:
     return join([s for s in siblings if s.version_id == change.version_id], change)
 
 
-def row_id_of(sibling: Sibling) -> int:
-    """Return the row in which a value is kept."""
-    assert isinstance(sibling.payload, tuple)
-    return int(sibling.payload[0])
-
-
-def _is_latest(sibling: Sibling) -> bool | None:
-    assert isinstance(sibling.payload, tuple)
-    mark: bool | None = sibling.payload[1]
-    return mark
-
-
 def forget_values(
     bucket_id: int,
     key: str,
@@ -224,7 +213,7 @@ def forget_values(
     """
     _lock(bucket_id, key)
     same = [s for s in rows.read_siblings(bucket_id, key) if s.version_id == version_id]
-    chosen = {row_id_of(sibling) for sibling in choose(same)}
+    chosen = {sibling.row_id for sibling in choose(same)}
     if chosen:
         take_out(bucket_id, key, chosen)
     return len(chosen)
@@ -238,7 +227,7 @@ def _lock(bucket_id: int, key: str) -> None:
 def take_out(bucket_id: int, key: str, row_ids: Collection[int]) -> None:
     """Remove values without a write, and show what is left of their key."""
     siblings = rows.read_siblings(bucket_id, key)
-    left = [s for s in siblings if row_id_of(s) not in row_ids]
+    left = [s for s in siblings if s.row_id not in row_ids]
     before, after = in_conflict(siblings), in_conflict(left)
     if before:
         conflicts.follow(Move(bucket_id=bucket_id, key=key, before=before, after=after))
@@ -250,8 +239,8 @@ def show_latest(bucket_id: int, key: str, siblings: Sequence[Sibling]) -> None:
     """Mark which of all values of a key readers see, inside the caller's transaction."""
     best = latest(siblings, resolution.picker(bucket_id))
     for sibling in siblings:
-        if _is_latest(sibling) != (sibling is best):
-            rows.set_latest(row_id_of(sibling), is_latest=sibling is best)
+        if sibling.is_latest != (sibling is best):
+            rows.set_latest(sibling.row_id, is_latest=sibling is best)
 
 
 def decide_again(record: ConflictRecord) -> None:

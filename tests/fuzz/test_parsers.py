@@ -95,7 +95,7 @@ def read_query_v2(data):
 def read_authorization(data):
     headers = {"authorization": data.decode("latin-1"), "x-amz-date": "20260101T000000Z"}
     claim = signature_v4.claim_from_headers(headers)
-    signature_v4.check_scope(claim, regions=["us-east-1"])
+    signature_v4.check_scope(claim.scope, regions=["us-east-1"])
     signature_v4.check_time(claim, NOW)
 
 

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from django.db.models import Q, QuerySet
 
 from replication.log import publishing, registers
-from rs3gw.common import clock, ids, secretbox
+from rs3gw.common import cache, clock, ids, secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core import checks
@@ -124,7 +124,7 @@ def _current(key: AccessKey) -> dict[str, object]:
 
 def apply_access_key(name: str, value: registers.Value) -> None:
     """Update the database row of a key from its register."""
-    users.forget()
+    cache.invalidate()
     if value is None:
         AccessKey.objects.filter(access_key_id=name).delete()
         return

@@ -1,24 +1,16 @@
-"""Users and access keys as requests need them, remembered for a second.
-
-A change by any web process is seen at once; one by the worker or a command, after at most
-`FRESH_SECONDS`.
-"""
+"""Users and access keys as requests need them, cached until one of them changes."""
 
 import json
-from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TypeVar
 
-from rs3gw.common import clock, shared
+from rs3gw.common.cache import cached
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.core.policies.acl_documents import Directory
 from rs3gw.storage import rows
 
-FRESH_SECONDS = 1.0
-ENTRIES_MAX = 2000
 _FIND_KEY = (
-    "SELECT k.sealed_secret, k.owner, k.is_enabled, k.revision, k.ends_at, u.account_id, "
+    "SELECT k.sealed_secret, k.owner, k.is_enabled, k.ends_at, u.account_id, "
     "u.is_enabled, a.is_enabled FROM s3_accesskey k LEFT JOIN s3_s3user u ON u.user_id = k.owner "
     "LEFT JOIN s3_s3user a ON a.user_id = u.account_id WHERE k.access_key_id = %s"
 )
@@ -63,14 +55,12 @@ class KeyFacts:
 
     Attributes:
         sealed_secret: The secret, encrypted with the key of this node.
-        revision: Grows with each change of the key.
         is_enabled: Whether the key itself is enabled.
         is_user_enabled: Whether its user exists and is enabled, like its account.
     """
 
     access_key_id: str
     sealed_secret: str
-    revision: int
     user_id: str
     account_id: str
     is_enabled: bool
@@ -78,36 +68,7 @@ class KeyFacts:
     ends_at: datetime | None
 
 
-T = TypeVar("T")
-_Memory = dict[str, tuple[float, int, T]]
 _ROOT_FACTS = UserFacts(ROOT, ROOT, ROOT, "", is_enabled=True, policies=())
-_known: _Memory[UserFacts | None] = {}
-_known_keys: _Memory[KeyFacts | None] = {}
-_version = shared.numbers()
-
-
-def user(user_id: str) -> UserFacts | None:
-    read_at, version, found = _known.get(user_id, (0.0, -1, None))
-    if version == _version[0] and clock.monotonic() - read_at < FRESH_SECONDS:
-        return found
-    return _remember(_known, user_id, _read)
-
-
-def key(access_key_id: str) -> KeyFacts | None:
-    read_at, version, found = _known_keys.get(access_key_id, (0.0, -1, None))
-    # A missing key is not cached, so that a new one works at once.
-    if found is not None and version == _version[0] and clock.monotonic() - read_at < FRESH_SECONDS:
-        return found
-    return _remember(_known_keys, access_key_id, _read_key)
-
-
-def _remember(memory: _Memory[T], name: str, read: Callable[[str], T]) -> T:
-    read_at, version = clock.monotonic(), _version[0]
-    facts = read(name)
-    if len(memory) >= ENTRIES_MAX:
-        memory.clear()
-    memory[name] = read_at, version, facts
-    return facts
 
 
 def account_of(user_id: str) -> str:
@@ -135,22 +96,17 @@ def find_by_email(email: str) -> str | None:
 DIRECTORY = Directory(known=is_known, resolve=find_by_email)
 
 
-def forget() -> None:
-    """Read all users and keys again, because one has changed."""
-    shared.renew(_version)
-
-
-def _read_key(access_key_id: str) -> KeyFacts | None:
+@cached
+def key(access_key_id: str) -> KeyFacts | None:
     row = rows.fetch_one(_FIND_KEY, (access_key_id,))
     if row is None:
         return None
-    sealed, user_id, is_enabled, revision, ends_at, account_id, *enabled = row
+    sealed, user_id, is_enabled, ends_at, account_id, *enabled = row
     is_account = account_id in ("", user_id)
     is_missing_root = account_id is None and user_id == ROOT
     return KeyFacts(
         access_key_id=access_key_id,
         sealed_secret=sealed,
-        revision=revision,
         user_id=user_id,
         account_id=user_id if is_account or is_missing_root else account_id or "",
         is_enabled=bool(is_enabled),
@@ -159,7 +115,8 @@ def _read_key(access_key_id: str) -> KeyFacts | None:
     )
 
 
-def _read(user_id: str) -> UserFacts | None:
+@cached
+def user(user_id: str) -> UserFacts | None:
     if not user_id or "\0" in user_id:
         return None
     row = rows.fetch_one(_FIND, (user_id,))

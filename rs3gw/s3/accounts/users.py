@@ -9,14 +9,12 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from django.conf import settings
-from django.db import transaction
 from django.db.models import Count, Max, Q
 
 from replication.log import publishing, registers
 from replication.models import Register
-from rs3gw.common import clock, ids, shared
+from rs3gw.common import cache, clock, ids, shared
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3.accounts import cache
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage.core.quotas import Quota
@@ -102,7 +100,7 @@ def ensure_account(user_id: str) -> None:
             "revision": next_revision(0),
         },
     )
-    forget()
+    cache.invalidate()
 
 
 def create_user(
@@ -252,14 +250,7 @@ def apply_user(name: str, value: registers.Value) -> None:
         user.quota = str(value.get("quota", ""))
         user.revision = next_revision(user.revision)
         user.save()
-    forget()
-
-
-def forget() -> None:
-    """Make requests read users and keys again, now and after this transaction."""
-    cache.forget()
-    # Until the transaction ends, other threads read and cache the old row.
-    transaction.on_commit(cache.forget)
+    cache.invalidate()
 
 
 def _put(user_id: str, value: dict[str, object], author: str) -> None:

@@ -147,16 +147,10 @@ class DeleteConditions:
     last_modified: str | None = None
     size_bytes: str | None = None
 
-    def is_empty(self) -> bool:
-        return self.etag is None and self.last_modified is None and self.size_bytes is None
 
-
-def delete_conditions(headers: Mapping[str, str]) -> DeleteConditions:
-    return DeleteConditions(
-        headers.get("if-match"),
-        headers.get("x-amz-if-match-last-modified-time"),
-        headers.get("x-amz-if-match-size"),
-    )
+UNCONDITIONAL = DeleteConditions()
+# The headers of DeleteObject for these fields.
+DELETE_CONDITIONS = ("if-match", "x-amz-if-match-last-modified-time", "x-amz-if-match-size")
 
 
 def check_delete(

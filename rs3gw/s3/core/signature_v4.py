@@ -7,10 +7,10 @@ import hashlib
 import hmac
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import lru_cache, partial
+from typing import NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
 from rs3gw.s3.core.errors import S3Error
@@ -39,8 +39,7 @@ _HEADER = re.compile(
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Claim:
+class Claim(NamedTuple):
     """What a request claims: who signed it, how and when.
 
     Attributes:
@@ -100,7 +99,7 @@ def claim_from_headers(headers: Mapping[str, str]) -> Claim:
             "AuthorizationHeaderMalformed",
             "The authorization header is not a signature of version 4 (AWS4-HMAC-SHA256).",
         )
-    return _claim(match[1], match[2], match[3], amz_date)
+    return Claim(*_signer(match[1], match[2]), match[3], amz_date)
 
 
 def claim_from_query(pairs: Sequence[tuple[str, str]]) -> Claim:
@@ -121,7 +120,8 @@ def claim_from_query(pairs: Sequence[tuple[str, str]]) -> Claim:
             "AuthorizationQueryParametersError",
             "X-Amz-Date must be in the ISO8601 Long Format \"yyyyMMdd'T'HHmmss'Z'\"",
         )
-    return _claim(found[0], found[1], found[2], found[3], _lifetime(found[4]))
+    seconds = _lifetime(found[4])
+    return Claim(*_signer(found[0], found[1], is_presigned=True), found[2], found[3], seconds)
 
 
 def _lifetime(text: str) -> int:
@@ -151,7 +151,7 @@ def claim_from_form(fields: Mapping[str, str]) -> Claim:
             "A form needs x-amz-algorithm=AWS4-HMAC-SHA256, x-amz-credential, x-amz-date and "
             "x-amz-signature.",
         )
-    return _claim(credential, "host", signature, amz_date)
+    return Claim(*_signer(credential, "host"), signature, amz_date)
 
 
 def check_headers(claim: Claim, headers: Mapping[str, str]) -> None:
@@ -183,15 +183,12 @@ def _header_sets(signed: tuple[str, ...]) -> tuple[frozenset[str], frozenset[str
     return frozenset(signed) | _NEED_NO_SIGNATURE, frozenset(signed) - _MAY_BE_EMPTY
 
 
-def _claim(
-    credential: str,
-    signed: str,
-    signature: str,
-    amz_date: str,
-    expires_seconds: int | None = None,
-) -> Claim:
+@lru_cache(maxsize=64)
+def _signer(
+    credential: str, signed: str, *, is_presigned: bool = False
+) -> tuple[str, str, tuple[str, ...]]:
+    """Return access key id, scope and signed headers; a client sends the same ones all day."""
     access_key_id, _, scope = credential.partition("/")
-    is_presigned = expires_seconds is not None
     pieces = scope.split("/")
     if len(pieces) != 4 or pieces[3] != "aws4_request" or not _REGION.fullmatch(pieces[1]):
         raise malformed(
@@ -201,14 +198,7 @@ def _claim(
     names = tuple(signed.split(";"))
     if "host" not in names:
         raise malformed("the host header must be signed", is_presigned=is_presigned)
-    return Claim(
-        access_key_id=access_key_id,
-        scope=scope,
-        signed_headers=names,
-        signature=signature,
-        amz_date=amz_date,
-        expires_seconds=expires_seconds,
-    )
+    return access_key_id, scope, names
 
 
 def malformed(problem: str, *, is_presigned: bool, region: str = "") -> S3Error:
@@ -230,10 +220,9 @@ def malformed(problem: str, *, is_presigned: bool, region: str = "") -> S3Error:
     return S3Error(code, message, details=details, headers=headers)
 
 
-def check_scope(claim: Claim, *, regions: Sequence[str]) -> None:
-    """Refuse a claim for another service or region. The error names the first of `regions`."""
-    _, region, given_service, _ = claim.scope.split("/")
-    is_presigned = claim.expires_seconds is not None
+def check_scope(scope: str, *, regions: Sequence[str], is_presigned: bool = False) -> None:
+    """Refuse a scope of another service or region. The error names the first of `regions`."""
+    _, region, given_service, _ = scope.split("/")
     if given_service != SERVICE:
         raise malformed(f"the service must be {SERVICE}", is_presigned=is_presigned)
     if region not in regions:

@@ -1,48 +1,46 @@
 """DeleteObject and DeleteObjects."""
 
+import threading
+from collections.abc import Sequence
+from functools import partial
+
 from django.http import HttpResponse
 
-from replication.log import object_writes
+from replication.log import consistency, object_writes
+from replication.log.errors import WriteIndeterminate
+from replication.log.object_writes import Delete
 from replication.repair import reads
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3 import authorization
 from rs3gw.s3.body import read_document
 from rs3gw.s3.core import names, object_lock, xml
-from rs3gw.s3.core.conditions import DeleteConditions, check_delete, delete_conditions
+from rs3gw.s3.core.conditions import (
+    DELETE_CONDITIONS,
+    UNCONDITIONAL,
+    DeleteConditions,
+    check_delete,
+)
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects.attributes import wants_bypass
 from rs3gw.s3.request import S3Request, checked_version
 from rs3gw.s3.response import Answer, xml_answer
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.errors import NoSuchKey
+from rs3gw.storage.errors import NoSuchKey, StorageBusy
+
+# Keys in one transaction; other writers get their turn between two batches.
+BATCH_KEYS = 100
+WAIT_SECONDS_MAX = 10.0
+# More DeleteObjects at once would not end sooner, and would delay all other requests.
+_turns = threading.BoundedSemaphore(2)
 
 
-def _delete(
-    request: S3Request, key: str, version_id: str | None, conditions: DeleteConditions
-) -> object_writes.Deleted:
-    bucket, is_conditional = request.bucket, not conditions.is_empty()
-
-    def check(current: Entry | None) -> None:
-        if is_conditional:
-            _check_conditions(conditions, current)
-        if version_id is not None and current is not None and not current.is_delete_marker:
-            now, bypasses = clock.utcnow(), wants_bypass(request)
-            object_lock.check_delete(current.headers.lock, now, bypasses=bypasses)
-
-    reads.prepare_delete(bucket, key)
-    return object_writes.delete_object(
-        bucket=bucket,
-        key=key,
-        version_id=version_id,
-        condition=check if is_conditional or version_id is not None else None,
-        is_exclusive=is_conditional,
-    )
-
-
-def _check_conditions(conditions: DeleteConditions, current: Entry | None) -> None:
-    """Check the conditions of a delete; a missing object fulfils those on size and date."""
+def _check(
+    request: S3Request, version_id: str | None, conditions: DeleteConditions, current: Entry | None
+) -> None:
+    """Refuse a delete whose conditions do not hold, or whose version is locked."""
     if current is None:
+        # A missing object fulfils conditions on size and date.
         if conditions.etag is not None:
             raise NoSuchKey
         return
@@ -52,13 +50,26 @@ def _check_conditions(conditions: DeleteConditions, current: Entry | None) -> No
         last_modified=current.last_modified,
         size_bytes=0 if current.is_delete_marker else current.size_bytes,
     )
+    if version_id is not None and not current.is_delete_marker:
+        bypasses = wants_bypass(request)
+        object_lock.check_delete(current.headers.lock, clock.utcnow(), bypasses=bypasses)
 
 
 def delete_object(request: S3Request) -> HttpResponse:
     """Answer 204 whether or not there was an object."""
-    version_id = request.version_id if request.query else None
-    reads.preflight(request.bucket)
-    deleted = _delete(request, request.target.key, version_id, delete_conditions(request.headers))
+    bucket, key, version_id = request.bucket, request.target.key, request.version_id
+    conditions = DeleteConditions(*map(request.headers.get, DELETE_CONDITIONS))
+    is_conditional = conditions != UNCONDITIONAL
+    check = partial(_check, request, version_id, conditions)
+    reads.preflight(bucket)
+    reads.prepare_delete(bucket, key)
+    deleted = object_writes.delete_object(
+        bucket=bucket,
+        key=key,
+        version_id=version_id,
+        condition=check if is_conditional or version_id else None,
+        is_exclusive=is_conditional,
+    )
     response = Answer(status=204)
     if deleted.version_id is not None:
         response["x-amz-version-id"] = deleted.version_id
@@ -75,28 +86,70 @@ def delete_objects(request: S3Request) -> HttpResponse:
     if not has_digest:
         raise S3Error("InvalidRequest", "Missing required header for this request: Content-MD5")
     items, is_quiet = xml.parse_delete(read_document(request))
-    reads.preflight(request.bucket)
-    results = [_delete_one(request, item) for item in items]
-    shown = (text for is_error, text in results if is_error or not is_quiet)
-    return xml_answer(xml.document("DeleteResult", *shown))
-
-
-def _delete_one(request: S3Request, item: xml.DeleteItem) -> tuple[bool, str]:
-    """Delete one object; return whether that failed, and its element of the answer."""
-    named = xml.tag("Key", item.key)
-    if item.version_id is not None:
-        named += xml.tag("VersionId", item.version_id)
+    if not _turns.acquire(timeout=WAIT_SECONDS_MAX):
+        raise S3Error(
+            "SlowDown", "This node is busy with other deletes. Nothing was deleted. Retry."
+        )
     try:
-        names.check_key(item.key)
-        version_id = checked_version(item.version_id)
-        target = authorization.Target(request.bucket, item.key, version_id)
-        action = "s3:DeleteObject" if version_id is None else "s3:DeleteObjectVersion"
+        reads.preflight(request.bucket)
+        deletes = _delete_all(request, items)
+    finally:
+        _turns.release()
+    shown = [one for one in deletes if not is_quiet or isinstance(one.result, Rs3gwError)]
+    return xml_answer(xml.document("DeleteResult", *map(_result_xml, shown)))
+
+
+def _delete_all(request: S3Request, items: Sequence[xml.DeleteItem]) -> list[Delete]:
+    deletes: list[Delete] = []
+    for start in range(0, len(items), BATCH_KEYS):
+        batch = [_prepare(request, item) for item in items[start : start + BATCH_KEYS]]
+        allowed = [delete for delete in batch if delete.result is None]
+        try:
+            object_writes.delete_objects(request.bucket, allowed)
+        except Rs3gwError as error:
+            for delete in allowed:
+                delete.result = error
+        deletes += batch
+        # Each further batch would wait just as long.
+        if any(isinstance(delete.result, WriteIndeterminate | StorageBusy) for delete in batch):
+            break
+    skipped = S3Error("SlowDown", "Not deleted: earlier keys were not confirmed in time. Retry.")
+    return deletes + [Delete(i.key, i.version_id, result=skipped) for i in items[len(deletes) :]]
+
+
+def _prepare(request: S3Request, item: xml.DeleteItem) -> Delete:
+    """Return a delete for the batch; it has its result if it is refused, or had to run alone."""
+    bucket, key, version_id = request.bucket, item.key, item.version_id
+    is_conditional = item.conditions != UNCONDITIONAL
+    check = partial(_check, request, version_id, item.conditions)
+    delete = Delete(key, version_id, check if is_conditional or version_id else None)
+    try:
+        names.check_key(key)
+        action = "s3:DeleteObjectVersion" if checked_version(version_id) else "s3:DeleteObject"
+        target = authorization.Target(bucket, key, version_id)
         authorization.require(request, action, target)
-        deleted = _delete(request, item.key, version_id, item.conditions)
+        if version_id and wants_bypass(request):
+            authorization.require(request, "s3:BypassGovernanceRetention", target)
+        reads.prepare_delete(bucket, key)
+        if is_conditional and consistency.is_confirmed(bucket):
+            # It needs a claim to its key from the other members.
+            delete.result = object_writes.delete_object(
+                bucket=bucket, key=key, version_id=version_id, condition=check, is_exclusive=True
+            )
     except Rs3gwError as error:
-        failure = f"{xml.tag('Code', error.code)}{xml.tag('Message', error.message)}"
-        return True, f"<Error>{named}{failure}</Error>"
-    if deleted.is_delete_marker:
+        delete.result = error
+    return delete
+
+
+def _result_xml(delete: Delete) -> str:
+    named, result = xml.tag("Key", delete.key), delete.result
+    assert result is not None
+    if delete.version_id is not None:
+        named += xml.tag("VersionId", delete.version_id)
+    if isinstance(result, Rs3gwError):
+        failure = f"{xml.tag('Code', result.code)}{xml.tag('Message', result.message)}"
+        return f"<Error>{named}{failure}</Error>"
+    if result.is_delete_marker:
         named += xml.tag("DeleteMarker", "true")
-        named += xml.tag("DeleteMarkerVersionId", deleted.version_id)
-    return False, f"<Deleted>{named}</Deleted>"
+        named += xml.tag("DeleteMarkerVersionId", result.version_id)
+    return f"<Deleted>{named}</Deleted>"

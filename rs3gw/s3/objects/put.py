@@ -20,7 +20,7 @@ from rs3gw.s3.objects.headers import (
     new_headers,
 )
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer, add_headers
+from rs3gw.s3.response import Answer
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 
@@ -66,6 +66,4 @@ def put_object(request: S3Request) -> HttpResponse:
         describe_checksums(found, entry)
     if entry.headers.encryption:
         encryption.describe(found, entry.headers.encryption)
-    response = Answer()
-    add_headers(response, found)
-    return response
+    return Answer(headers=found)

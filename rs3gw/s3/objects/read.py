@@ -7,6 +7,7 @@ from django.http import HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
 from replication.log import bodies
+from replication.regions import replication_status
 from replication.regions.importing import read_through
 from rs3gw.s3 import encryption
 from rs3gw.s3.core import xml
@@ -21,7 +22,6 @@ from rs3gw.s3.objects.headers import (
     describe_found_version,
 )
 from rs3gw.s3.objects.listing import whole_number
-from rs3gw.s3.replication_rules.operations import describe_arrival
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Answer, Described, add_headers, http_date, xml_answer
 from rs3gw.storage.core.objects import Entry, PartInfo
@@ -88,7 +88,10 @@ def _described(request: S3Request, entry: Entry) -> dict[str, str]:
     else:
         describe(found, entry)
     describe_found_version(found, bucket, entry.version_id)
-    describe_arrival(found, bucket, entry)
+    if arrival := replication_status.of_version(bucket.name, entry):
+        found["x-amz-replication-status"] = arrival.status.value
+        for region, status in arrival.regions.items():
+            found[f"x-rs3gw-replication-{region}"] = status.value
     if entry.headers.encryption:
         encryption.describe(found, entry.headers.encryption)
     if entry.parts and "partNumber" in request.query:

@@ -14,7 +14,7 @@ from replication.core.rules import OPTION_NAMES, Left, Rule, by_rank
 from replication.log import selectors
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions import region_writes, replication_status
+from replication.regions import region_writes
 from replication.regions.insight.draft import HERE, S3Call
 from replication.regions.tracing import without_versions
 from rs3gw.s3 import bucket_settings
@@ -32,9 +32,8 @@ from rs3gw.s3.replication_rules.core.documents import (
 )
 from rs3gw.s3.replication_rules.core.plan import Plan, plan_put
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import Answer, Described, xml_answer
+from rs3gw.s3.response import Answer, xml_answer
 from rs3gw.storage import selectors as storage
-from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
 # The Role, and what clients put of each rule.
@@ -43,16 +42,6 @@ SETTING = "replication"
 DEFAULT_ROLE = "arn:aws:iam::000000000000:role/rs3gw"
 ID_BYTES = 16
 WARNING_HEADER = "x-rs3gw-warning"
-
-
-def describe_arrival(response: Described, bucket: Bucket, entry: Entry) -> None:
-    """Add the replication state of an object to an answer."""
-    found = replication_status.of_version(bucket.name, entry)
-    if found is None:
-        return
-    response["x-amz-replication-status"] = found.status.value
-    for region, status in found.regions.items():
-        response[f"x-rs3gw-replication-{region}"] = status.value
 
 
 def words_of(bucket: Bucket) -> tuple[str, Mapping[str, DocumentRule]]:

@@ -7,9 +7,9 @@ object but the last usually have one length.
 
 import base64
 import hashlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from functools import lru_cache
-from typing import Protocol
+from typing import Any
 
 from awscrt import checksums as crt
 
@@ -43,57 +43,53 @@ Matrix = tuple[int, ...]
 ALGORITHMS = tuple(DIGEST_BYTES)
 
 
-class Hasher(Protocol):
-    """A checksum in the making."""
+class Digests:
+    """Computes the size and all digests of a body in one pass.
+
+    Args:
+        algorithms: Checksums that the client asked for, of `ALGORITHMS`.
+        also: Those that the node needs: MD5 for the entity tag, SHA-256 to name the body.
+    """
+
+    def __init__(
+        self, algorithms: Collection[str] = (), also: Collection[str] = ("md5", "sha256")
+    ) -> None:
+        self.size_bytes = 0
+        self._algorithms = algorithms
+        self._crcs: dict[str, int] = {}
+        self._hashes: dict[str, Any] = {}
+        for name in {*algorithms, *also}:
+            if name in _POLYNOMIALS:
+                self._crcs[name] = 0
+            elif name in _XXHASHES:
+                self._hashes[name] = _XXHASHES[name]()
+            else:
+                self._hashes[name] = getattr(hashlib, name)(usedforsecurity=False)
 
     def update(self, data: bytes) -> None:
-        """Add bytes."""
+        self.size_bytes += len(data)
+        for name, value in self._crcs.items():
+            self._crcs[name] = getattr(crt, name)(data, value)
+        for state in self._hashes.values():
+            state.update(data)
 
-    def base64(self) -> str:
-        """Return the checksum of all bytes so far, in base64."""
-
-
-class _Crc:
-    def __init__(self, algorithm: str) -> None:
-        self._step = getattr(crt, algorithm)
-        self._size_bytes = DIGEST_BYTES[algorithm]
-        self._value = 0
-
-    def update(self, data: bytes) -> None:
-        self._value = self._step(data, self._value)
-
-    def base64(self) -> str:
-        return base64.b64encode(self._value.to_bytes(self._size_bytes, "big")).decode()
-
-
-class _XxHash:
-    def __init__(self, algorithm: str) -> None:
-        self._hash = _XXHASHES[algorithm]()
-
-    def update(self, data: bytes) -> None:
-        self._hash.update(data)
-
-    def base64(self) -> str:
-        return base64.b64encode(self._hash.finalize()).decode()
+    def finish(self) -> tuple[int, str, str, dict[str, str]]:
+        """Return the size, MD5 and SHA-256 in hex ("" if not computed), and checksums in base64."""
+        digests, checksums = {"md5": b"", "sha256": b""}, {}
+        for name, value in self._crcs.items():
+            digests[name] = value.to_bytes(DIGEST_BYTES[name])
+        for name, state in self._hashes.items():
+            digests[name] = state.finalize() if name in _XXHASHES else state.digest()
+        for name in self._algorithms:
+            checksums[name] = base64.b64encode(digests[name]).decode()
+        return self.size_bytes, digests["md5"].hex(), digests["sha256"].hex(), checksums
 
 
-class _Digest:
-    def __init__(self, algorithm: str) -> None:
-        self._hash = hashlib.new(algorithm, usedforsecurity=False)
-
-    def update(self, data: bytes) -> None:
-        self._hash.update(data)
-
-    def base64(self) -> str:
-        return base64.b64encode(self._hash.digest()).decode()
-
-
-def new_hasher(algorithm: str) -> Hasher:
-    """Return a fresh hasher for one of `ALGORITHMS`."""
-    assert algorithm in ALGORITHMS
-    if algorithm in _XXHASHES:
-        return _XxHash(algorithm)
-    return _Crc(algorithm) if algorithm.startswith("crc") else _Digest(algorithm)
+def checksum_of(algorithm: str, data: bytes) -> str:
+    """Return one checksum in base64."""
+    digests = Digests([algorithm], also=())
+    digests.update(data)
+    return digests.finish()[3][algorithm]
 
 
 def is_well_formed(algorithm: str, text: str) -> bool:

@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import UTC, datetime
 from operator import attrgetter
 from typing import Any
 
-from rs3gw.common.vector_clock import VectorClock
+from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
 from rs3gw.storage.core import placing
 from rs3gw.storage.core.sealed import sealed_size
 from rs3gw.storage.core.siblings import NULL_VERSION as NULL_VERSION
@@ -63,13 +63,10 @@ class ObjectHeaders:
 
     def to_json(self) -> dict[str, Any]:
         """Return what differs from its default; metadata and tags apart."""
-        texts = zip(TEXT_FIELDS, _texts_of(self), _DEFAULT_TEXTS, strict=True)
-        found: dict[str, Any] = {name: text for name, text, default in texts if text != default}
-        facts = _facts_of(self)
-        if any(facts):
-            found |= {
-                name: dict(fact) for name, fact in zip(FACT_FIELDS, facts, strict=True) if fact
-            }
+        found = {}
+        for name, value, default in zip(_FIELDS, _values_of(self), _DEFAULTS, strict=True):
+            if value != default:
+                found[name] = value if isinstance(value, str) else dict(value)
         return found
 
     @classmethod
@@ -82,10 +79,9 @@ class ObjectHeaders:
         return cls(**known, metadata=dict(metadata), tags=dict(tags))
 
 
-# One call for all fields: each write and each event asks for them.
-_texts_of = attrgetter(*TEXT_FIELDS)
-_facts_of = attrgetter(*FACT_FIELDS)
-_DEFAULT_TEXTS = _texts_of(ObjectHeaders())
+_FIELDS = TEXT_FIELDS + FACT_FIELDS
+_values_of = attrgetter(*_FIELDS)
+_DEFAULTS = _values_of(ObjectHeaders())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -153,7 +149,8 @@ class Settlement:
         )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+# Not frozen: that would make each of the 23 fields cost a function call, for every row read.
+@dataclass(slots=True, kw_only=True)
 class Entry:
     """The index entry of one object version: everything about it but its bytes.
 
@@ -163,7 +160,8 @@ class Entry:
         is_tombstone: A version that was deleted.
         is_delete_marker: A version that says that the key is deleted.
         is_latest: The one that readers see who name no version; known only once it is stored.
-        actor: Writer id; with `seq` the dot that names this version everywhere.
+        actor: Writer id; with `seq` the dot that names this version everywhere. A local write
+            gets both, its times and its context when it is stored.
         hlc: Hybrid logical timestamp of the write.
         context: What its writer had seen of this key, without its own dot.
         etag: Without quotes.
@@ -178,10 +176,10 @@ class Entry:
     bucket_id: int
     key: str
     version_id: str = NULL_VERSION
-    actor: int
-    seq: int
-    hlc: int
-    context: VectorClock = field(default_factory=VectorClock)
+    actor: int = 0
+    seq: int = 0
+    hlc: int = 0
+    context: VectorClock = NOTHING_SEEN
     is_tombstone: bool = False
     is_delete_marker: bool = False
     is_latest: bool = True
@@ -192,7 +190,7 @@ class Entry:
     checksums: Mapping[str, str] = field(default_factory=dict)
     checksum_type: str = ""
     parts: tuple[PartInfo, ...] = ()
-    last_modified: datetime
+    last_modified: datetime = datetime.fromtimestamp(0, UTC)
     origin_node: str = ""
     origin_region: str = ""
     settles: Settlement | None = None

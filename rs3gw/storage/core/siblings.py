@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
-from rs3gw.common.vector_clock import VectorClock
+from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
 from rs3gw.storage.core import placing
 
 Outcome = Literal["applied", "duplicate", "superseded"]
@@ -38,7 +38,11 @@ class Stamp:
 class Sibling:
     """One of the values that a key holds; a delete is a value too.
 
-    `placing` says whether it is a copy that was taken away; see `rs3gw.storage.core.placing`.
+    Attributes:
+        payload: The entry of a value that is not stored yet.
+        placing: Whether it is a copy that a rule has removed; see `rs3gw.storage.core.placing`.
+        row_id: Its row in the index; 0 before it is stored.
+        is_latest: Whether readers see that row; None if the row and its checksum disagree on that.
     """
 
     stamp: Stamp
@@ -48,6 +52,8 @@ class Sibling:
     payload: object = field(default=None, compare=False)
     is_marker: bool = False
     placing: int = placing.HERE
+    row_id: int = field(default=0, compare=False)
+    is_latest: bool | None = field(default=None, compare=False)
 
     @property
     def is_away(self) -> bool:
@@ -90,18 +96,15 @@ class Newer:
 
     hlc: int
     context: VectorClock
-    seen: VectorClock = field(default_factory=VectorClock)
+    seen: VectorClock = NOTHING_SEEN
 
 
 def key_context(siblings: Iterable[Sibling]) -> VectorClock:
     """Return everything that a set has seen: what a new write here would follow."""
-    histories = [sibling.history() for sibling in siblings]
-    if len(histories) == 1:
-        return histories[0]
-    context = VectorClock()
-    for history in histories:
-        context = context.merge(history)
-    return context
+    context = None
+    for sibling in siblings:
+        context = sibling.history() if context is None else context.merge(sibling.history())
+    return NOTHING_SEEN if context is None else context
 
 
 def join(current: Sequence[Sibling], incoming: Sibling) -> JoinResult:

@@ -5,9 +5,14 @@ hash. Several rows with one (bucket, key, version id) are siblings: concurrent w
 `is_latest` marks the one that readers see.
 """
 
+from typing import Any
+
 from django.db import models
 from django.db.models import Q
+from django.db.models.signals import post_delete, post_save
+from django.dispatch import receiver
 
+from rs3gw.common import cache
 from rs3gw.storage.core.placing import HERE
 from rs3gw.storage.core.quotas import HasQuota
 from rs3gw.storage.fields import KeyField
@@ -20,6 +25,15 @@ class BucketState(models.TextChoices):
     DELETED = "deleted", "Deleted"
     DELETE_CONFLICT = "delete_conflict", "Deleted elsewhere while in use here"
     RENAMED = "renamed", "Hidden: another owner holds its name"
+
+
+class BucketQuerySet(models.QuerySet["Bucket"]):
+    """S3 requests cache their bucket, so each change of one invalidates the cache."""
+
+    def update(self, **fields: Any) -> int:
+        count = super().update(**fields)
+        cache.invalidate()
+        return count
 
 
 class Bucket(HasQuota, models.Model):
@@ -55,6 +69,8 @@ class Bucket(HasQuota, models.Model):
     delete_hlc = models.BigIntegerField(null=True, blank=True, editable=False)
     delete_context = models.JSONField(default=dict, blank=True, editable=False)
 
+    objects = BucketQuerySet.as_manager()
+
     class Meta:
         ordering = ["name"]
         constraints = [
@@ -67,6 +83,11 @@ class Bucket(HasQuota, models.Model):
 
     def __str__(self) -> str:
         return str(self.name)
+
+
+@receiver([post_save, post_delete], sender=Bucket)
+def _invalidate(**_: object) -> None:
+    cache.invalidate()
 
 
 class BucketUsage(models.Model):

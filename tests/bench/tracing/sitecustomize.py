@@ -9,6 +9,7 @@ import json
 import os
 import sys
 import threading
+import time
 from pathlib import Path
 
 ROOT = str(Path(__file__).resolve().parents[3]) + os.sep
@@ -45,7 +46,7 @@ class _Trips(threading.local):
 
     def begin(self):
         self.calls = self.moves = self.statements = 0
-        self.files, self.last = set(), ""
+        self.files, self.last, self.steps = set(), "", []
 
 
 _trips = _Trips()
@@ -54,7 +55,10 @@ _is_ours = {}
 
 def _watch(frame, event, arg):
     if event == "c_call":
-        _trips.statements += arg.__name__ == "execute" and "sqlite" in str(type(arg.__self__))
+        if arg.__name__ in ("execute", "executemany") and "sqlite" in str(type(arg.__self__)):
+            _trips.statements += 1
+            text = frame.f_locals.get("statement") or frame.f_locals.get("query") or ""
+            _trips.steps.append(f"    SQL {text[:90]}")
         return
     if event not in ("call", "return"):
         return
@@ -70,13 +74,16 @@ def _watch(frame, event, arg):
         _trips.files.add(file)
         _trips.moves += file != _trips.last
         _trips.last = file
+        _trips.steps.append(f"{file[len(ROOT) :]} {code.co_qualname}")
     elif name := DOORS.get((file[len(ROOT) :], code.co_name)):
         counts = {
             "trip": name(frame.f_locals),
+            "at": time.time(),
             "calls": _trips.calls,
             "files": sorted(_trips.files),
             "moves": _trips.moves,
             "statements": _trips.statements,
+            "steps": _trips.steps,
         }
         with Path(OUTPUT, f"{os.getpid()}.jsonl").open("a") as output:
             output.write(json.dumps(counts) + "\n")

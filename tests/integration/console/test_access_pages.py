@@ -6,7 +6,8 @@ import pytest
 from django.urls import reverse
 
 from rs3gw.common import clock
-from rs3gw.s3.accounts import access_keys, cache, last_use, users
+from rs3gw.common.cache import forget
+from rs3gw.s3.accounts import access_keys, last_use, users
 from rs3gw.s3.models import AccessKey, S3User
 
 HOUR = timedelta(hours=1)
@@ -14,9 +15,9 @@ HOUR = timedelta(hours=1)
 
 @pytest.fixture(autouse=True)
 def _nobody_is_remembered():
-    cache.forget()
+    forget()
     yield
-    cache.forget()
+    forget()
 
 
 def at(page, **query):

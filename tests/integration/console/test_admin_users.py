@@ -5,6 +5,7 @@ from django.contrib.auth.models import Permission
 from django.urls import reverse
 
 from replication.models import RegisterRevision
+from rs3gw.common.cache import forget
 from rs3gw.s3.accounts import access_keys, cache
 from rs3gw.s3.accounts import users as accounts_users
 from rs3gw.s3.models import AccessKey, S3User
@@ -16,9 +17,9 @@ LIST = "admin:s3_s3user_changelist"
 
 @pytest.fixture(autouse=True)
 def _nobody_is_remembered():
-    cache.forget()
+    forget()
     yield
-    cache.forget()
+    forget()
 
 
 @pytest.fixture

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from replication.models import Register
+from rs3gw.common.cache import forget
 from rs3gw.s3.accounts import access_keys, cache, users
 from rs3gw.s3.models import AccessKey, S3User
 
@@ -13,9 +14,9 @@ POLICY = '{ "Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}
 
 @pytest.fixture(autouse=True)
 def _nobody_is_remembered():
-    cache.forget()
+    forget()
     yield
-    cache.forget()
+    forget()
 
 
 @pytest.fixture

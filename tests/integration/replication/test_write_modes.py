@@ -27,13 +27,13 @@ from replication.log.core.consistency import make as make_consistency
 from replication.log.errors import KeyClaimed, ReadRefused, WriteIndeterminate, WriteRefused
 from replication.models import ReplicationEventRecord
 from replication.repair import reads
-from rs3gw.common import clock, hlc, identity
+from rs3gw.common import clock, hlc, identity, request_ids
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import blobs, buckets, clock_shards, selectors
 from rs3gw.storage.core.attributes import TAGGING
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.core.siblings import Newer
-from rs3gw.storage.errors import BucketNotEmpty
+from rs3gw.storage.errors import BucketNotEmpty, NoSuchBucket
 
 PEERS = ("east-2", "east-3")
 
@@ -130,6 +130,36 @@ def test_one_of_two_peers_is_enough_and_none_is_not(region, bucket):
         put(bucket, "none")
     assert caught.value.outcome().endswith("acked=1/2")
     assert selectors.find_entry(bucket, "none") is not None
+
+
+def test_all_deletes_of_a_batch_are_sent_before_the_first_is_waited_for(region, bucket):
+    ahead = Newer(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
+    held = {}
+
+    def answer_at_the_last(write, peer):
+        if held.setdefault(write.event.key, write) is not write:
+            write.confirm(peer)
+        elif len(held) == 3:
+            held["a"].confirm(peer)
+            held["b"].fail(peer)
+            held["c"].overtake(peer, ahead)
+
+    region.on_push = answer_at_the_last
+    a, b, c = deletes = [object_writes.Delete(key) for key in "abc"]
+    object_writes.delete_objects(bucket, deletes)
+    assert a.result == c.result == object_writes.Deleted()
+    assert isinstance(b.result, WriteIndeterminate)
+    assert region.pushed[-1].key == "c" and region.pushed[-1].hlc > ahead.hlc
+
+
+def test_a_write_follows_what_became_of_its_bucket_meanwhile(region, bucket):
+    bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value="Enabled")
+    assert put(bucket).version_id != "null"
+    gone = bucket_writes.create_bucket(name="gone")
+    bucket_writes.delete_bucket(bucket=selectors.get_bucket("gone"))
+    bucket_writes.create_bucket(name="gone", owner="another")
+    with pytest.raises(NoSuchBucket):
+        put(gone)
 
 
 def test_a_member_with_a_new_disk_confirms_nothing(region, bucket):
@@ -303,12 +333,12 @@ def test_the_same_state_is_answered_with_nothing(region, bucket):
 
 
 def test_a_request_knows_what_it_wrote(region, bucket):
-    session_tokens.begin_request()
+    written = request_ids.begin().written
     entry = put(bucket)
-    assert str(session_tokens.token_of_request()) == f"{entry.actor}:{entry.seq}"
-    assert quorum_reads.wait_for(session_tokens.token_of_request())
-    session_tokens.begin_request()
-    assert str(session_tokens.token_of_request()) == ""
+    assert written == {entry.actor: entry.seq}
+    assert quorum_reads.wait_for(session_tokens.parse_token(f"{entry.actor}:{entry.seq}"))
+    assert request_ids.begin().written == {}
+    request_ids.end()
     assert not quorum_reads.wait_for(session_tokens.parse_token("5:1"))
 
 

@@ -11,7 +11,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from rs3gw.s3.core.xml import parse
-from rs3gw.storage.core.checksums import new_hasher
+from rs3gw.storage.core.checksums import checksum_of
 from tests.integration.s3.signing import Signed, send
 
 LARGE = os.urandom(6 * 2**20)
@@ -212,9 +212,7 @@ def test_policy_and_tags_of_a_bucket(s3, bucket):
 
 @pytest.mark.parametrize("algorithm", ALGORITHMS)
 def test_checksums_are_verified_and_returned(s3, bucket, algorithm):
-    hasher = new_hasher(algorithm.lower())
-    hasher.update(LARGE)
-    name, right = f"Checksum{algorithm}", hasher.base64()
+    name, right = f"Checksum{algorithm}", checksum_of(algorithm.lower(), LARGE)
     # botocore computes all but MD5 itself, and sends what it computes behind the body.
     how = {name: right} if algorithm == "MD5" else {"ChecksumAlgorithm": algorithm}
     stored = s3.put_object(Bucket=bucket, Key="k", Body=LARGE, **how)

@@ -6,7 +6,7 @@ import hashlib
 import pytest
 from botocore.exceptions import ClientError
 
-from rs3gw.storage.core.checksums import new_hasher
+from rs3gw.storage.core.checksums import checksum_of
 
 MIB = 2**20
 PARTS = [b"a" * (5 * MIB), b"b" * (5 * MIB), b"c" * 1000]
@@ -35,9 +35,7 @@ def send(s3, here, number, body, **more):
 
 
 def digest(algorithm, body):
-    hasher = new_hasher(algorithm.lower())
-    hasher.update(body)
-    return hasher.base64()
+    return checksum_of(algorithm.lower(), body)
 
 
 def complete(s3, here, parts, **more):
@@ -204,14 +202,11 @@ def test_the_checksum_of_the_whole(s3, named, algorithm, kind):
         send(s3, here, n, body, **{name: digest(algorithm, body)})
         for n, body in enumerate(PARTS, 1)
     ]
-    hasher = new_hasher(algorithm.lower())
     if kind == "FULL_OBJECT":
-        hasher.update(WHOLE)
-        expected = hasher.base64()
+        expected = checksum_of(algorithm.lower(), WHOLE)
     else:
-        for part in parts:
-            hasher.update(base64.b64decode(part[name]))
-        expected = f"{hasher.base64()}-3"
+        joined = b"".join(base64.b64decode(part[name]) for part in parts)
+        expected = f"{checksum_of(algorithm.lower(), joined)}-3"
     wrong = {name: base64.b64encode(bytes(len(base64.b64decode(parts[0][name])))).decode()}
     assert code_of(complete, s3=s3, here=here, parts=parts, **wrong) == "BadDigest"
     broken = [{**parts[0], **wrong}, *parts[1:]]

@@ -15,7 +15,7 @@ from django.core.management import CommandError, call_command
 from cluster import selectors as cluster
 from replication.log.doorbell import Doorbell
 from rs3gw.common import identity
-from rs3gw.s3.accounts import cache
+from rs3gw.common.cache import forget
 from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage import clock_shards
 from tests.integration.s3.conftest import ROOT
@@ -36,9 +36,9 @@ def quiet_node(db, monkeypatch):
     identity.ensure()
     clock_shards.init_clock()
     cluster.forget()
-    cache.forget()
+    forget()
     yield
-    cache.forget()
+    forget()
     cluster.forget()
 
 

@@ -14,6 +14,7 @@ from replication.log import bucket_writes, registers
 from replication.log.doorbell import Doorbell
 from replication.models import Register, ReplicationEventRecord
 from rs3gw.common import clock, identity, secretbox
+from rs3gw.common.cache import FRESH_SECONDS, forget
 from rs3gw.s3.accounts import access_keys, cache, users
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.models import AccessKey, S3User
@@ -30,9 +31,9 @@ def _node(db, monkeypatch):
     identity.ensure()
     clock_shards.init_clock()
     cluster.forget()
-    cache.forget()
+    forget()
     yield
-    cache.forget()
+    forget()
     cluster.forget()
 
 
@@ -61,7 +62,7 @@ def arrive(name, value, *, scope="s3_user", seq=1, later_ms=1):
 def test_the_account_root_is_always_there():
     assert users.get_user("root").is_account()
     S3User.objects.all().delete()
-    cache.forget()
+    forget()
 
     assert cache.display_name("root") == "root"
     assert cache.user("root").is_enabled
@@ -266,7 +267,7 @@ def test_the_key_of_a_user_that_is_not_known_yet_makes_no_account(bob):
     value = dict(registers.read("access_key", "BOBSKEY"))
     S3User.objects.filter(user_id="bob").delete()
     Register.objects.filter(scope="s3_user", name="bob").delete()
-    cache.forget()
+    forget()
     arrive("BOBSKEY", value, scope="access_key")
 
     assert AccessKey.objects.get(access_key_id="BOBSKEY").owner == "bob"
@@ -327,7 +328,7 @@ def test_a_key_that_is_made_again_does_not_meet_its_old_secret():
 def test_a_user_is_remembered_for_a_second_and_then_read_in_one_query(alice, monkeypatch):
     now = 1000.0
     monkeypatch.setattr(clock, "monotonic", lambda: now)
-    cache.forget()
+    forget()
     with CaptureQueriesContext(
         connection,
     ) as captured:
@@ -339,31 +340,8 @@ def test_a_user_is_remembered_for_a_second_and_then_read_in_one_query(alice, mon
 
     assert len(captured) == 1
     assert cache.display_name("alice") == "Alice A."
-    now += cache.FRESH_SECONDS
+    now += FRESH_SECONDS
     assert cache.display_name("alice") == "By the worker"
-
-
-def test_what_is_remembered_is_bounded(monkeypatch):
-    monkeypatch.setattr(cache, "ENTRIES_MAX", 5)
-    for number in range(20):
-        assert not cache.is_known(f"stranger-{number}")
-
-    assert len(cache._known) <= 5
-
-
-def test_what_was_read_before_a_change_is_not_remembered_after_it(alice, monkeypatch):
-    read = cache._read
-
-    def read_slowly(user_id):
-        facts = read(user_id)
-        monkeypatch.setattr(cache, "_read", read)
-        users.update_user(alice, display_name="Changed meanwhile")
-        return facts
-
-    cache.forget()
-    monkeypatch.setattr(cache, "_read", read_slowly)
-    assert cache.display_name("alice") == "Alice A."
-    assert cache.display_name("alice") == "Changed meanwhile"
 
 
 @pytest.mark.parametrize("user_id", ["", "\0", "a" * 10_000, "é", "' OR 1=1 --"])
@@ -406,7 +384,7 @@ def test_owners_from_before_there_were_users_are_accounts():
     migration = importlib.import_module("rs3gw.s3.migrations.0003_accounts_of_keys")
     migration.make_accounts(apps, None)
     migration.make_accounts(apps, None)
-    cache.forget()
+    forget()
 
     assert {user.user_id for user in S3User.objects.all()} == {"root", "old name", "olga"}
     assert cache.user("old name").is_account()

@@ -8,6 +8,7 @@ from django.utils import timezone
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import (
     attributes,
@@ -205,7 +206,7 @@ def test_rows_from_before_there_were_sums_are_served_and_get_some(bucket, entry)
 
 
 def test_no_row_gets_sums_while_the_former_release_may_still_run(bucket, monkeypatch):
-    monkeypatch.setattr(damaged_rows, "_begins_at", lambda: damaged_rows.clock.now() + 5)
+    monkeypatch.setattr(damaged_rows, "sums_begin_at", lambda: clock.now() + 5)
     entry = write(bucket, "k")
     row_sums.look_through(0)
     assert ObjectVersion.objects.get().entry_sum is None

@@ -4,13 +4,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rs3gw.storage.core.checksums import CRC_ALGORITHMS, combine_all, new_hasher
+from rs3gw.storage.core.checksums import CRC_ALGORITHMS, checksum_of, combine_all
 
 
 def crc(algorithm, data):
-    hasher = new_hasher(algorithm)
-    hasher.update(data)
-    return hasher.base64()
+    return checksum_of(algorithm, data)
 
 
 @pytest.mark.parametrize("algorithm", sorted(CRC_ALGORITHMS))

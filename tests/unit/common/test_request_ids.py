@@ -1,5 +1,6 @@
 """Requests have ids of their own; a client may choose the trace, and nothing else."""
 
+from dataclasses import replace
 from uuid import UUID
 
 import pytest
@@ -51,7 +52,7 @@ def test_another_node_goes_on_with_the_request():
     told = request_ids.trace_parent()
     request_ids.begin()
     request_ids.go_on(told)
-    assert request_ids.current()[:2] == ids[:2]
+    assert request_ids.current() == request_ids.RequestIds(ids.request_id, ids.trace_id)
 
 
 def test_each_batch_of_a_task_has_its_own_id_in_one_trace():
@@ -60,7 +61,7 @@ def test_each_batch_of_a_task_has_its_own_id_in_one_trace():
     first = request_ids.current()
     request_ids.begin_batch()
     assert len({run.request_id, first.request_id, request_ids.current().request_id}) == 3
-    assert first._replace(request_id=run.request_id) == run
+    assert replace(first, request_id=run.request_id) == run
 
 
 @pytest.mark.parametrize("parent", ["", f"00-{TRACE}-{SPAN}-01"])

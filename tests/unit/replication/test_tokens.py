@@ -4,19 +4,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.log.session_tokens import WRITERS_MAX, MalformedToken, Token, parse_token
+from replication.log.session_tokens import WRITERS_MAX, MalformedToken, is_met, parse_token
 
 NUMBERS = st.integers(0, 2**63 - 1)
 
 
 @given(st.dictionaries(NUMBERS, NUMBERS, min_size=1, max_size=WRITERS_MAX))
 def test_a_token_survives_its_text(changes):
-    token = Token(tuple(sorted(changes.items())))
-    assert parse_token(str(token)) == token
+    assert parse_token(",".join(f"{actor}:{seq}" for actor, seq in changes.items())) == changes
 
 
 def test_the_newest_change_of_a_writer_counts():
-    assert parse_token("7:3,7:5, 7:4") == Token(((7, 5),))
+    assert parse_token("7:3,7:5, 7:4") == {7: 5}
 
 
 @pytest.mark.parametrize(
@@ -31,8 +30,8 @@ def test_other_texts_are_refused(text):
 
 
 @pytest.mark.parametrize(
-    ("frontiers", "is_met"),
+    ("frontiers", "expected"),
     [({}, False), ({1: 4, 2: 9}, False), ({1: 5}, False), ({1: 5, 2: 9, 3: 0}, True)],
 )
-def test_a_token_is_met_when_all_up_to_its_changes_was_applied(frontiers, is_met):
-    assert Token(((1, 5), (2, 9))).is_met(frontiers) is is_met
+def test_a_token_is_met_when_all_up_to_its_changes_was_applied(frontiers, expected):
+    assert is_met({1: 5, 2: 9}, frontiers) is expected

@@ -440,9 +440,9 @@ def test_malformed_authorisations_are_refused(header):
     ],
 )
 def test_checksums_have_their_check_values(algorithm, value):
-    hasher = checksums.new_hasher(algorithm)
+    hasher = checksums.Digests([algorithm])
     hasher.update(b"1234")
     hasher.update(b"56789")
-    assert hasher.base64() == value
-    assert checksums.is_well_formed(algorithm, hasher.base64())
+    assert hasher.finish()[3] == {algorithm: value}
+    assert checksums.is_well_formed(algorithm, value)
     assert not checksums.is_well_formed(algorithm, "AA==")

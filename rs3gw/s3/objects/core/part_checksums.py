@@ -113,10 +113,8 @@ def of_whole(
         sizes = [part.size_bytes for part in parts]
         whole = combine_all(algorithm, zip(values, sizes, strict=True))
     else:
-        hasher = checksums.new_hasher(algorithm)
-        for value in values:
-            hasher.update(base64.b64decode(value))
-        whole = f"{hasher.base64()}-{len(values)}"
+        joined = b"".join(map(base64.b64decode, values))
+        whole = f"{checksums.checksum_of(algorithm, joined)}-{len(values)}"
     declared = headers.get(f"{PREFIX}{algorithm}")
     if declared is not None and declared not in (whole, whole.partition("-")[0]):
         raise S3Error(

@@ -1,0 +1,73 @@
+"""A cache for rows that every request needs and that rarely change: buckets, users, access keys.
+
+Code that changes such a row calls `invalidate`. That writes new random bytes into a small file
+which all processes of the node have mapped into memory, so each of them reads the row again at its
+next request. Values also expire after `FRESH_SECONDS`, in case a process dies right after a commit.
+"""
+
+import logging
+import mmap
+import os
+from collections.abc import Callable
+from functools import lru_cache, wraps
+from pathlib import Path
+from typing import TypeVar
+
+from django.conf import settings
+from django.db import transaction
+
+from rs3gw.common import clock, database
+
+logger = logging.getLogger(__name__)
+FILE_NAME = "cache-version"
+VERSION_BYTES = 8
+FRESH_SECONDS = 1.0
+ENTRIES_MAX = 10_000
+T = TypeVar("T")
+
+
+def cached(read: Callable[[str], T]) -> Callable[[str], T]:
+    """Cache a function that reads by name. Threads share its results and must not change them."""
+    values: dict[str, tuple[bytes, float, T]] = {}
+
+    @wraps(read)
+    def lookup(name: str) -> T:
+        # The version is taken first: what was read during a change is out of date afterwards.
+        version, now, known = _version()[:], clock.monotonic(), values.get(name)
+        if known is not None and known[0] == version and 0 <= now - known[1] < FRESH_SECONDS:
+            return known[2]
+        value = read(name)
+        # Other threads will answer from it without asking the database.
+        database.wait_for_sync()
+        if len(values) >= ENTRIES_MAX:
+            values.clear()
+        # Strangers can ask for any name, so a long one must not take memory.
+        if len(name) <= 128:
+            values[name] = (version, now, value)
+        return value
+
+    return lookup
+
+
+def invalidate() -> None:
+    """Empty the caches of all processes, now and when the current transaction is committed."""
+    forget()
+    # Until then, other threads still read and cache the old row.
+    transaction.on_commit(forget)
+
+
+def forget() -> None:
+    """Empty the caches of all processes now."""
+    _version()[:] = os.urandom(VERSION_BYTES)
+
+
+@lru_cache(maxsize=1)
+def _version() -> mmap.mmap:
+    path = Path(settings.RS3GW_DATA_DIR) / FILE_NAME
+    try:
+        with os.fdopen(os.open(path, os.O_RDWR | os.O_CREAT, 0o600), "r+b", buffering=0) as file:
+            file.write(os.urandom(VERSION_BYTES))
+            return mmap.mmap(file.fileno(), VERSION_BYTES)
+    except OSError as error:
+        logger.warning("changes of buckets, users and keys may take a second to apply: %s", error)
+        return mmap.mmap(-1, VERSION_BYTES)

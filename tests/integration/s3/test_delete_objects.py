@@ -1,0 +1,93 @@
+"""DeleteObjects: batches of keys, each key with its own result."""
+
+import json
+
+import pytest
+from botocore.exceptions import ClientError
+
+from replication.log import engine, object_writes
+from replication.log.errors import WriteIndeterminate
+from replication.models import ReplicationEventRecord
+from rs3gw.s3.objects import delete
+from rs3gw.storage import clock_shards
+from rs3gw.storage.models import ClockShard
+from tests.integration.s3.in_process import client_of_views
+
+
+@pytest.fixture
+def s3(db, monkeypatch):
+    monkeypatch.setattr(delete, "BATCH_KEYS", 3)
+    clock_shards.init_clock()
+    client = client_of_views()
+    client.create_bucket(Bucket="many")
+    for key in "abcde":
+        client.put_object(Bucket="many", Key=key, Body=b"text")
+    return client
+
+
+def results(s3, *items, bucket="many", **more):
+    """Return the deleted keys, and the error code of each other one."""
+    objects = [{"Key": item} if isinstance(item, str) else item for item in items]
+    answer = s3.delete_objects(Bucket=bucket, Delete={"Objects": objects}, **more)
+    errors = {error["Key"]: error["Code"] for error in answer.get("Errors", [])}
+    return "".join(one["Key"] for one in answer.get("Deleted", [])), errors
+
+
+def left(s3):
+    return "".join(one["Key"] for one in s3.list_objects_v2(Bucket="many").get("Contents", []))
+
+
+def test_a_refused_key_stops_no_other_and_leaves_no_gap_in_the_log(s3):
+    found = results(s3, "a", {"Key": "b", "ETag": "other"}, "c", "d", "d", "x")
+    assert found == ("acddx", {"b": "PreconditionFailed"})
+    assert left(s3) == "be"
+    numbers = sum(ClockShard.objects.values_list("seq", flat=True))
+    assert ReplicationEventRecord.objects.count() == numbers
+
+
+def test_keys_after_an_unconfirmed_batch_are_refused_and_kept(s3, monkeypatch):
+    def unconfirmed(event, **_):
+        raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=2)
+
+    monkeypatch.setattr(engine, "complete", unconfirmed)
+    codes = dict.fromkeys("abc", WriteIndeterminate.code) | dict.fromkeys("de", "SlowDown")
+    assert results(s3, *"abcde") == ("", codes)
+    assert left(s3) == "de"
+
+
+def test_a_request_that_gets_no_turn_is_refused_and_deletes_nothing(s3, monkeypatch):
+    run, waiting = object_writes.delete_objects, ["c", "b"]
+
+    def start_another(bucket, deletes):
+        if waiting.pop() == "b":
+            results(s3, "b")
+        else:
+            with pytest.raises(ClientError, match="SlowDown"):
+                results(s3, "c")
+        run(bucket, deletes)
+
+    monkeypatch.setattr(delete, "WAIT_SECONDS_MAX", 0)
+    monkeypatch.setattr(object_writes, "delete_objects", start_another)
+    assert results(s3, "a") == ("a", {})
+    assert left(s3) == "cde"
+
+
+def test_bypassing_governance_needs_its_permission(s3):
+    s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    lock = {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": "2099-01-01T00:00:00Z"}
+    versions = [
+        {
+            "Key": key,
+            "VersionId": s3.put_object(Bucket="locked", Key=key, Body=b"x", **lock)["VersionId"],
+        }
+        for key in "ab"
+    ]
+    deny = {
+        "Effect": "Deny",
+        "Principal": "*",
+        "Action": "s3:BypassGovernanceRetention",
+        "Resource": "arn:aws:s3:::locked/a",
+    }
+    s3.put_bucket_policy(Bucket="locked", Policy=json.dumps({"Statement": [deny]}))
+    found = results(s3, *versions, bucket="locked", BypassGovernanceRetention=True)
+    assert found == ("b", {"a": "AccessDenied"})
