@@ -149,6 +149,7 @@ def _schedule() -> dict[str, object]:
         "scrub": _tick("replication.tasks.scrub", "maintain", settings.RS3GW_HEAL_INTERVAL_SECONDS),
         "trim-audit-log": _tick("rs3gw.audit.tasks.trim", "maintain", 3600.0),
         "collect-bodies": _tick("rs3gw.storage.tasks.collect_unused_blobs", "maintain", 300.0),
+        "make-room": _tick("rs3gw.storage.tasks.make_room", "maintain", 15.0),
         "tend-conflicts": _tick("rs3gw.storage.tasks.tend_conflicts", "maintain", 10.0),
         "measure-buckets": _tick("rs3gw.storage.tasks.measure_buckets", "maintain", 30.0),
         "update-usage": _tick("rs3gw.usage.tasks.update_history", "maintain", 30.0),

@@ -73,7 +73,7 @@ class StagedBody:
             raise
         except OSError as error:
             self.discard()
-            raise StorageFull(f"The body cannot get its name: {error.strerror}.") from error
+            raise StorageFull.because("The body cannot get its name", error) from error
         self.temporary = None
 
     def discard(self) -> None:
@@ -143,7 +143,7 @@ def _stage_file(
     try:
         fd, name = tempfile.mkstemp(dir=directory)
     except OSError as error:
-        raise StorageFull(f"A temporary file cannot be made: {error.strerror}.") from error
+        raise StorageFull.because("A temporary file cannot be made", error) from error
     temporary = Path(name)
     try:
         with os.fdopen(fd, "wb", buffering=0) as file:
@@ -162,7 +162,7 @@ def _stage_file(
         _remove(temporary)
         if isinstance(error, ConnectionError | TimeoutError):
             raise
-        raise StorageFull(f"The body cannot be written: {error.strerror}.") from error
+        raise StorageFull.because("The body cannot be written", error) from error
     except BaseException:
         _remove(temporary)
         raise
@@ -384,7 +384,7 @@ def receive_rest(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
     except OSError as error:
         if isinstance(error, ConnectionError | TimeoutError):
             raise
-        raise StorageFull(f"The body cannot be written: {error.strerror}.") from error
+        raise StorageFull.because("The body cannot be written", error) from error
 
 
 def _path(sha256: str) -> Path:

@@ -9,6 +9,7 @@ that names it.
 
 import fcntl
 import os
+import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from datetime import timedelta
@@ -22,6 +23,10 @@ from rs3gw.storage.errors import BodyStoreAway
 from rs3gw.storage.models import InlineBody
 
 BATCH_ROWS = 500
+# On a full disk, a body goes after twice this time: twice as long as a write waits for its commit.
+FULL_DISK_GRACE_SECONDS = 60.0
+FULL_DISK_FREE_BYTES = 2**30
+FULL_DISK_FREE_SHARE = 0.05
 LOCK_NAME = "collector.lock"
 _IS_NAMED = (
     "SELECT 1 FROM storage_objectversion WHERE sha256 = %s "
@@ -58,6 +63,19 @@ def collect(*, now: float, grace_seconds: float) -> int:
         return _collect(now=now, grace_seconds=grace_seconds) if is_ours else 0
 
 
+def make_room(*, now: float) -> int:
+    """If the disk is nearly full, sweep its files with a short grace period."""
+    disk = shutil.disk_usage(settings.RS3GW_DATA_DIR)
+    if disk.free >= min(FULL_DISK_FREE_BYTES, FULL_DISK_FREE_SHARE * disk.total):
+        return 0
+    grace_seconds = min(FULL_DISK_GRACE_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
+    with _locked(fcntl.LOCK_EX | fcntl.LOCK_NB) as is_ours:
+        if not is_ours:
+            return 0
+        deleted = _collect_files(now - grace_seconds)
+        return deleted + _collect_inline(now=now, grace_seconds=2 * grace_seconds)
+
+
 @contextmanager
 def held() -> Iterator[None]:
     """Keep all bodies of this node, also those that nothing needs any more, while this lasts."""
@@ -78,12 +96,17 @@ def _locked(how: int) -> Iterator[bool]:
             yield True
 
 
-def _collect(*, now: float, grace_seconds: float) -> int:
-    cutoff = now - grace_seconds
+def _collect_files(cutoff: float) -> int:
     deleted = _empty_trash(cutoff)
     for path in _files(Path(settings.RS3GW_DATA_DIR) / "blobs"):
         if _is_older(path, cutoff) and not is_named(path.name):
             _move_to_trash(path, cutoff)
+    return deleted
+
+
+def _collect(*, now: float, grace_seconds: float) -> int:
+    cutoff = now - grace_seconds
+    deleted = _collect_files(cutoff)
     for path in _files(blobs.incoming_directory().parent / "incoming"):
         if _is_older(path, cutoff):
             path.unlink(missing_ok=True)

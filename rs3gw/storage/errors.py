@@ -1,5 +1,7 @@
 """What can go wrong with an object, under S3's own names."""
 
+import errno
+
 from rs3gw.common.errors import Rs3gwError
 
 
@@ -102,6 +104,11 @@ class StorageFull(StorageError):
     code = "ServiceUnavailable"
     retryable = True
     default_message = "This node's disk cannot take the body now. Free space there, then retry."
+
+    @classmethod
+    def because(cls, problem: str, error: OSError) -> "StorageFull":
+        advice = " Delete objects and their older versions: the space is free within 3 minutes."
+        return cls(f"{problem}: {error.strerror}.{advice if error.errno == errno.ENOSPC else ''}")
 
 
 class BodyStoreAway(StorageError):

@@ -40,3 +40,9 @@ def tend_conflicts(**_: object) -> None:
 def measure_buckets(**_: object) -> None:
     """Go on counting what buckets hold."""
     usage.measure()
+
+
+@shared_task(name="rs3gw.storage.tasks.make_room", ignore_result=True, time_limit=3600)
+def make_room(**_: object) -> None:
+    """Free the space of deleted objects early if the disk is nearly full."""
+    collector.make_room(now=clock.now())
