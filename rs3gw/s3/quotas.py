@@ -5,8 +5,9 @@ writes that several nodes accept within the same second may exceed a quota toget
 other nodes are never refused.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from typing import Literal
 
 from rs3gw.common import clock
 from rs3gw.s3.accounts import cache
@@ -16,6 +17,7 @@ from rs3gw.s3.request import S3Request
 from rs3gw.storage import selectors, usage
 from rs3gw.storage.core.quotas import Amount, Quota, parse_quota
 from rs3gw.storage.models import Bucket
+from rs3gw.storage.quota_usage import QuotaUsage
 
 FRESH_SECONDS = 1.0
 KEPT_MAX = 10_000
@@ -45,47 +47,53 @@ def check_request(request: S3Request, key: str = "") -> None:
     headers = request.headers
     size = headers.get("x-amz-decoded-content-length") or headers.get("content-length", "")
     size_bytes = int(size) if size.isascii() and size.isdecimal() else 0
-    check(request.bucket, key or request.target.key, size_bytes)
+    check(
+        request.bucket, key or request.target.key, size_bytes, is_part="uploadId" in request.query
+    )
 
 
-def check(bucket: Bucket, key: str, size_bytes: int) -> None:
-    """Refuse a new object that does not fit.
+def check(
+    bucket: Bucket, key: str, size_bytes: int, *, objects: int = 1, is_part: bool = False
+) -> None:
+    """Refuse new objects that do not fit. A part of an upload must fit, but does not count yet.
 
     Raises:
         S3Error: QuotaExceeded.
     """
     owner = cache.user(bucket.owner)
-    if owner is not None and owner.quota:
-        name, quota = f"The account {owner.display_name}", parse_quota(owner.quota)
-        _check(name, quota, lambda: _buckets_of(bucket.owner), bucket, key, size_bytes)
-    if bucket.quota:
-        name, quota = f"The bucket {bucket.name}", parse_quota(bucket.quota)
-        _check(name, quota, lambda: [bucket.pk], bucket, key, size_bytes)
+    if not bucket.quota and not (owner and owner.quota):
+        return
+    accepted = []
+    for kind, name, quota, buckets in _quotas_of(bucket):
+        added, whose = Amount(objects, size_bytes), f"The {kind} {name}"
+        held = _ask(whose, buckets, is_exact=False)
+        if quota.problem(held.amount, added):
+            held = _ask(whose, buckets, is_exact=True)
+            added -= _replaced(bucket, key)
+            if problem := quota.problem(held.amount, added):
+                advice = "Delete objects, or ask an administrator for a larger quota."
+                raise S3Error("QuotaExceeded", f"{whose} {problem}. {advice}")
+        accepted.append((held, added))
+    for held, added in () if is_part else accepted:
+        held.amount += added
 
 
-def _buckets_of(owner: str) -> list[int]:
-    return [bucket.pk for bucket in selectors.list_buckets(owner)]
+def usage_of(bucket: Bucket) -> list[QuotaUsage]:
+    """Return how full the quotas of a bucket and of its account are."""
+    return [
+        QuotaUsage(kind=kind, name=name, quota=quota, held=usage.held_now(buckets()))
+        for kind, name, quota, buckets in _quotas_of(bucket)
+    ]
 
 
-def _check(
-    name: str,
-    quota: Quota,
-    buckets: Callable[[], Sequence[int]],
+def _quotas_of(
     bucket: Bucket,
-    key: str,
-    size_bytes: int,
-) -> None:
-    added = Amount(1, size_bytes)
-    held = _ask(name, buckets, is_exact=False)
-    if quota.problem(held.amount, added):
-        held = _ask(name, buckets, is_exact=True)
-        added -= _replaced(bucket, key)
-        if problem := quota.problem(held.amount, added):
-            raise S3Error(
-                "QuotaExceeded",
-                f"{name} {problem}. Delete objects, or ask an administrator for a larger quota.",
-            )
-    held.amount += added
+) -> Iterator[tuple[Literal["bucket", "account"], str, Quota, Callable[[], Sequence[int]]]]:
+    if bucket.quota:
+        yield "bucket", bucket.name, parse_quota(bucket.quota), lambda: [bucket.pk]
+    if (owner := cache.user(bucket.owner)) and owner.quota:
+        name, quota = bucket.owner, parse_quota(owner.quota)
+        yield "account", name, quota, lambda: [one.pk for one in selectors.list_buckets(name)]
 
 
 def _ask(name: str, buckets: Callable[[], Sequence[int]], *, is_exact: bool) -> _Held:
@@ -100,9 +108,9 @@ def _ask(name: str, buckets: Callable[[], Sequence[int]], *, is_exact: bool) -> 
 
 
 def _replaced(bucket: Bucket, key: str) -> Amount:
-    """Return the object that a write replaces; in a bucket with versions it replaces none."""
-    former = None if bucket.versioning else selectors.find_entry(bucket, key)
-    return Amount() if former is None else Amount(1, former.size_bytes)
+    """Return the object that a write replaces; in a bucket with versions its bytes stay."""
+    former = selectors.find_entry(bucket, key)
+    return Amount() if former is None else Amount(1, 0 if bucket.versioning else former.size_bytes)
 
 
 def of_accounts() -> dict[str, str]:

@@ -15,7 +15,7 @@ from replication.log import bucket_writes
 from replication.log.errors import WriteIndeterminate
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3 import authorization, bucket_settings, metrics
+from rs3gw.s3 import authorization, bucket_settings, metrics, quotas
 from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.settings import put_json_setting
 from rs3gw.s3.core import xml
@@ -176,6 +176,7 @@ def _deliver(name: str, lines: list[str]) -> bool:
         body = "".join(line for line in lines if line.startswith(f"{target.owner} ")).encode()
         if not body:
             raise S3Error("AccessDenied", f"{target.name} belongs to another account.")
+        quotas.check(target, key, len(body))
         admin_actions.store_object(
             bucket=target, key=key, chunks=[body], content_type="text/plain", is_new=False
         )

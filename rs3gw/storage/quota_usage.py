@@ -27,6 +27,10 @@ class QuotaUsage:
     def used_ratio(self) -> float:
         return self.quota.used(self.held)
 
+    @property
+    def tone(self) -> str:
+        return "bad" if self.used_ratio >= 0.95 else "warn" if self.used_ratio >= 0.8 else "ok"
+
 
 def all_quotas() -> list[QuotaUsage]:
     """Return all buckets and accounts that have a quota."""

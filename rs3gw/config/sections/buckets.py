@@ -23,6 +23,7 @@ from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.core.policies.documents import parse_bucket_policy
 from rs3gw.storage import selectors
 from rs3gw.storage.core.names import check_bucket_name
+from rs3gw.storage.core.quotas import NO_QUOTA, quota_of
 from rs3gw.storage.core.resolution import Strategy
 from rs3gw.storage.models import Bucket
 
@@ -40,6 +41,7 @@ def _check(name: str, fields: Fields) -> Fields:
         raise ValueError(f"versioning is one of {', '.join(VERSIONING)}")
     if fields["policy"]:
         parse_bucket_policy(text_of(fields["policy"]), bucket=name)
+    quota_of(fields)
     pressure.limits_from_json(fields["backpressure"], backlog.default_limits())
     guards.limits_from_json(fields["delete_guard"], delete_guard.default_limits())
     wanted = typed(fields["consistency"], _CAREFUL)
@@ -75,6 +77,7 @@ def _fields_of(bucket: Bucket) -> Fields:
     return {
         "owner": bucket.owner,
         "versioning": bucket.versioning,
+        **{name: getattr(bucket, name) or 0 for name in NO_QUOTA},
         "conflict_resolution": _strategy(conflicts.get_strategy(bucket)),
         **{name: json.loads(texts.get(name, "{}")) for name in _OBJECTS},
         "consistency": _consistency(consistency_of(bucket)),
@@ -85,6 +88,9 @@ def _save(order: Order) -> None:
     change = order.change
     if change.action == Action.CREATE:
         bucket_writes.create_bucket(name=change.name, owner=change.after["owner"])
+    if change.news().keys() & NO_QUOTA:
+        bucket = selectors.get_bucket(change.name)
+        bucket_writes.save_quota(bucket=bucket, quota=quota_of(change.after), author=order.author)
     for name, value in change.news().items():
         if name in _SETTERS:
             # Read anew each time: some settings are looked at by the checks of others.
@@ -157,6 +163,7 @@ BUCKETS = Section(
         defaults={
             "owner": ROOT,
             "versioning": "",
+            **NO_QUOTA,
             "conflict_resolution": {},
             "backpressure": {},
             "delete_guard": {},
@@ -164,7 +171,7 @@ BUCKETS = Section(
             # At the end: from then on, other nodes have to confirm each change of a setting.
             "consistency": {},
         },
-        kept=frozenset({"versioning", "policy"}),
+        kept=frozenset({"versioning", "policy", *NO_QUOTA}),
         fixed=frozenset({"owner"}),
         refers={"owner": "users"},
         check=_check,

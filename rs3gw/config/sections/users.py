@@ -9,6 +9,7 @@ from rs3gw.config.sections.section import Order, Section, text_of
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import S3User
+from rs3gw.storage.core.quotas import NO_QUOTA, quota_of
 
 _ROOT: Fields = {
     "account_id": checks.ROOT,
@@ -16,6 +17,7 @@ _ROOT: Fields = {
     "email": "",
     "is_enabled": True,
     "policies": {},
+    **NO_QUOTA,
 }
 
 
@@ -29,6 +31,8 @@ def _check(name: str, fields: Fields) -> Fields:
     )
     if problem:
         raise ValueError(problem)
+    if quota_of(fields).to_text() and fields["account_id"] != name:
+        raise ValueError(f"only accounts have a quota; give it to {fields['account_id']}")
     for policy_name, policy in fields["policies"].items():
         _check_policy(policy_name, policy)
     if len(fields["policies"]) > checks.POLICIES_MAX:
@@ -51,6 +55,7 @@ def _read() -> dict[str, Fields]:
             "display_name": user.display_name or user.user_id,
             "email": user.email,
             "is_enabled": user.is_enabled,
+            **{name: getattr(user, name) or 0 for name in NO_QUOTA},
             "policies": {name: json.loads(text) for name, text in user.policies.items()},
         }
     return found
@@ -74,6 +79,8 @@ def _save(order: Order) -> None:
     if plain_fields:
         values = {name: wanted[name] for name in plain_fields}
         user = users.update_user(user, **values, author=order.author)
+    if wanted.keys() & NO_QUOTA:
+        user = users.update_user(user, quota=quota_of(change.after), author=order.author)
     _save_policies(user, change.before.get("policies", {}), order)
 
 
@@ -100,7 +107,9 @@ USERS = Section(
             "email": "",
             "is_enabled": True,
             "policies": {},
+            **NO_QUOTA,
         },
+        kept=frozenset(NO_QUOTA),
         named=frozenset({"account_id", "display_name"}),
         fixed=frozenset({"account_id"}),
         refers={"account_id": "users"},

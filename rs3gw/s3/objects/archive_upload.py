@@ -8,7 +8,7 @@ from django.http import HttpResponse
 
 from replication.log import object_writes
 from replication.repair import reads
-from rs3gw.s3 import authorization, encryption
+from rs3gw.s3 import authorization, encryption, quotas
 from rs3gw.s3.body import receive
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects.core import archives
@@ -48,12 +48,13 @@ def extract(request: S3Request) -> HttpResponse:
     key = secrets.token_bytes(sealed.KEY_BYTES)
     archive = receive(request, key=key)
     try:
-        count = 0
+        count = size_bytes = 0
         for member in _members(request, archive, key):
             authorization.check_put(request.as_put(bucket, member.key, headers))
-            count += 1
+            count, size_bytes = count + 1, size_bytes + member.size_bytes
         if not count:
             raise S3Error("InvalidRequest", "The archive holds no files.")
+        quotas.check(bucket, "", size_bytes, objects=count)
         for member in _members(request, archive, key):
             put = request.as_put(bucket, member.key, headers)
             _store(put, member, list(archive.checksums))

@@ -43,7 +43,7 @@ def create(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     algorithm, kind = part_checksums.wanted(request.headers)
     sealing = encryption.begin(request.headers, bucket)
-    quotas.check(bucket, request.target.key, 0)
+    quotas.check(bucket, request.target.key, 0, is_part=True)
     upload = uploads.create_upload(
         bucket=bucket,
         new=uploads.NewUpload(

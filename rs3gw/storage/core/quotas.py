@@ -1,8 +1,10 @@
 """Quotas: how much a bucket or an account may hold."""
 
 import json
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import lru_cache
+from typing import Any
 
 from rs3gw.common.units import format_bytes
 
@@ -76,3 +78,13 @@ def parse_quota(text: str) -> Quota:
         return Quota()
     found = json.loads(text)
     return Quota(int(found["bytes"]), int(found["objects"]))
+
+
+NO_QUOTA = {"quota_bytes": 0, "quota_objects": 0}
+
+
+def quota_of(fields: Mapping[str, Any]) -> Quota:
+    """Return the quota among the fields of a configuration; raise ValueError for a wrong one."""
+    if not all(0 <= fields[name] < 2**63 for name in NO_QUOTA):
+        raise ValueError("quota_bytes and quota_objects are positive numbers, or 0 for no limit")
+    return Quota(*(fields[name] for name in NO_QUOTA))
