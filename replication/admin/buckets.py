@@ -18,14 +18,12 @@ from replication.log.core.consistency import DEGRADE_SECONDS_MAX, BadConsistency
 from replication.log.core.consistency import make as make_consistency
 from replication.log.errors import WriteIndeterminate
 from replication.log.selectors import regions_by_bucket
-from replication.models import BucketReplicationConfig
 from replication.regions import conflicts
 from replication.regions.admin.strategies import STRATEGY_FIELDS, StrategyForm
 from rs3gw.common.admin import ServiceModelAdmin, badge, state_badge
 from rs3gw.storage import selectors
 from rs3gw.storage.core.names import check_bucket_name
 from rs3gw.storage.models import Bucket, BucketState
-from rs3gw.storage.quota_fields import QUOTA_FIELDS, QuotaForm
 
 TONES = {
     BucketState.LIVE: "ok",
@@ -45,7 +43,7 @@ class BucketForm(forms.ModelForm):  # type: ignore[type-arg]
         help_text="3 to 63 lower-case letters, digits, hyphens and dots. It cannot be changed.",
     )
     owner = forms.CharField(
-        max_length=64, initial="root", help_text="Whose bucket it is: the owner of an access key."
+        max_length=64, initial="root", help_text="The account that the bucket belongs to."
     )
 
     class Meta:
@@ -61,28 +59,31 @@ class BucketForm(forms.ModelForm):  # type: ignore[type-arg]
         return name
 
 
-class ChangeBucketForm(QuotaForm, StrategyForm):
-    """What can be changed of a bucket."""
+class ChangeBucketForm(StrategyForm):
+    """The advanced settings of a bucket."""
 
     write = forms.ChoiceField(
-        label="Writes are confirmed by",
+        label="A write succeeds when it is on",
         required=False,
         choices=[
-            ("", "the cluster's default"),
-            ("async", "this node alone (async)"),
-            ("quorum", "a majority of the members (quorum)"),
-            ("sync", "every member (sync)"),
+            ("", "as many nodes as the region's default says"),
+            ("async", "one node: fastest, copied afterwards (async)"),
+            ("quorum", "most nodes: survives a lost node (quorum)"),
+            ("sync", "every node: fails while one is down (sync)"),
         ],
     )
     read = forms.ChoiceField(
-        label="Reads ask",
-        choices=[("local", "this node alone (local)"), ("quorum", "a majority (quorum)")],
+        label="A read asks",
+        choices=[
+            ("local", "one node: fastest, may miss the newest write (local)"),
+            ("quorum", "most nodes: sees every quorum write (quorum)"),
+        ],
     )
     degrade_after_seconds = forms.IntegerField(
         label="If a node is down, keep accepting writes after",
         min_value=0,
         max_value=DEGRADE_SECONDS_MAX,
-        help_text=("Seconds, for synchronous buckets. 0 refuses writes until all nodes are back."),
+        help_text=("Seconds; only where a write needs every node. 0 waits until all are back."),
     )
 
     class Meta:
@@ -131,8 +132,8 @@ class ServedFilter(admin.SimpleListFilter):
         yield from others
 
 
-def _browser_of(bucket: Bucket) -> str:
-    return f"{reverse('admin:browse')}?{urlencode({'bucket': bucket.name})}"
+def _page_of(bucket: Bucket, page: str) -> str:
+    return f"{reverse(f'admin:{page}')}?{urlencode({'bucket': bucket.name})}"
 
 
 @admin.register(Bucket)
@@ -153,9 +154,6 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
         "created_at",
         "incarnation",
         "contents",
-        "rules",
-        "policy",
-        "tagging",
         "backpressure",
     ]
 
@@ -166,30 +164,18 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
             return badge("Written to after it was deleted", "warn")
         return state_badge(bucket, "state", TONES)
 
-    @admin.display(description="Objects")
+    @admin.display(description="See also")
     def contents(self, bucket: Bucket) -> SafeString:
-        return format_html('<a href="{}">Show objects</a>', _browser_of(bucket))
+        links = '<a href="{}">Objects</a> · <a href="{}">Versioning, lifecycle, quota, policy</a>'
+        return format_html(links, _page_of(bucket, "browse"), _page_of(bucket, "bucket-settings"))
 
-    @admin.display(description="Replicated by")
-    def rules(self, bucket: Bucket) -> str:
-        names = BucketReplicationConfig.objects.filter(bucket=bucket.name)
-        return ", ".join(names.values_list("name", flat=True)) or "no rule"
-
-    @admin.display(description="Policy")
-    def policy(self, bucket: Bucket) -> str:
-        return bucket_writes.get_bucket_setting(bucket, "policy") or "none"
-
-    @admin.display(description="Tags")
-    def tagging(self, bucket: Bucket) -> str:
-        return bucket_writes.get_bucket_setting(bucket, "tagging") or "none"
-
-    @admin.display(description="Confirmed now by")
+    @admin.display(description="Write mode now")
     def confirmed(self, bucket: Bucket) -> SafeString:
         wanted, now = consistency.of(bucket).write, consistency.write_mode(bucket)
         is_degraded = wanted is not None and wanted != now
         return badge(f"{now}, degraded from {wanted}" if is_degraded else now, _TONE[is_degraded])
 
-    @admin.display(description="Strategy is")
+    @admin.display(description="Conflict mode now")
     def strategy_in_force(self, bucket: Bucket) -> str:
         return str(conflicts.get_rollout(bucket))
 
@@ -210,7 +196,6 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
         return [
             "name",
             "owner",
-            *QUOTA_FIELDS,
             *CONSISTENCY_FIELDS,
             *STRATEGY_FIELDS,
             *self.readonly_fields,
@@ -232,8 +217,6 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
             author = request.user.get_username()
             bucket_writes.save_consistency(bucket=obj, wanted=form.wanted, author=author)
             form.save_strategy(author)
-            if quota := form.changed_quota():
-                bucket_writes.save_quota(bucket=obj, quota=quota, author=author)
             return
         try:
             saved = bucket_writes.create_bucket(name=obj.name, owner=obj.owner)
@@ -244,13 +227,18 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
 
     def response_post_save_add(self, request: HttpRequest, obj: Any) -> HttpResponseRedirect:
         """Go on where objects can be put into the new bucket."""
-        return HttpResponseRedirect(_browser_of(obj))
+        return HttpResponseRedirect(_page_of(obj, "browse"))
+
+    def response_post_save_change(self, request: HttpRequest, obj: Any) -> HttpResponseRedirect:
+        return HttpResponseRedirect(_page_of(obj, "bucket-settings"))
 
     def delete_view(
         self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        """Say on the page that asks once more which copies stay."""
+        """Ask for confirmation; offer to empty a bucket that has objects."""
         bucket = self.get_object(request, object_id)
+        if request.method == "GET" and bucket and not selectors.is_bucket_empty(bucket):
+            return HttpResponseRedirect(_page_of(bucket, "empty-bucket") + "&delete=1")
         regions = [] if bucket is None else regions_by_bucket().get(bucket.name, [])
         return super().delete_view(
             request, object_id, {"copies_in": regions, **(extra_context or {})}

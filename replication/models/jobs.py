@@ -203,6 +203,8 @@ class CopyKind(models.TextChoices):
     IMPORT = "import", "Import a bucket"
     EMPTY = "empty", "Empty a bucket"
     RESTORE = "restore", "Restore objects of a bucket"
+    MOVE = "move", "Move objects"
+    DELETE = "delete", "Delete objects"
 
 
 class CopyJob(DifferingKeys, Job):

@@ -20,22 +20,20 @@ class S3Config(AppConfig):
 
     def ready(self) -> None:
         from cluster.services import hooks
-        from replication.jobs.turns import Kind, kinds
+        from replication.jobs.turns import kinds
         from replication.models import CopyKind
         from replication.regions.importing import storing
         from replication.regions.insight import draft
         from rs3gw.s3 import quotas
         from rs3gw.s3.accounts import access_keys, last_use
-        from rs3gw.s3.objects import emptying, restoring
+        from rs3gw.s3.objects import emptying, jobs, moving, restoring
         from rs3gw.storage import quota_usage
 
         access_keys.define_registers()
-        kinds[CopyKind.EMPTY] = Kind(
-            work=emptying.empty_bucket, started_by="Use POST /api/buckets/{name}/empty/."
-        )
-        kinds[CopyKind.RESTORE] = Kind(
-            work=restoring.restore_objects, started_by="Use POST /api/buckets/{name}/restore/."
-        )
+        kinds[CopyKind.EMPTY] = jobs.kind(emptying.empty_bucket, "empty")
+        kinds[CopyKind.RESTORE] = jobs.kind(restoring.restore_objects, "restore")
+        kinds[CopyKind.MOVE] = jobs.kind(moving.move_objects, "move")
+        kinds[CopyKind.DELETE] = jobs.kind(moving.delete_objects, "delete-objects")
         storing.dressers.append(_dress)
         hooks.gossip_sections[last_use.SECTION] = (last_use.say, last_use.hear)
         draft.define_s3(_say)

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 from django import forms
 from rest_framework import serializers
 
-from rs3gw.common.units import exact_size, parse_size
+from rs3gw.common.form_fields import CountField, SizeField
 from rs3gw.storage.core.quotas import HasQuota, Quota, parse_quota
 
 if TYPE_CHECKING:
@@ -20,38 +20,25 @@ QUOTA_MAX = 2**63 - 1
 class QuotaForm(forms.ModelForm):  # type: ignore[type-arg]
     """A form of a row with a `quota`."""
 
-    quota_size = forms.CharField(
-        label="May hold at most",
+    quota_size = SizeField(
+        label="Quota: size at most",
         required=False,
         help_text="Such as 500 GiB, with older versions. Empty for no limit.",
     )
-    quota_objects = forms.IntegerField(
-        label="Objects at most",
+    quota_objects = CountField(
+        label="Quota: objects at most",
         required=False,
-        min_value=0,
-        max_value=QUOTA_MAX,
         help_text="Empty for no limit.",
     )
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        quota = parse_quota(self.instance.quota)
-        if quota.size_bytes:
-            self.initial.setdefault("quota_size", exact_size(quota.size_bytes))
-        if quota.objects:
-            self.initial.setdefault("quota_objects", quota.objects)
-
-    def clean_quota_size(self) -> int:
-        """Read a size as people write it."""
-        text = self.cleaned_data["quota_size"]
-        size_bytes = parse_size(text) if text else 0
-        if size_bytes is None or size_bytes > QUOTA_MAX:
-            raise forms.ValidationError("Write a size such as 500 GiB or 1.5 TiB.")
-        return size_bytes
+        self.initial.setdefault("quota_size", self.instance.quota_bytes)
+        self.initial.setdefault("quota_objects", self.instance.quota_objects)
 
     def changed_quota(self) -> Quota | None:
         """Return the new quota; None when it stays as it is."""
-        wanted = Quota(self.cleaned_data["quota_size"], self.cleaned_data["quota_objects"] or 0)
+        wanted = Quota(*(self.cleaned_data[name] or 0 for name in QUOTA_FIELDS))
         return None if wanted == parse_quota(self.instance.quota) else wanted
 
 

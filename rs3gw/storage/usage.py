@@ -15,12 +15,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 
-from django.db.models import F, Min, Q
+from django.db.models import Count, F, Min, Q, Sum
 
 from rs3gw.common import clock
 from rs3gw.storage import commit, rows
+from rs3gw.storage.core.listing import successor
 from rs3gw.storage.core.quotas import Amount
-from rs3gw.storage.models import Bucket, BucketState, BucketUsage
+from rs3gw.storage.models import Bucket, BucketState, BucketUsage, ObjectVersion
 
 STEP_ROWS = 20_000
 TURN_SECONDS = 2.0
@@ -183,3 +184,13 @@ def _recount(buckets: Sequence[int]) -> None:
             continue
         usage.counting_to_id = int(row[0])
         _count_step(usage)
+
+
+def count_below(bucket: Bucket, prefix: str, **only: object) -> tuple[int, int]:
+    """Count versions and delete markers whose keys start with a prefix, and their bytes."""
+    found = ObjectVersion.objects.filter(bucket=bucket, key__gte=prefix, **only)
+    if prefix and (end := successor(prefix)):
+        found = found.filter(key__lt=end)
+    size = Sum("size_bytes", filter=Q(state="live"), default=0)
+    sums = found.exclude(state="tombstone").aggregate(count=Count("id"), size=size)
+    return sums["count"], sums["size"]

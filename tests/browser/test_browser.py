@@ -2,18 +2,25 @@
 
 import hashlib
 import os
+from datetime import timedelta
 
 import pytest
 from django.db import connections
 
 from replication.log import bodies, bucket_writes, object_writes
 from replication.regions import region_writes
+from rs3gw.common import clock
+from rs3gw.s3 import setting_documents
 from rs3gw.s3.accounts import access_keys, users
+from rs3gw.s3.core.policies.templates import bucket_policy_text
+from rs3gw.s3.objects import emptying
 from rs3gw.s3.objects import links as objects_links
 from rs3gw.server.app import s3_port_app
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.storage import blobs, listing, selectors, usage
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.core.quotas import Quota
+from rs3gw.usage.models import UsageDay
 from tests.browser import axe
 from tests.browser.test_console import overflow, shoot
 
@@ -115,7 +122,8 @@ def test_files_are_uploaded_small_and_in_parts(photos, open_page, tmp_path):
     page = open_page()
     browse(page, prefix="../2026/")
     page.set_input_files("#pick input", [small, large])
-    page.locator("#uploads li", has_text="Uploaded").nth(1).wait_for()
+    page.get_by_text("Uploaded 2 of 2 files, 100 %").wait_for()
+    assert page.locator("#uploads li").count() == 0
     page.locator("#listing", has_text="large.bin").wait_for()
     shoot(page, "uploaded")
     stored = selectors.find_entry(photos, "../2026/large.bin")
@@ -132,8 +140,8 @@ def test_files_are_uploaded_small_and_in_parts(photos, open_page, tmp_path):
 
     small.write_bytes(b"other")
     page.set_input_files("#pick input", [small])
-    page.get_by_role("button", name="Replace it").click()
-    page.locator("#uploads li", has_text="Uploaded").nth(3).wait_for()
+    page.get_by_role("button", name="Replace all").click()
+    page.get_by_text("Uploaded 1 of 1 files").wait_for()
     entry = selectors.find_entry(photos, "../2026/a <b>.txt")
     assert b"".join(bodies.open_body(entry)) == b"other"
 
@@ -182,6 +190,26 @@ def lived_in(photos):
     access_keys.rotate_access_key(laptop, overlap_seconds=86_400)
     access_keys.disable_access_key(access_keys.create_access_key(owner="alice")[0])
     usage.measure()
+    bucket_writes.save_quota(bucket=photos, quota=Quota(12_000_000, 1000))
+    rule = "<Filter/><Status>Enabled</Status><Expiration><Date>2020-01-01</Date></Expiration>"
+    for name, document in {
+        "lifecycle": f"<LifecycleConfiguration><Rule>{rule}</Rule></LifecycleConfiguration>",
+        "policy": bucket_policy_text("Anybody may download", "photos"),
+    }.items():
+        setting_documents.write(photos, name, document, author="olga")
+    emptying.start(bucket=photos, prefix="2026/may/")
+    UsageDay.objects.bulk_create(
+        UsageDay(
+            day=clock.utcnow().date() - timedelta(age),
+            source=0,
+            bucket=name,
+            user="root",
+            size_bytes=(99 - age) * len(name) * 2**30,
+            growth_bytes=(age % 7 - 2) * 2**30,
+        )
+        for age in range(80)
+        for name in ("photos", "backups", "x" * 63)
+    )
     return photos
 
 
@@ -196,6 +224,18 @@ PAGES = {
     "empty-folder": "buckets/empty/?bucket=photos&prefix=2026/",
     "nothing-to-empty": "buckets/empty/?bucket=empty",
     "restore": "buckets/restore/?bucket=photos",
+    "delete-bucket": "buckets/empty/?bucket=photos&delete=1",
+    "move": "buckets/move/?bucket=photos&key=2026/plan.txt",
+    "job": "buckets/job/?name=empty:photos",
+    "settings": "buckets/settings/?bucket=photos&due=1",
+    "no-settings": "buckets/settings/?bucket=empty",
+    **{
+        name: f"buckets/setting/?bucket=photos&name={name}&rule=0"
+        for name in ("lifecycle", "object_lock", "policy", "cors", "logging")
+    },
+    "usage": "usage/?days=90",
+    "growth": "usage/?show=growth_bytes&by=user",
+    "no-usage": "usage/?bucket=empty",
     "access": "access/",
     "user": "access/user/?user=alice",
     "new-user": "access/new/",

@@ -1,6 +1,6 @@
 """The admin's pages of buckets, objects, accounts, users and access keys."""
 
-from rs3gw.s3.admin import access, browser, bucket_jobs, deleting, objects, search
+from rs3gw.s3.admin import access, browser, bucket_jobs, deleting, objects, search, settings
 from rs3gw.s3.admin.keys import AccessKeyAdmin
 from rs3gw.s3.admin.users import S3UserAdmin
 
@@ -13,4 +13,5 @@ __all__ = [
     "deleting",
     "objects",
     "search",
+    "settings",
 ]

@@ -151,8 +151,8 @@ def _act(request: HttpRequest, user: S3User) -> HttpResponse:
 
 def grant(user: S3User, given: Mapping[str, str], author: str) -> None:
     kind, bucket = given["may"], given["bucket"]
-    name, text = policy_name(kind, bucket), policy_text(kind, bucket)
-    users.put_user_policy(user, name, text, author=author)
+    text = policy_text(kind, bucket, sees_names=bool(given["sees_names"]))
+    users.put_user_policy(user, policy_name(kind, bucket), text, author=author)
 
 
 @page("access/new/", "access-new")

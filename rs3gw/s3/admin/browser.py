@@ -11,11 +11,14 @@ from django.views.decorators.http import require_POST, require_safe
 
 from replication.log import selectors as replication
 from replication.log.errors import WriteIndeterminate
+from replication.models import OPEN_STATES, CopyJob
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import page, respond
+from rs3gw.s3 import quotas
 from rs3gw.s3.admin.addresses import address, asked_bucket, demand
 from rs3gw.s3.admin.rows import DELIMITER, code_of, crumbs_of, folder_of, item_of
 from rs3gw.s3.objects import admin_actions
+from rs3gw.s3.objects.jobs import KINDS
 from rs3gw.s3.objects.links import can_sign
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry
@@ -29,8 +32,8 @@ BUCKETS_SHOWN = 500
 class BucketRow:
     name: str
     url: str
-    settings_id: int
     owner: str
+    quota_bytes: int | None
     keeps_versions: bool
     created_at: datetime
     usage: BucketUsage | None
@@ -63,8 +66,8 @@ def _row(bucket: Bucket, regions: dict[str, list[str]]) -> BucketRow:
     return BucketRow(
         name=bucket.name,
         url=address("browse", bucket=bucket.name),
-        settings_id=bucket.pk,
         owner=bucket.owner,
+        quota_bytes=bucket.quota_bytes,
         keeps_versions=bucket.versioning == "Enabled",
         created_at=bucket.created_at,
         usage=selectors.usage_of(bucket),
@@ -108,6 +111,10 @@ def browse(request: HttpRequest) -> HttpResponse:
         "restore_url": address("restore-bucket", bucket=bucket.name, prefix=prefix),
         "empty_url": address("empty-bucket", bucket=bucket.name, prefix=prefix),
         "delete_url": address("delete-objects", bucket=bucket.name, prefix=prefix),
+        "move_url": address("move-objects", bucket=bucket.name, prefix=prefix),
+        "zip_url": address("download-objects", bucket=bucket.name, prefix=prefix),
+        "jobs": CopyJob.objects.filter(bucket=bucket.name, kind__in=KINDS, state__in=OPEN_STATES),
+        "quotas": [one for one in quotas.usage_of(bucket) if one.tone != "ok"],
         "size_max_bytes": settings.RS3GW_OBJECT_SIZE_MAX_BYTES,
     }
     return respond(request, "s3/browse.html", context)

@@ -1,56 +1,105 @@
-"""Pages that start jobs about many objects: emptying a bucket, restoring deleted objects."""
+"""Pages about many objects: emptying, restoring, moving, downloading, and a job's progress."""
 
-from collections.abc import Callable
+from typing import Any
+from urllib.parse import unquote
 
 from django import forms
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
-from django.urls import reverse
+from django.shortcuts import get_object_or_404
 
+from replication.jobs.admin import JOB_TONES
 from replication.log import selectors as replication
-from replication.log.errors import ControlError
-from replication.models import CopyJob
+from replication.models import CopyJob, JobState
+from rs3gw.common import clock
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.form_fields import MomentField
 from rs3gw.common.pages import page, respond
 from rs3gw.s3.admin.addresses import address, asked_bucket, demand
-from rs3gw.s3.objects import emptying, restoring
+from rs3gw.s3.admin.rows import code_of, crumbs_of, folder_above
+from rs3gw.s3.objects import emptying, jobs, moving, restoring
+from rs3gw.s3.objects.selection import Selection, zip_response
+from rs3gw.storage import selectors, usage
+from rs3gw.storage.models import Bucket
+
+# A job moves more than this.
+MOVED_AT_ONCE_MAX = 100
+
+
+def selection(request: HttpRequest) -> Selection:
+    """Return the object that the address names, or the rows that were ticked in a folder."""
+    bucket, prefix = asked_bucket(request), request.GET.get("prefix", "")
+    # Percent-encoded, because browsers change line ends in form fields.
+    keys = [unquote(code) for name in ("object", "folder") for code in request.POST.getlist(name)]
+    if "key" in request.GET:
+        keys = [request.GET["key"]]
+        prefix = keys[0][: keys[0].rfind("/") + 1]
+    names = [key[len(prefix) :] for key in keys if key.startswith(prefix) and "\0" not in key]
+    return Selection(bucket, prefix, names)
+
+
+def place(bucket: Bucket, prefix: str) -> dict[str, Any]:
+    back_url = address("browse", bucket=bucket.name, prefix=prefix)
+    crumbs = crumbs_of(bucket, prefix)
+    return {"bucket": bucket, "prefix": prefix, "crumbs": crumbs, "back_url": back_url}
+
+
+def back_with(request: HttpRequest, chosen: Selection, problem: str = "") -> HttpResponse:
+    messages.error(request, problem or "Select at least one object or folder.")
+    return HttpResponseRedirect(address("browse", bucket=chosen.bucket.name, prefix=chosen.prefix))
+
+
+def started(request: HttpRequest, job: CopyJob) -> HttpResponse:
+    messages.success(request, "The job has started. It goes on when you leave this page.")
+    return HttpResponseRedirect(address("bucket-job", name=job.name))
+
+
+@page("buckets/job/", "bucket-job")
+def show_job(request: HttpRequest) -> HttpResponse:
+    demand(request, "replication.view_copyjob")
+    job = get_object_or_404(CopyJob, name=request.GET.get("name", ""), kind__in=jobs.KINDS)
+    context = {"title": str(job), "job": job, "tone": JOB_TONES.get(JobState(job.state), "off")}
+    if selectors.find_bucket(job.bucket):
+        context["back_url"] = address("browse", bucket=job.bucket, prefix=folder_above(job.key))
+    return respond(request, "s3/job.html", context, live=["job"])
 
 
 @page("buckets/empty/", "empty-bucket")
 def empty_bucket(request: HttpRequest) -> HttpResponse:
     demand(request, "storage.change_bucket")
     bucket, prefix = asked_bucket(request), request.GET.get("prefix", "")
-    if request.method == "POST":
+    deletes = "delete" in request.GET and not prefix
+    if request.method == "POST" and not prefix and request.POST.get("name") != bucket.name:
+        messages.error(request, f"Nothing was deleted. Type {bucket.name} to confirm.")
+    elif request.method == "POST":
         author = request.user.get_username()
-        return _started(
-            request, lambda: emptying.start(bucket=bucket, prefix=prefix, author=author)
-        )
-    count, size_bytes = emptying.count_versions(bucket, prefix)
+        try:
+            job = emptying.start(bucket=bucket, prefix=prefix, delete_bucket=deletes, author=author)
+            return started(request, job)
+        except Rs3gwError as error:
+            messages.error(request, error.message)
+    count, size_bytes = usage.count_below(bucket, prefix)
     rules = [rule for rule in replication.rules_of(bucket.name) if rule.is_enabled]
+    told = [r for r in rules if (r.version_deletes if bucket.versioning else r.delete_markers)]
     context = {
-        "title": "Empty this folder?" if prefix else "Empty this bucket?",
-        "bucket": bucket,
-        "prefix": prefix,
+        "title": f"Empty{' and delete' * deletes} this {'folder' if prefix else 'bucket'}?",
         "count": count,
+        "noun": "version" if bucket.versioning else "object",
         "size_bytes": size_bytes,
-        "regions": sorted({rule.region for rule in rules if rule.version_deletes}),
-        "back_url": address("browse", bucket=bucket.name, prefix=prefix),
+        "deletes": deletes,
+        "regions": sorted({rule.region for rule in told}),
     }
-    return respond(request, "s3/empty.html", context)
+    return respond(request, "s3/empty.html", context | place(bucket, prefix))
 
 
 class RestoreForm(forms.Form):
     """Which moment to go back to."""
 
-    moment = forms.DateTimeField(
-        label="Moment (UTC)", widget=forms.DateTimeInput(attrs={"type": "datetime-local"})
-    )
     what = forms.ChoiceField(
         label="Bring back",
-        choices=[
-            ("since", "what was deleted since then"),
-            ("as_of", "every object as it was then"),
-        ],
+        choices=[("since", "what was deleted since"), ("as_of", "every object as it was at")],
     )
+    moment = MomentField(label="Date and time")
 
 
 @page("buckets/restore/", "restore-bucket")
@@ -58,29 +107,89 @@ def restore_bucket(request: HttpRequest) -> HttpResponse:
     demand(request, "storage.change_bucket")
     bucket, prefix = asked_bucket(request), request.GET.get("prefix", "")
     form = RestoreForm(request.POST or None)
+    context = {"title": "Restore objects", "form": form, **place(bucket, prefix)}
     if form.is_valid():
         moment = {form.cleaned_data["what"]: form.cleaned_data["moment"]}
         author = request.user.get_username()
-        return _started(
-            request,
-            lambda: restoring.start(bucket=bucket, prefix=prefix, author=author, **moment),
-        )
-    context = {
-        "title": "Restore objects",
-        "bucket": bucket,
-        "prefix": prefix,
-        "form": form,
-        "back_url": address("browse", bucket=bucket.name, prefix=prefix),
-    }
+        try:
+            if "count" not in request.POST:
+                job = restoring.start(bucket=bucket, prefix=prefix, author=author, **moment)
+                return started(request, job)
+            context["count"], context["is_complete"] = restoring.count(bucket, prefix, **moment)
+        except Rs3gwError as error:
+            form.add_error("moment", error.message)
     return respond(request, "s3/restore.html", context)
 
 
-def _started(request: HttpRequest, start: Callable[[], CopyJob]) -> HttpResponse:
-    """Start a job and show it, or say on the same page why it cannot start."""
+class MoveForm(forms.Form):
+    """Where to move a selection; a single object or folder can get a new name."""
+
+    name = forms.CharField(strip=False, widget=forms.TextInput({"autofocus": True}))
+    to_folder = forms.CharField(
+        label="Folder", required=False, strip=False, help_text="Such as 2026/may. Empty for none."
+    )
+    to_bucket = forms.ChoiceField(
+        label="Bucket", choices=lambda: [(b.name, b.name) for b in selectors.list_buckets()]
+    )
+
+
+@page("buckets/move/", "move-objects")
+def move_objects(request: HttpRequest) -> HttpResponse:
+    demand(request, "storage.change_objectversion")
+    chosen = selection(request)
+    if not chosen.names:
+        return back_with(request, chosen)
+    name = chosen.names[0].rstrip("/")
+    initial = {"name": name, "to_folder": chosen.prefix, "to_bucket": chosen.bucket.name}
+    form = MoveForm(request.POST if "to_bucket" in request.POST else None, initial=initial)
+    if len(chosen.names) > 1:
+        del form.fields["name"]
+    count, size_bytes = chosen.count()
+    if form.is_valid():
+        try:
+            return _move(request, chosen, form.cleaned_data, count)
+        except Rs3gwError as error:
+            form.add_error(None, error.message)
+    context = {
+        "title": "Rename or move" if "name" in form.fields else "Move",
+        "form": form,
+        "count": count,
+        "size_bytes": size_bytes,
+        "codes": [code_of(chosen.prefix + name) for name in chosen.names],
+        "regions": replication.regions_by_bucket().get(chosen.bucket.name),
+    }
+    return respond(request, "s3/move.html", context | place(chosen.bucket, chosen.prefix))
+
+
+def _move(request: HttpRequest, chosen: Selection, to: dict[str, str], count: int) -> HttpResponse:
+    bucket, target = chosen.bucket, selectors.get_bucket(to["to_bucket"])
+    to_prefix = folder = to["to_folder"]
+    if folder != chosen.prefix:
+        to_prefix = folder = f"{folder.strip('/')}/".lstrip("/")
+    if "name" in to:
+        is_folder = chosen.names[0].endswith("/")
+        chosen = Selection(bucket, chosen.prefix + chosen.names[0], [] if is_folder else [""])
+        to_prefix += to["name"].strip("/") + "/" * is_folder
+    # In another bucket, the bytes may have to be encrypted.
+    if count > MOVED_AT_ONCE_MAX or target.pk != bucket.pk:
+        author = request.user.get_username()
+        return started(request, moving.start_move(chosen, target, to_prefix, author=author))
+    moving.check_move(chosen, target, to_prefix)
+    moves = [(entry, to_prefix + entry.key[len(chosen.prefix) :]) for entry in chosen.entries()]
+    for _, key in moves:
+        if selectors.find_entry(target, key):
+            raise Rs3gwError(f"Nothing was moved: {key} exists already. Choose another name.")
+    for entry, key in moves:
+        moving.move_object(bucket, entry, target, key, started_at=clock.utcnow())
+    messages.success(request, f"Moved {len(moves)} object{'' if len(moves) == 1 else 's'}.")
+    return HttpResponseRedirect(address("browse", bucket=target.name, prefix=folder))
+
+
+@page("buckets/download/", "download-objects")
+def download_objects(request: HttpRequest) -> Any:
+    demand(request, "storage.change_objectversion")
+    chosen = selection(request)
     try:
-        job = start()
-    except ControlError as error:
-        messages.error(request, error.message)
-        return HttpResponseRedirect(request.get_full_path())
-    messages.success(request, "The job has started. You can pause or cancel it.")
-    return HttpResponseRedirect(reverse("admin:replication_copyjob_change", args=[job.pk]))
+        return zip_response(chosen)
+    except Rs3gwError as error:
+        return back_with(request, chosen, error.message)

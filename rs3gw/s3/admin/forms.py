@@ -134,6 +134,12 @@ class GrantForm(forms.Form):
         help_text="Leave it out for all buckets of the account. The bucket need not exist yet.",
         widget=forms.TextInput(attrs={"list": "bucket-names", "autocomplete": "off"}),
     )
+    sees_names = forms.BooleanField(
+        label="May see the names of the account's other buckets",
+        required=False,
+        initial=True,
+        help_text="Many programs list the buckets when they connect, and fail without this.",
+    )
 
 
 class ProgramForm(GrantForm):

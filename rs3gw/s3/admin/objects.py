@@ -22,6 +22,7 @@ from rs3gw.s3.admin.rows import Item, crumbs_of, download_url, folder_above, ite
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.objects.links import Link, Wish, make_link
+from rs3gw.s3.objects.previews import preview_of
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey
@@ -136,10 +137,13 @@ def _show(asked: Asked, link: Link | None = None) -> HttpResponse:
         "link": link,
         "trace_url": trace_url(bucket.name, key, version_id or ""),
         "lifetimes": LIFETIMES,
+        "move_url": address("move-objects", bucket=bucket.name, key=key),
         "whole_url": address("object", bucket=bucket.name, key=key),
         "delete_url": address("delete-objects", bucket=bucket.name, key=key, version_id=version_id),
         **(_details(bucket, entry) if entry is not None else {}),
     }
+    if entry is not None and asked.request.user.has_perm("storage.change_objectversion"):
+        context["preview"] = preview_of(entry)
     response = respond(asked.request, "s3/object.html", context)
     if link is not None:
         response["Cache-Control"] = "no-store"

@@ -116,7 +116,7 @@ def code_of(key: str) -> str:
 
 
 def download_url(bucket: Bucket, key: str, version_id: str | None) -> str:
-    """Return the URL that downloads an object; the admin never shows its content."""
+    """Return the URL that downloads an object."""
     query: Mapping[str, Any] = {"key": key} | ({"version_id": version_id} if version_id else {})
     return f"/api/buckets/{bucket.name}/object/content/?{urlencode(query)}"
 

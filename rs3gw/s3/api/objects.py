@@ -16,16 +16,19 @@ from rest_framework.views import APIView
 
 from replication.log import bodies as bodies_service
 from replication.log.placement import holder_ids
+from replication.models import CopyJob
 from replication.regions.api.jobs import CopyJobSerializer
 from rs3gw.common.units import parse_count
+from rs3gw.s3 import quotas
 from rs3gw.s3.api import serializers
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.ranges import parse_range
 from rs3gw.s3.core.storage_classes import listed_class
 from rs3gw.s3.encryption import CUSTOMER_KIND
-from rs3gw.s3.objects import admin_actions, emptying, restoring
+from rs3gw.s3.objects import admin_actions, emptying, moving, previews, restoring
 from rs3gw.s3.objects.links import Wish, make_link
-from rs3gw.storage import listing, selectors
+from rs3gw.s3.objects.selection import Selection, zip_response
+from rs3gw.storage import listing, selectors, usage
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -33,6 +36,7 @@ READ_BYTES = 256 * 1024
 HOLDERS_OF_PARTS_MAX = 100
 KEY = OpenApiParameter("key", OpenApiTypes.STR, required=True, description="Key of the object.")
 VERSION = OpenApiParameter("version_id", OpenApiTypes.STR, description="The newest, left out.")
+PREVIEW = OpenApiParameter("preview", OpenApiTypes.BOOL, description="Show media in the browser.")
 _PARAMETERS = {
     "version_id": "versionId",
     "upload_id": "uploadId",
@@ -53,9 +57,7 @@ class _AsItCame(BaseParser):  # type: ignore[misc, unused-ignore]
 
 def _address(request: Request, name: str) -> tuple[Bucket, str, str | None]:
     """Return bucket, key and version id of a request."""
-    query = serializers.VersionAddressSerializer(data=request.query_params)
-    query.is_valid(raise_exception=True)
-    wanted = query.validated_data
+    wanted = _valid(serializers.VersionAddressSerializer, request.query_params)
     return selectors.get_bucket(name), wanted["key"], wanted.get("version_id")
 
 
@@ -103,9 +105,7 @@ class VersionsView(APIView):
     )
     def get(self, request: Request, name: str) -> Response:
         """List versions, newest first within a key."""
-        query = serializers.VersionsQuerySerializer(data=request.query_params)
-        query.is_valid(raise_exception=True)
-        wanted = dict(query.validated_data)
+        wanted = _valid(serializers.VersionsQuerySerializer, request.query_params)
         bucket = selectors.get_bucket(name)
         page = listing.list_versions(bucket=bucket, max_keys=wanted.pop("limit"), **wanted)
         return Response(
@@ -149,7 +149,7 @@ class ContentView(APIView):
 
     @extend_schema(
         operation_id="buckets_object_content_retrieve",
-        parameters=[KEY, VERSION],
+        parameters=[KEY, VERSION, PREVIEW],
         responses={(200, "application/octet-stream"): OpenApiTypes.BINARY},
     )
     def get(self, request: Request, name: str) -> HttpResponseBase:
@@ -174,6 +174,16 @@ class ContentView(APIView):
         # An uploaded page must not run with the admin's origin.
         response["Content-Security-Policy"] = "sandbox; default-src 'none'"
         response["X-Content-Type-Options"] = "nosniff"
+        response["Accept-Ranges"] = "bytes"
+        if request.GET.get("preview") == "true" and (shown := previews.media_type(entry)):
+            response["Content-Type"], response["X-Frame-Options"] = shown, "SAMEORIGIN"
+            response["Content-Disposition"] = admin_actions.attachment(key, "inline")
+            # Browsers do not show PDF files in a sandbox; their viewer isolates them.
+            response["Content-Security-Policy"] = (
+                "frame-ancestors 'self'"
+                if shown == previews.PDF
+                else "sandbox; default-src 'none'; style-src 'unsafe-inline'"
+            )
         if span is not None:
             response.status_code = status.HTTP_206_PARTIAL_CONTENT
             last = start + length - 1
@@ -194,6 +204,7 @@ class ContentView(APIView):
             raise S3Error("MissingContentLength", "Send the body with its Content-Length.")
         if length > settings.RS3GW_OBJECT_SIZE_MAX_BYTES:
             raise S3Error("EntityTooLarge", "The body exceeds the largest size of one upload.")
+        quotas.check(bucket, key, length)
         entry = admin_actions.store_object(
             bucket=bucket,
             key=key,
@@ -214,21 +225,87 @@ def _chunks(request: Request, length: int) -> Iterator[bytes]:
         raise S3Error("IncompleteBody", "The body is shorter than its Content-Length.")
 
 
+def _valid(serializer: type[Any], data: Any) -> dict[str, Any]:
+    form = serializer(data=data)
+    form.is_valid(raise_exception=True)
+    return dict(form.validated_data)
+
+
+def _started(job: CopyJob) -> Response:
+    return Response(CopyJobSerializer(job).data, status=status.HTTP_201_CREATED)
+
+
+class ZipView(APIView):
+    """Many objects in one file."""
+
+    @extend_schema(
+        operation_id="buckets_zip",
+        parameters=[serializers.SelectionSerializer],
+        responses={(200, "application/zip"): OpenApiTypes.BINARY},
+    )
+    def get(self, request: Request, name: str) -> HttpResponseBase:
+        """Download a folder or several objects as a ZIP file."""
+        wanted = _valid(serializers.SelectionSerializer, request.query_params)
+        return zip_response(Selection(selectors.get_bucket(name), **wanted))
+
+
 class EmptyView(APIView):
     """Emptying a bucket."""
 
     @extend_schema(
+        operation_id="buckets_count",
+        parameters=[serializers.PrefixSerializer],
+        responses=serializers.VersionCountSerializer,
+    )
+    def get(self, request: Request, name: str) -> Response:
+        """Count what emptying would delete."""
+        wanted = _valid(serializers.PrefixSerializer, request.query_params)
+        count, size_bytes = usage.count_below(selectors.get_bucket(name), **wanted)
+        return Response({"version_count": count, "size_bytes": size_bytes})
+
+    @extend_schema(
         operation_id="buckets_empty",
-        request=serializers.PrefixSerializer,
+        request=serializers.EmptySerializer,
         responses={201: CopyJobSerializer},
     )
     def post(self, request: Request, name: str) -> Response:
         """Start a job that deletes all objects of a bucket with their versions, but locked ones."""
-        form = serializers.PrefixSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
+        wanted = _valid(serializers.EmptySerializer, request.data)
         bucket, author = selectors.get_bucket(name), request.user.get_username()
-        job = emptying.start(bucket=bucket, **form.validated_data, author=author)
-        return Response(CopyJobSerializer(job).data, status=status.HTTP_201_CREATED)
+        return _started(emptying.start(bucket=bucket, **wanted, author=author))
+
+
+class MoveView(APIView):
+    """Moving and renaming."""
+
+    @extend_schema(
+        operation_id="buckets_move",
+        request=serializers.MoveSerializer,
+        responses={201: CopyJobSerializer},
+    )
+    def post(self, request: Request, name: str) -> Response:
+        """Start a job that moves or renames objects. It overwrites nothing."""
+        wanted = _valid(serializers.MoveSerializer, request.data)
+        to = selectors.get_bucket(wanted.pop("to_bucket", name)), wanted.pop("to_prefix")
+        chosen = Selection(selectors.get_bucket(name), **wanted)
+        return _started(moving.start_move(chosen, *to, author=request.user.get_username()))
+
+
+class DeleteView(APIView):
+    """Deleting many objects."""
+
+    @extend_schema(
+        operation_id="buckets_delete_objects",
+        request=serializers.SelectionSerializer,
+        responses={201: CopyJobSerializer},
+    )
+    def post(self, request: Request, name: str) -> Response:
+        """Start a job that deletes objects. With versioning, they can be restored."""
+        wanted = _valid(serializers.SelectionSerializer, request.data)
+        if not any(wanted.values()):
+            raise S3Error("InvalidRequest", "Give a prefix or names, or empty the bucket.")
+        chosen = Selection(selectors.get_bucket(name), **wanted)
+        return _started(moving.start_delete(chosen, author=request.user.get_username()))
 
 
 class RestoreBucketView(APIView):
@@ -241,11 +318,9 @@ class RestoreBucketView(APIView):
     )
     def post(self, request: Request, name: str) -> Response:
         """Start a job that brings back what was deleted, or objects as they were at some moment."""
-        form = serializers.RestoreObjectsSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
+        wanted = _valid(serializers.RestoreObjectsSerializer, request.data)
         bucket, author = selectors.get_bucket(name), request.user.get_username()
-        job = restoring.start(bucket=bucket, **form.validated_data, author=author)
-        return Response(CopyJobSerializer(job).data, status=status.HTTP_201_CREATED)
+        return _started(restoring.start(bucket=bucket, **wanted, author=author))
 
 
 class RestoreView(APIView):
@@ -258,10 +333,9 @@ class RestoreView(APIView):
     )
     def post(self, request: Request, name: str) -> Response:
         """Make an older version what readers see, by a new version with the same bytes."""
-        form = serializers.VersionNameSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
+        wanted = _valid(serializers.VersionNameSerializer, request.data)
         bucket = selectors.get_bucket(name)
-        entry = admin_actions.restore_version(bucket=bucket, **form.validated_data)
+        entry = admin_actions.restore_version(bucket=bucket, **wanted)
         return Response(_detail(entry, bucket), status=status.HTTP_201_CREATED)
 
 
@@ -289,10 +363,8 @@ class TagsView(APIView):
     def put(self, request: Request, name: str) -> Response:
         """Replace the tags of a version."""
         bucket, key, version_id = _address(request, name)
-        form = serializers.TagsSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        wanted = form.validated_data["tags"]
-        tags = admin_actions.set_tags(bucket=bucket, key=key, version_id=version_id, tags=wanted)
+        wanted = _valid(serializers.TagsSerializer, request.data)
+        tags = admin_actions.set_tags(bucket=bucket, key=key, version_id=version_id, **wanted)
         return Response({"tags": tags})
 
 
@@ -310,9 +382,7 @@ class PresignView(APIView):
         Without `upload_id`, a link for POST begins an upload in parts; with it, it completes one,
         and a link for DELETE aborts it.
         """
-        form = serializers.PresignSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        wanted = form.validated_data
+        wanted = _valid(serializers.PresignSerializer, request.data)
         method = wanted["method"]
         query = {_PARAMETERS[name]: str(wanted[name]) for name in _PARAMETERS if name in wanted}
         if method == "POST" and "upload_id" not in wanted:

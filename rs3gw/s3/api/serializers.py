@@ -62,6 +62,45 @@ class PrefixSerializer(Serializer):
     )
 
 
+class EmptySerializer(PrefixSerializer):
+    """What to empty."""
+
+    delete_bucket = serializers.BooleanField(default=False, help_text="Delete the bucket, too.")
+
+
+class VersionCountSerializer(Serializer):
+    """What emptying would delete, with locked versions."""
+
+    version_count = serializers.IntegerField()
+    size_bytes = serializers.IntegerField()
+
+
+class SelectionSerializer(PrefixSerializer):
+    """Some objects of a bucket."""
+
+    names = serializers.ListField(
+        child=serializers.CharField(
+            allow_blank=True, trim_whitespace=False, max_length=KEY_BYTES_MAX
+        ),
+        required=False,
+        allow_empty=False,
+        max_length=100,
+        help_text="Only these, behind the prefix. A name that ends with a slash is a folder.",
+    )
+
+
+class MoveSerializer(SelectionSerializer):
+    """What to move, and where."""
+
+    to_prefix = serializers.CharField(
+        allow_blank=True,
+        trim_whitespace=False,
+        max_length=KEY_BYTES_MAX,
+        help_text="Replaces the prefix in each key.",
+    )
+    to_bucket = serializers.CharField(required=False, help_text="Default: the same bucket.")
+
+
 class RestoreObjectsSerializer(PrefixSerializer):
     """What to restore: give one of the two moments."""
 

@@ -3,7 +3,7 @@
 from django.urls import re_path
 from rest_framework.routers import SimpleRouter
 
-from rs3gw.s3.api import objects
+from rs3gw.s3.api import objects, settings
 from rs3gw.s3.api.access_keys import AccessKeyViewSet
 from rs3gw.s3.api.users import S3UserViewSet
 
@@ -15,10 +15,16 @@ _BUCKET = r"^buckets/(?P<name>[^/]+)"
 urlpatterns = [
     *router.urls,
     re_path(rf"{_BUCKET}/empty/?$", objects.EmptyView.as_view()),
+    re_path(rf"{_BUCKET}/move/?$", objects.MoveView.as_view()),
+    re_path(rf"{_BUCKET}/delete-objects/?$", objects.DeleteView.as_view()),
     re_path(rf"{_BUCKET}/restore/?$", objects.RestoreBucketView.as_view()),
+    re_path(rf"{_BUCKET}/settings/?$", settings.SettingsView.as_view()),
+    re_path(rf"{_BUCKET}/settings/(?P<setting>[^/]+)/?$", settings.SettingView.as_view()),
+    re_path(rf"{_BUCKET}/lifecycle/preview/?$", settings.LifecyclePreviewView.as_view()),
     re_path(rf"{_BUCKET}/versions/?$", objects.VersionsView.as_view()),
     re_path(rf"{_BUCKET}/object/?$", objects.ObjectView.as_view()),
     re_path(rf"{_BUCKET}/object/content/?$", objects.ContentView.as_view()),
+    re_path(rf"{_BUCKET}/object/content/zip/?$", objects.ZipView.as_view()),
     re_path(rf"{_BUCKET}/object/restore/?$", objects.RestoreView.as_view()),
     re_path(rf"{_BUCKET}/object/tags/?$", objects.TagsView.as_view()),
     re_path(rf"{_BUCKET}/presign/?$", objects.PresignView.as_view()),

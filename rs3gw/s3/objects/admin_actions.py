@@ -51,7 +51,7 @@ def store_object(
     headers = ObjectHeaders(
         content_type=content_type or DEFAULT_CONTENT_TYPE,
         owner=bucket.owner,
-        lock=_default_lock(bucket),
+        lock=default_lock(bucket),
         encryption=sealing.description,
     )
     reads.preflight(bucket)
@@ -68,7 +68,7 @@ def store_object(
 
 def dress(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
     """Return the headers of an imported object, with the lock and encryption of its bucket."""
-    return replace(headers, lock=_default_lock(bucket), encryption=begin({}, bucket).description)
+    return replace(headers, lock=default_lock(bucket), encryption=begin({}, bucket).description)
 
 
 @contextmanager
@@ -95,7 +95,7 @@ def _refuse_existing(current: Entry | None) -> None:
         raise S3Error("PreconditionFailed", "An object with this key exists already.")
 
 
-def _default_lock(bucket: Bucket) -> dict[str, str]:
+def default_lock(bucket: Bucket) -> dict[str, str]:
     configuration = bucket_settings.of(bucket).lock
     if configuration is None or configuration.default is None:
         return {}
@@ -126,7 +126,7 @@ def restore_version(*, bucket: Bucket, key: str, version_id: str) -> Entry:
     if entry.is_delete_marker:
         raise S3Error("MethodNotAllowed", "A delete marker cannot be restored.")
     reads.preflight(bucket)
-    headers = replace(entry.headers, lock=_default_lock(bucket))
+    headers = replace(entry.headers, lock=default_lock(bucket))
     with _written_down(bucket, key, None, {"brought_back": version_id}):
         return object_writes.copy_object(bucket=bucket, key=key, source=entry, headers=headers)
 
@@ -144,8 +144,8 @@ def set_tags(
     return checked
 
 
-def attachment(key: str) -> str:
+def attachment(key: str, how: str = "attachment") -> str:
     """Return a Content-Disposition that saves the object under the last part of its key."""
     name = key.rstrip("/").rpartition("/")[2] or "download"
     plain = _NOT_TOKEN.sub("_", name)
-    return f"attachment; filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe='')}"
+    return f"{how}; filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe='')}"

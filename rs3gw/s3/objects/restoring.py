@@ -1,23 +1,20 @@
 """Jobs that bring back deleted objects, or a bucket as it was at some moment."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import datetime
-from itertools import groupby
+from itertools import groupby, islice
 
-from replication.core.jobs import Order
-from replication.jobs import steering
 from replication.jobs.turns import Turn
-from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
+from replication.log.errors import ControlError, WriteIndeterminate
 from replication.models import CopyJob, CopyKind
 from rs3gw.common import clock
-from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3.objects import admin_actions
-from rs3gw.s3.objects.emptying import count_versions
-from rs3gw.storage import listing, selectors
+from rs3gw.s3.objects import admin_actions, jobs
+from rs3gw.storage import listing, usage
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
-FAILED = "failed"
+COUNTED_MAX = 50_000
 
 
 def start(
@@ -45,27 +42,36 @@ def start(
     if not bucket.versioning:
         raise ControlError(f"{bucket.name} keeps no versions, so nothing can be brought back.")
     options = {"since" if since else "as_of": moment.isoformat()}
-    order = Order(kind=CopyKind.RESTORE, bucket=bucket.name, key=prefix, options=options)
-    return steering.start(order, "asked for", author=author)
+    return jobs.start(CopyKind.RESTORE, bucket, prefix, options, author)
 
 
-def restore_objects(turn: Turn[CopyJob]) -> None:
-    """Restore the next objects, key by key."""
+def count(bucket: Bucket, prefix: str, **moment: datetime) -> tuple[int, bool]:
+    """Return how many objects would come back, and whether all versions were examined."""
+    versions = listing.all_versions(bucket, prefix)
+    keys = groupby(islice(versions, COUNTED_MAX), lambda one: one.key)
+    found = sum(version_to_restore(list(entries), **moment) is not None for _, entries in keys)
+    return found, next(versions, None) is None
+
+
+def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     job = turn.job
-    bucket = selectors.find_bucket(job.bucket)
-    if bucket is None:
-        turn.finish("The bucket was deleted.")
-        return
-    if not job.cursor_key:
-        job.total_objects, _ = count_versions(bucket, job.key)
+    if not job.total_objects:
+        job.total_objects, _ = usage.count_below(bucket, job.key)
+
+    def restore(entry: Entry) -> None:
+        # It is restored here, and the other nodes will hear of it.
+        with suppress(WriteIndeterminate):
+            admin_actions.restore_version(bucket=bucket, key=entry.key, version_id=entry.version_id)
+
     moments = {name: datetime.fromisoformat(text) for name, text in job.options.items()}
     versions = listing.all_versions(bucket, job.key, after=job.cursor_key)
     for key, found in groupby(versions, lambda one: one.key):
         entries = list(found)
         if entries[0].last_modified <= job.started_at:
             wanted = version_to_restore(entries, **moments)
-            if wanted is not None:
-                _restore(job, bucket, wanted)
+            if wanted is not None and jobs.attempt(job, wanted, restore):
+                job.sent_objects += 1
+                job.sent_bytes += wanted.size_bytes
         job.done_objects += len(entries)
         job.cursor_key = key
         if not turn.goes_on():
@@ -94,19 +100,3 @@ def version_to_restore(
         return None
     is_same = not current.is_delete_marker and current.etag == then.etag
     return None if is_same else then
-
-
-def _restore(job: CopyJob, bucket: Bucket, entry: Entry) -> None:
-    try:
-        admin_actions.restore_version(bucket=bucket, key=entry.key, version_id=entry.version_id)
-    except WriteRefused:
-        raise
-    except WriteIndeterminate:
-        # It is restored here, and the other nodes will hear of it.
-        pass
-    except Rs3gwError:
-        job.left += 1
-        job.note_difference(FAILED, bucket.name, entry.key)
-        return
-    job.sent_objects += 1
-    job.sent_bytes += entry.size_bytes

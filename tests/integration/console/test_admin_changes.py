@@ -291,7 +291,7 @@ def test_changes_by_a_link_in_a_foreign_page_are_refused(operator, lane):
 
 def test_the_consistency_of_a_bucket_is_changed_on_its_page(console, bucket):
     url = reverse("admin:storage_bucket_change", args=[bucket.pk])
-    assert b"Writes are confirmed by" in console.get(url).content
+    assert b"A write succeeds when" in console.get(url).content
     form = {"write": "sync", "read": "quorum", "degrade_after_seconds": 60}
     answer = console.post(url, form, follow=True)
     assert answer.status_code == 200

@@ -9,6 +9,7 @@ import pytest
 from replication.jobs import turns
 from replication.models import CopyJob
 from rs3gw.common import clock
+from rs3gw.storage import listing
 from tests.integration.s3.in_process import client_of_views
 
 
@@ -96,7 +97,7 @@ def test_jobs_are_not_started_by_the_general_call(api, s3):
 def test_the_admin_says_what_goes_and_starts_the_job(console, s3):
     put(s3, "b/1", "b/2", "c")
     page = "/admin/buckets/empty/?bucket=photos&prefix=b/"
-    assert "2 versions" in console.get(page).content.decode()
+    assert "2 objects" in console.get(page).content.decode()
     assert page in html.unescape(
         console.get("/admin/buckets/browse/?bucket=photos&prefix=b/").content.decode()
     ).replace("%2F", "/")
@@ -104,3 +105,23 @@ def test_the_admin_says_what_goes_and_starts_the_job(console, s3):
     assert "The job has started." in answer.content.decode()
     turns.work_on(CopyJob.objects.get())
     assert [found["Key"] for found in versions_of(s3)] == ["c"]
+
+
+def test_more_versions_than_a_page_holds_are_counted_and_deleted(api, s3, monkeypatch):
+    monkeypatch.setattr(listing, "PAGE_ROWS", 2)
+    s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
+    put(s3, *"aaaaabbbc")
+    s3.delete_object(Bucket="photos", Key="c")
+    assert api.get("/api/buckets/photos/empty/").json() == {"version_count": 10, "size_bytes": 45}
+    assert empty(api, delete_bucket=True).done_objects == 10
+    assert s3.list_buckets()["Buckets"] == []
+
+
+def test_a_bucket_needs_its_name_typed_and_stays_if_it_is_in_use(console, s3):
+    put(s3, "a")
+    page = "/admin/buckets/empty/?bucket=photos&delete=1"
+    assert "Type photos to confirm." in console.post(page, {"name": "videos"}).text
+    shown = console.post(page, {"name": "photos"})["Location"]
+    put(s3, "b")
+    turns.work_on(CopyJob.objects.get())
+    assert "The bucket was not deleted. Clients have written" in console.get(shown).text

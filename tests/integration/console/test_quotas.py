@@ -2,9 +2,11 @@
 
 import io
 import json
+import tarfile
 
 import pytest
 from botocore.exceptions import ClientError
+from django.core.management import CommandError, call_command
 
 from replication.log import link_history
 from rs3gw.alerts import measuring
@@ -157,15 +159,14 @@ def test_a_wrong_quota_is_refused(api, s3, wrong):
 
 def test_the_admin_sets_quotas_as_people_write_sizes(console, s3):
     bucket = Bucket.objects.get(name="photos")
-    page = f"/admin/storage/bucket/{bucket.pk}/change/"
-    fields = {"read": "local", "degrade_after_seconds": "0"}
+    page = "/admin/buckets/setting/?bucket=photos&name=quota"
     for text, size_bytes in (("1,5 GiB", 3 * 2**29), ("", None)):
-        answer = console.post(page, {**fields, "quota_size": text})
+        answer = console.post(page, {"quota_size": text})
         assert answer.status_code == 302, answer.content.decode()
         bucket.refresh_from_db()
         assert bucket.quota_bytes == size_bytes
-    answer = console.post(page, {**fields, "quota_size": "1.500"})
-    assert "Write a size such as 500 GiB or 1.5 TiB." in answer.content.decode()
+    answer = console.post(page, {"quota_size": "1.500 GiB"})
+    assert "quota_size" in answer.context["form"].errors
 
 
 def test_the_admin_sets_the_quota_of_an_account(console, s3):
@@ -189,3 +190,36 @@ def test_quotas_are_measured_and_lead_to_alerts(api, s3):
     link_history.write_samples()
     found = measuring.take()
     assert found["quota_used", "The bucket photos"] == 90
+
+
+def test_parts_and_new_versions_are_no_further_objects(api, s3):
+    s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
+    patch(api, "buckets/photos", quota_objects=1)
+    upload = s3.create_multipart_upload(Bucket="photos", Key="m")["UploadId"]
+    for number in range(1, 5):
+        s3.upload_part(Bucket="photos", Key="m", UploadId=upload, PartNumber=number, Body=b"x")
+    assert fits(s3, "a", 1) and fits(s3, "a", 1) and not fits(s3, "b", 1)
+
+
+def test_archives_and_uploads_by_rest_are_refused_too(api, s3):
+    patch(api, "buckets/photos", quota_bytes=1000)
+    packed, member = io.BytesIO(), tarfile.TarInfo("zeros")
+    member.size = 1001
+    with tarfile.open(fileobj=packed, mode="w:gz") as archive:
+        archive.addfile(member, io.BytesIO(bytes(1001)))
+    sent = {"Body": packed.getvalue(), "Metadata": {"snowball-auto-extract": "true"}}
+    assert refusal_of(s3.put_object, Bucket="photos", Key="t", **sent)["Code"] == "QuotaExceeded"
+    answer = api.put("/api/buckets/photos/object/content/?key=a", bytes(1001))
+    assert answer.json()["code"] == "QuotaExceeded"
+
+
+def test_the_configuration_file_has_quotas(api, s3, tmp_path):
+    def apply(text):
+        (tmp_path / "c.yaml").write_text(text)
+        call_command("config", "apply", str(tmp_path / "c.yaml"), "--yes")
+        return Bucket.objects.get().quota_bytes, S3User.objects.get(user_id="al").quota_objects
+
+    assert apply("buckets: {photos: {quota_bytes: 9}}\nusers: {al: {quota_objects: 3}}") == (9, 3)
+    assert apply("buckets: {photos: {}}\nusers: {al: {quota_objects: null}}") == (9, None)
+    with pytest.raises(CommandError, match="0 for no limit"):
+        apply("buckets: {photos: {quota_bytes: -1}}")

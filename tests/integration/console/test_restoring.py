@@ -89,7 +89,7 @@ def test_the_admin_starts_the_job(console, s3, before):
     listing = console.get("/admin/buckets/browse/?bucket=photos&deleted=1").content.decode()
     assert "Restore many objects" in listing
     page = "/admin/buckets/restore/?bucket=photos"
-    assert "Moment (UTC)" in console.get(page).content.decode()
+    assert "Time zone" in console.get(page).content.decode()
     assert "This field is required" in console.post(page, {"what": "since"}).content.decode()
     given = {"what": "since", "moment": before.strftime("%Y-%m-%dT%H:%M")}
     assert "The job has started" in console.post(page, given, follow=True).content.decode()

@@ -2,21 +2,19 @@
 "use strict";
 
 document.addEventListener("DOMContentLoaded", () => {
-  const FILES_MAX = 10000;
   const TIMEOUT_MS = 10000;
   const panel = document.getElementById("uploads");
-  const picker = document.getElementById("pick");
 
   function setUpChoosing() {
     const all = document.getElementById("choose-all");
-    const button = document.getElementById("delete-chosen");
-    if (!all || !button) return;
+    const buttons = document.querySelectorAll("#with-chosen button");
+    if (!all) return;
     const rows = [...document.querySelectorAll("#listing tbody input[type=checkbox]")];
     const follow = () => {
       const chosen = rows.filter((row) => row.checked).length;
       all.checked = chosen > 0 && chosen === rows.length;
       all.indeterminate = chosen > 0 && chosen < rows.length;
-      button.disabled = chosen === 0;
+      for (const button of buttons) button.disabled = chosen === 0;
     };
     all.hidden = false;
     all.addEventListener("change", () => {
@@ -36,16 +34,17 @@ document.addEventListener("DOMContentLoaded", () => {
     setUpChoosing();
   });
 
-  if (!panel || !picker) return;
+  if (!panel) return;
   const give = (files) => {
     if (files.length) panel.dispatchEvent(new CustomEvent("files", { detail: files }));
   };
-  const input = picker.querySelector("input");
-  picker.hidden = false;
-  input.addEventListener("change", () => {
-    give([...input.files].map((file) => ({ file, name: file.name })));
-    input.value = "";
-  });
+  for (const input of document.querySelectorAll(".picker input")) {
+    input.parentElement.hidden = false;
+    input.addEventListener("change", () => {
+      give([...input.files].map((file) => ({ file, name: file.webkitRelativePath || file.name })));
+      input.value = "";
+    });
+  }
 
   // A folder gives its entries a hundred at a time.
   async function* filesOf(entry, path = "") {
@@ -81,7 +80,7 @@ document.addEventListener("DOMContentLoaded", () => {
     if (!entries.some((entry) => entry.isDirectory)) return give(plain);
     const found = [];
     for (const entry of entries) {
-      for await (const one of filesOf(entry)) if (found.length < FILES_MAX) found.push(one);
+      for await (const one of filesOf(entry)) found.push(one);
     }
     give(found);
   });

@@ -6,7 +6,7 @@
 document.addEventListener("DOMContentLoaded", () => {
   const PART_BYTES = 16 * 2 ** 20;
   const PARTS_MAX = 9000;
-  const FILES_AT_ONCE = 2;
+  const REQUESTS_AT_ONCE = 5;
   const PARTS_AT_ONCE = 3;
   const TRIES = 4;
   const SEND_TIMEOUT_MS = 30 * 60 * 1000;
@@ -23,6 +23,22 @@ document.addEventListener("DOMContentLoaded", () => {
   const waiting = [];
   let running = 0;
   let arrived = 0;
+  // Only files that are being sent or need a decision are listed. The total counts all.
+  let jobs = [];
+  let drawing = 0;
+
+  function drawTotal() {
+    drawing = 0;
+    const sum = (part) => jobs.reduce((total, job) => total + part(job), 0);
+    const share = sum((job) => job.bar.value * (job.file.size + 1)) / sum((job) => job.file.size + 1);
+    const stuck = sum((job) => job.offered.length > 1);
+    panel.querySelector("progress").value = share;
+    panel.querySelector("h2").textContent =
+      words.total.replace("{done}", sum((job) => job.isDone)).replace("{count}", jobs.length).replace("{percent}", Math.floor(share * 100)) +
+      (stuck ? words.need.replace("{count}", stuck) : "");
+    for (const button of panel.querySelectorAll("[data-all]"))
+      button.hidden = !jobs.some((job) => job.offered.includes(button.dataset.all));
+  }
 
   async function ask(path, options = {}) {
     const answer = await fetch(api + path, {
@@ -51,6 +67,7 @@ document.addEventListener("DOMContentLoaded", () => {
 
   function send(job, { method, path, body, type, onSent }) {
     return new Promise((resolve, reject) => {
+      if (job.isStopped) return reject(new Error(words.stopped));
       const request = new XMLHttpRequest();
       const fail = (message, isFinal) => reject(Object.assign(new Error(message), { isFinal }));
       request.open(method, path);
@@ -139,19 +156,21 @@ document.addEventListener("DOMContentLoaded", () => {
   }
 
   async function upload(job) {
-    job.offer("stop");
+    list.append(job.row);
     try {
-      if (!job.mayReplace && !words.keepsVersions && (await isTaken(job.key))) {
+      if (!job.mayReplace && !words.keepsVersions && (await isTaken(job.key)) && !job.isStopped) {
         job.say(words.there, "warn");
         job.offer("replace", "stop");
         return;
       }
       await (job.file.size > PART_BYTES ? sendInParts(job) : sendWhole(job));
       job.bar.value = 1;
-      job.say(words.done, "ok");
+      job.isDone = true;
+      job.row.remove();
       job.offer();
       arrived += 1;
     } catch (error) {
+      job.bar.value = 0;
       if (job.isStopped) return;
       job.say(`${words.failed}: ${error.message}`, "bad");
       job.offer("again", "stop");
@@ -160,12 +179,14 @@ document.addEventListener("DOMContentLoaded", () => {
   }
 
   async function work() {
-    while (running < FILES_AT_ONCE && waiting.length) {
+    // A browser opens six connections to a host, and one must stay free for signing.
+    const needs = (job) => (job.file.size > PART_BYTES ? PARTS_AT_ONCE : 1);
+    while (waiting.length && running + needs(waiting[0]) <= REQUESTS_AT_ONCE) {
       const job = waiting.shift();
       if (job.isStopped) continue;
-      running += 1;
+      running += needs(job);
       upload(job).finally(() => {
-        running -= 1;
+        running -= needs(job);
         if (!running && !waiting.length && arrived) {
           arrived = 0;
           document.dispatchEvent(new Event("uploaded"));
@@ -180,24 +201,29 @@ document.addEventListener("DOMContentLoaded", () => {
     const bar = row.querySelector("progress");
     const state = row.querySelector(".state");
     const buttons = row.querySelectorAll("[data-act]");
-    const job = { file, bar, key: decodeURIComponent(words.prefix) + name, requests: new Set(), uploadId: "" };
+    const job = { file, row, bar, isDone: false, key: decodeURIComponent(words.prefix) + name, requests: new Set(), uploadId: "" };
     job.say = (text, tone = "") => {
       state.textContent = text;
       row.dataset.tone = tone;
+      drawing ||= setTimeout(drawTotal, 300);
     };
     job.show = (bytes) => {
       bar.value = file.size ? bytes / file.size : 1;
       job.say(`${Math.floor(bar.value * 100)} %`);
     };
     job.offer = (...acts) => {
+      job.offered = acts;
+      drawing ||= setTimeout(drawTotal, 300);
       for (const button of buttons) button.hidden = !acts.includes(button.dataset.act);
     };
     const again = () => {
       job.say(words.waiting);
+      job.offer("stop");
+      row.remove();
       waiting.push(job);
       work();
     };
-    const acts = {
+    job.acts = {
       again,
       replace: () => {
         job.mayReplace = true;
@@ -205,19 +231,20 @@ document.addEventListener("DOMContentLoaded", () => {
       },
       stop: () => {
         job.isStopped = true;
-        job.say(words.stopped);
+        row.remove();
         job.offer();
         giveUp(job).catch(() => {});
       },
     };
     for (const button of buttons) {
       button.setAttribute("aria-label", `${button.textContent}: ${name}`);
-      button.addEventListener("click", acts[button.dataset.act]);
+      button.addEventListener("click", job.acts[button.dataset.act]);
     }
     row.querySelector(".file").textContent = name;
     bar.setAttribute("aria-label", name);
-    list.append(row);
+    jobs.push(job);
     if (file.size > Number(words.sizeMax) * (file.size > PART_BYTES ? PARTS_MAX : 1)) {
+      list.append(row);
       job.say(words.tooLarge, "bad");
       job.offer();
     } else again();
@@ -225,7 +252,13 @@ document.addEventListener("DOMContentLoaded", () => {
 
   panel.addEventListener("files", (event) => {
     panel.hidden = false;
+    if (!jobs.some((job) => job.offered.length)) jobs = [];
     for (const { file, name } of event.detail) add(file, name);
+    drawTotal();
+  });
+  panel.addEventListener("click", ({ target }) => {
+    const act = target.dataset.all;
+    for (const job of jobs) if (job.offered.includes(act)) job.acts[act]();
   });
   addEventListener("beforeunload", (event) => {
     if (running) event.preventDefault();

@@ -1,4 +1,4 @@
-"""Ready-made inline policies for common uses, such as read-only access to one bucket."""
+"""Ready-made policies for common uses, such as read-only access to one bucket."""
 
 import json
 from collections.abc import Mapping
@@ -34,11 +34,37 @@ TEMPLATES: Mapping[str, Template] = {
 }
 
 
+_OTHER_ACCOUNT = {"AWS": "arn:aws:iam::ACCOUNT-ID:root"}
+BUCKET_TEMPLATES: Mapping[str, Mapping[str, object]] = {
+    "Anybody may download": {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject"},
+    "Another account may read": {
+        "Effect": "Allow",
+        "Principal": _OTHER_ACCOUNT,
+        "Action": ["s3:GetObject", "s3:ListBucket"],
+    },
+    "Only over HTTPS": {
+        "Effect": "Deny",
+        "Principal": "*",
+        "Action": "s3:*",
+        "Condition": {"Bool": {"aws:SecureTransport": "false"}},
+    },
+}
+
+
+def bucket_policy_text(template: str, bucket: str, former: str = "") -> str:
+    """Return a bucket's policy with one more statement."""
+    policy = json.loads(former or '{"Version": "2012-10-17", "Statement": []}')
+    known = policy["Statement"]
+    added = {**BUCKET_TEMPLATES[template], "Resource": [_ARN + bucket, f"{_ARN}{bucket}/*"]}
+    policy["Statement"] = [*known, added] if isinstance(known, list) else [known, added]
+    return json.dumps(policy, indent=2, ensure_ascii=False)
+
+
 def policy_name(kind: str, bucket: str) -> str:
     return f"{kind}-{bucket}" if bucket else kind
 
 
-def policy_text(kind: str, bucket: str) -> str:
+def policy_text(kind: str, bucket: str, *, sees_names: bool = False) -> str:
     """Return the policy of a template for one bucket, or for all when it is ""."""
     template = TEMPLATES[kind]
     name = bucket or "*"
@@ -46,7 +72,7 @@ def policy_text(kind: str, bucket: str) -> str:
         _allow(template.on_bucket, f"{_ARN}{name}"),
         _allow(template.on_objects, f"{_ARN}{name}/*"),
     ]
-    if not bucket:
+    if sees_names or not bucket:
         statements.append(_allow(("ListAllMyBuckets",), "*"))
     return json.dumps({"Version": "2012-10-17", "Statement": statements}, indent=2)
 
@@ -64,6 +90,8 @@ def describe(text: str) -> str:
         bucket = _first_bucket(text)
         if bucket and text == policy_text(kind, bucket):
             return f"{template.label}: {bucket}"
+        if bucket and text == policy_text(kind, bucket, sees_names=True):
+            return f"{template.label}: {bucket}; sees the names of all buckets"
     return ""
 
 

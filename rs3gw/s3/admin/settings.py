@@ -1,0 +1,181 @@
+"""The page of a bucket's settings, and the pages that change one of them."""
+
+import hashlib
+from typing import Any, NamedTuple
+
+from django.contrib import messages
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect, QueryDict
+from django.shortcuts import render
+from django.views.decorators.http import require_POST, require_safe
+
+from replication.log import consistency
+from replication.log.errors import WriteIndeterminate
+from replication.models import BucketReplicationConfig
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.pages import page, respond
+from rs3gw.common.units import parse_count
+from rs3gw.s3 import quotas, setting_documents
+from rs3gw.s3.admin import setting_forms as forms
+from rs3gw.s3.admin import setting_words
+from rs3gw.s3.admin.addresses import address, asked_bucket, demand
+from rs3gw.s3.admin.rows import crumbs_of
+from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES, bucket_policy_text
+from rs3gw.s3.lifecycle.preview import preview
+from rs3gw.s3.lifecycle.versions import rules_of
+
+
+class Setting(NamedTuple):
+    title: str
+    form: type[forms.SettingForm]
+    meaning: str
+    unset: str = "None."
+
+
+DATA = {
+    "versioning": Setting(
+        "Versioning",
+        forms.VersioningForm,
+        "Older versions can be restored, and take space until a lifecycle rule deletes them.",
+    ),
+    "lifecycle": Setting(
+        "Lifecycle rules",
+        forms.LifecycleForm,
+        "A rule deletes data when it is old enough, also data that is there already.",
+        "None: nothing is deleted automatically.",
+    ),
+    "object_lock": Setting(
+        "Object Lock",
+        forms.LockForm,
+        "A locked version cannot be deleted until its time is over. Existing ones stay unlocked.",
+        "Off.",
+    ),
+    "quota": Setting(
+        "Quota",
+        forms.QuotaForm,
+        "Writes that do not fit are refused. Alerts come at 80 and 95 %.",
+        "No limit.",
+    ),
+    "encryption": Setting(
+        "Default encryption",
+        forms.EncryptionForm,
+        "The nodes encrypt and decrypt; clients need no key. Existing objects stay as they are.",
+        "Off.",
+    ),
+    "tagging": Setting("Tags", forms.TagsForm, "Labels of the bucket, not of its objects."),
+}
+ACCESS = {
+    "public_access_block": Setting(
+        "Public access",
+        forms.PublicAccessForm,
+        "Tick all four to keep everything private. To make objects public, change the policy.",
+    ),
+    "policy": Setting("Policy", forms.DocumentForm, "Who else may do what in this bucket."),
+    "cors": Setting(
+        "CORS rules", forms.CorsForm, "Which web sites may use this bucket from a browser."
+    ),
+    "acl": Setting(
+        "Access control list", forms.DocumentForm, "S3's older way to give access. Prefer a policy."
+    ),
+    "ownership": Setting(
+        "Owner of objects", forms.OwnershipForm, "This matters when other accounts write here."
+    ),
+    "logging": Setting(
+        "Access logs", forms.LoggingForm, "A line for each request, stored once a minute.", "Off."
+    ),
+}
+SETTINGS = DATA | ACCESS
+
+
+@page("buckets/settings/", "bucket-settings")
+@require_safe
+def show(request: HttpRequest) -> HttpResponse:
+    demand(request, "storage.view_bucket")
+    bucket = asked_bucket(request)
+    lines = setting_words.of(bucket)
+
+    def row(name: str) -> dict[str, Any]:
+        return SETTINGS[name]._asdict() | {
+            "name": name,
+            "lines": lines.get(name),
+            "has_rules": issubclass(SETTINGS[name].form, forms.RuleForm),
+            "url": address("bucket-setting", bucket=bucket.name, name=name),
+        }
+
+    context = {
+        "title": f"Settings of {bucket.name}",
+        "bucket": bucket,
+        "crumbs": crumbs_of(bucket, ""),
+        "groups": {"Data": list(map(row, DATA)), "Access": list(map(row, ACCESS))},
+        "quotas": quotas.usage_of(bucket),
+        "is_public": setting_words.is_open_to_all(bucket),
+        "due": preview(bucket, rules_of(bucket)) if "due" in request.GET else None,
+        "rules": BucketReplicationConfig.objects.filter(bucket=bucket.name),
+        "write_mode": str(consistency.write_mode(bucket)),
+    }
+    return respond(request, "s3/settings.html", context)
+
+
+def _form(request: HttpRequest, data: QueryDict | None) -> forms.SettingForm:
+    demand(request, "storage.view_bucket")
+    name = request.GET.get("name", "")
+    if name not in SETTINGS:
+        raise Http404("A bucket has no such setting.")
+    is_text = "text" in request.GET and name in setting_documents.PARAMETERS
+    kind = forms.DocumentForm if is_text else SETTINGS[name].form
+    return kind(data, asked_bucket(request), name, parse_count(request.GET.get("rule", "")))
+
+
+@page("buckets/setting/", "bucket-setting")
+def change(request: HttpRequest) -> HttpResponse:
+    form = _form(request, request.POST if request.method == "POST" else None)
+    bucket, name = form.bucket, form.name
+    back_url = address("bucket-settings", bucket=bucket.name)
+    seen = hashlib.sha256(form.settings.texts.get(name, "").encode()).hexdigest()
+    if form.is_bound and _save(request, form, is_stale=request.POST.get("seen", seen) != seen):
+        return HttpResponseRedirect(back_url)
+    templates = BUCKET_TEMPLATES if name == "policy" else {}
+    if (template := request.GET.get("template", "")) in templates:
+        former = form.initial["text"]
+        form.initial["text"] = bucket_policy_text(template, bucket.name, former)
+    context = {
+        **SETTINGS[name]._asdict(),
+        "form": form,
+        "crumbs": crumbs_of(bucket, ""),
+        # Rules go by their position, which may be that of another rule by now.
+        "seen": seen if form.index is None else request.POST.get("seen", seen),
+        "templates": list(templates),
+        "has_text": name in setting_documents.PARAMETERS and "text" not in form.fields,
+        "back_url": back_url,
+    }
+    return respond(request, "s3/setting.html", context)
+
+
+def _save(request: HttpRequest, form: forms.SettingForm, *, is_stale: bool) -> bool:
+    demand(request, "storage.change_bucket")
+    is_valid = form.is_valid()
+    if is_stale:
+        now = " ".join(setting_words.of(form.bucket).get(form.name, []))
+        step = "Save again to go ahead." if form.index is None else "Open the rule again."
+        form.add_error(None, f"Not saved: somebody changed this setting meanwhile. {step} {now}")
+        return False
+    if "remove" in request.POST and isinstance(form, forms.RuleForm):
+        form.document = form.with_rule().decode()
+    elif not is_valid:
+        return False
+    try:
+        form.save(request.user.get_username())
+    except WriteIndeterminate as error:
+        messages.warning(request, error.message)
+    except Rs3gwError as error:
+        form.add_error(None, error.message)
+        return False
+    else:
+        messages.success(request, f"Saved: {SETTINGS[form.name].title}.")
+    return True
+
+
+@page("buckets/setting/preview/", "bucket-setting-preview")
+@require_POST
+def show_effects(request: HttpRequest) -> HttpResponse:
+    form = _form(request, request.POST)
+    return render(request, "s3/_effects.html", {"bucket": form.bucket, **form.effects()})

@@ -1,0 +1,104 @@
+"""Jobs that move, rename or delete selected objects, as an S3 client would one by one."""
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from datetime import datetime
+
+from replication.jobs.turns import Turn
+from replication.log import bodies, object_writes
+from replication.log.errors import ControlError
+from replication.models import CopyJob, CopyKind
+from replication.repair import reads
+from rs3gw.common import trail
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.s3 import encryption, quotas
+from rs3gw.s3.core import names
+from rs3gw.s3.objects import admin_actions, jobs
+from rs3gw.s3.objects.selection import Selection
+from rs3gw.storage import blobs, selectors
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.models import Bucket
+
+
+def check_move(chosen: Selection, target: Bucket, to_prefix: str) -> None:
+    is_inside = to_prefix == chosen.prefix or to_prefix.startswith(chosen.folders())
+    if target.name == chosen.bucket.name and is_inside:
+        raise ControlError("Choose a destination outside of what you move.")
+
+
+def start_move(chosen: Selection, target: Bucket, to_prefix: str, *, author: str) -> CopyJob:
+    """Start to give the objects keys in which `to_prefix` replaces the selection's prefix."""
+    check_move(chosen, target, to_prefix)
+    options = {"names": list(chosen.names), "to_bucket": target.name, "to_prefix": to_prefix}
+    return jobs.start(CopyKind.MOVE, chosen.bucket, chosen.prefix, options, author)
+
+
+def start_delete(chosen: Selection, *, author: str) -> CopyJob:
+    """Start to delete the objects; a bucket with versioning keeps them as older versions."""
+    options = {"names": list(chosen.names)}
+    return jobs.start(CopyKind.DELETE, chosen.bucket, chosen.prefix, options, author)
+
+
+def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
+    job = turn.job
+    target = selectors.get_bucket(job.options["to_bucket"])
+
+    def move(entry: Entry) -> None:
+        key = job.options["to_prefix"] + entry.key[len(job.key) :]
+        move_object(bucket, entry, target, key, started_at=job.started_at)
+
+    _work(turn, bucket, move, "moved")
+
+
+def delete_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
+    _work(turn, bucket, lambda entry: jobs.delete_unchanged(bucket, entry), "deleted")
+
+
+def _work(turn: Turn[CopyJob], bucket: Bucket, change: Callable[[Entry], None], done: str) -> None:
+    job = turn.job
+    chosen = Selection(bucket, job.key, job.options["names"])
+    if not job.total_objects:
+        job.total_objects, job.total_bytes = chosen.count()
+    if jobs.change_all(turn, chosen.entries(job.cursor_key), change):
+        turn.finish(f"{job.left:,} could not be {done}." if job.left else "")
+
+
+class _CopiedAlready(Rs3gwError):
+    """The job was interrupted between the copy and the delete."""
+
+
+def move_object(
+    bucket: Bucket, entry: Entry, target: Bucket, key: str, *, started_at: datetime
+) -> None:
+    """Copy an object to a free key, and delete it when the copy is confirmed."""
+    names.check_key(key)
+    reads.preflight(target)
+    reads.prepare_read(target, key)
+    if target.pk != bucket.pk:
+        quotas.check(target, key, entry.size_bytes)
+
+    def is_free(found: Entry | None) -> None:
+        if found is None:
+            return
+        if found.etag == entry.etag and found.last_modified >= started_at:
+            raise _CopiedAlready("It is there.")
+        raise ControlError("An object with the new name exists already.")
+
+    headers = replace(entry.headers, lock=admin_actions.default_lock(target))
+    if target.pk != bucket.pk:
+        headers = replace(headers, owner=target.owner, acl={})
+    sealing = encryption.begin({}, target)
+    with suppress(_CopiedAlready):
+        if sealing.data_key and not headers.encryption and target.pk != bucket.pk:
+            body = blobs.stage(bodies.open_body(entry), key=sealing.data_key)
+            headers = replace(headers, encryption=sealing.description, imported={})
+            object_writes.put_object(
+                bucket=target, key=key, body=body, headers=headers, condition=is_free
+            )
+        else:
+            object_writes.copy_object(
+                bucket=target, key=key, source=entry, headers=headers, condition=is_free
+            )
+    trail.note("object", f"{bucket.name}/{entry.key}", {}, {"moved_to": f"{target.name}/{key}"})
+    jobs.delete_unchanged(bucket, entry)

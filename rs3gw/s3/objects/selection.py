@@ -1,0 +1,117 @@
+"""Objects and folders that a person has selected, to move, delete or download them."""
+
+import io
+import zipfile
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import chain
+from typing import Any
+
+from django.http import StreamingHttpResponse
+
+from replication.log import bodies
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.encryption import CUSTOMER_KIND
+from rs3gw.s3.objects.admin_actions import attachment
+from rs3gw.storage import listing, selectors, usage
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.models import Bucket
+
+# The directory of a ZIP file stays in memory until its end.
+ZIP_FILES_MAX = 100_000
+
+
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """All objects whose keys start with `prefix`, or only those with these `names` behind it.
+
+    A name that ends with a slash is a folder.
+    """
+
+    bucket: Bucket
+    prefix: str = ""
+    names: Sequence[str] = ()
+
+    def entries(self, after: str = "") -> Iterator[Entry]:
+        """Yield the current objects in key order."""
+        for key, is_folder in self._places():
+            is_truncated = is_folder
+            while is_truncated:
+                page = listing.list_keys(bucket=self.bucket, prefix=key, start_after=after)
+                yield from page.entries
+                after = page.entries[-1].key if page.entries else after
+                is_truncated = page.is_truncated
+            if not is_folder and key > after and (entry := selectors.find_entry(self.bucket, key)):
+                yield entry
+
+    def count(self) -> tuple[int, int]:
+        """Return how many objects there are, and their bytes."""
+        sums = [
+            usage.count_below(self.bucket, key, is_latest=True, state="live", **only)
+            for key, is_folder in self._places()
+            for only in [{} if is_folder else {"key": key}]
+        ]
+        return sum(count for count, _ in sums), sum(size for _, size in sums)
+
+    def folders(self) -> tuple[str, ...]:
+        return tuple(key for key, is_folder in self._places() if is_folder)
+
+    def _places(self) -> list[tuple[str, bool]]:
+        named = [(self.prefix + name, name.endswith("/")) for name in sorted(set(self.names))]
+        return named or [(self.prefix, True)]
+
+
+def zip_response(chosen: Selection) -> StreamingHttpResponse:
+    """Return the objects as a ZIP file that is written while it is sent."""
+    count, _ = chosen.count()
+    if not 0 < count <= ZIP_FILES_MAX:
+        message = f"Select 1 to {ZIP_FILES_MAX:,} objects, not {count:,}, or use an S3 client."
+        raise S3Error("InvalidRequest", message)
+    name = chosen.prefix + (chosen.names[0] if len(chosen.names) == 1 else "")
+    headers = {"Content-Disposition": attachment(f"{name.strip('/') or chosen.bucket.name}.zip")}
+    return StreamingHttpResponse(filter(None, _zipped(chosen)), "application/zip", headers=headers)
+
+
+class _Pipe(io.RawIOBase):
+    def __init__(self) -> None:
+        self.pieces: list[bytes] = []
+
+    def write(self, data: Any) -> int:
+        self.pieces.append(bytes(data))
+        return len(data)
+
+    def take(self) -> bytes:
+        pieces, self.pieces = self.pieces, []
+        return b"".join(pieces)
+
+
+def _zipped(chosen: Selection) -> Iterator[bytes]:
+    pipe, left_out = _Pipe(), []
+    with zipfile.ZipFile(pipe, "w") as archive:
+        for entry in chosen.entries():
+            name = entry.key[chosen.prefix.rfind("/") + 1 :]
+            if entry.headers.encryption.get("alg") == CUSTOMER_KIND:
+                left_out.append(name)
+            elif name or entry.size_bytes:
+                is_folder = name.endswith("/") and not entry.size_bytes
+                path = _safe_path(name[:-1]) + "/" if is_folder else _safe_path(name)
+                moment = max(entry.last_modified.timetuple()[:6], (1980, 1, 1, 0, 0, 0))
+                info = zipfile.ZipInfo(path, moment)
+                info.file_size = entry.size_bytes
+                info.external_attr = (0o40755 if is_folder else 0o100644) << 16
+                with archive.open(info, "w") as file:
+                    for chunk in chain(bodies.open_body(entry), [b""]):
+                        file.write(chunk)
+                        yield pipe.take()
+        if left_out:
+            why = "These objects are encrypted with a key that only their client has:"
+            archive.writestr("NOT-INCLUDED.txt", "\n".join([why, *left_out]))
+    yield pipe.take()
+
+
+def _safe_path(name: str) -> str:
+    """Return a path that stays inside the folder where the archive is unpacked."""
+    parts = name.replace("\\", "%5C").split("/")
+    if parts[0][1:2] == ":":
+        parts[0] = parts[0].replace(":", "%3A")
+    return "/".join(p if p.strip(". ") else p.replace(".", "%2E") or "%2F" for p in parts)

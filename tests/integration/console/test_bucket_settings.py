@@ -1,0 +1,114 @@
+"""The admin, the REST API and S3 clients see and change the same settings of a bucket."""
+
+from datetime import timedelta
+
+import pytest
+
+from rs3gw.audit.models import AuditEntry
+from rs3gw.common import clock
+from rs3gw.people import services as people
+from rs3gw.people.core.roles import Role
+from rs3gw.s3.admin.settings import SETTINGS
+from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES
+from tests.integration.s3.in_process import client_of_views
+
+PAGE = "/admin/buckets/settings/?bucket=photos"
+FORM = "/admin/buckets/setting/?bucket=photos&name="
+PREVIEW = "/admin/buckets/setting/preview/?bucket=photos&name="
+REST = "/api/buckets/photos/settings/"
+LOCK = {"mode": "GOVERNANCE", "days": "30", "is_understood": "on"}
+RULE = {"rule_id": "old", "start": "logs/", "days": "7", "is_enabled": "on"}
+CHANGES = [
+    ("versioning", {"is_on": "on"}, "bucket_versioning", "Enabled", "can be restored"),
+    ("lifecycle", RULE, "bucket_lifecycle_configuration", "'Days': 7", "objects after 7 days"),
+    ("object_lock", LOCK, "object_lock_configuration", "'Days': 30", "locked for 30 days"),
+    ("encryption", {"is_on": "on"}, "bucket_encryption", "AES256", "are encrypted"),
+    ("tagging", {"tags": "a = <b>\r\n"}, "bucket_tagging", "'<b>'", "a = &lt;b&gt;"),
+    ("cors", {"origins": "*", "methods": "PUT"}, "bucket_cors", "PUT", "* may send PUT"),
+    ("logging", {"bucket": "photos", "prefix": "l/"}, "bucket_logging", "'l/'", "to photos/l/"),
+    ("public_access_block", {"ignore_public_acls": "on"}, "public_access_block", "True", "Ignore"),
+    ("ownership", {"owner": "BucketOwnerEnforced"}, "bucket_ownership_controls", "Enf", "are off"),
+]
+
+
+@pytest.fixture
+def s3(bucket):
+    return client_of_views()
+
+
+def test_what_the_forms_set_is_what_clients_get(console, s3):
+    for name, fields, call, answered, shown in CHANGES:
+        assert shown not in console.get(PAGE).text
+        assert console.post(FORM + name, fields).status_code == 302, name
+        assert answered in str(getattr(s3, f"get_{call}")(Bucket="photos"))
+        assert shown in console.get(PAGE).text
+        assert AuditEntry.objects.latest("number").changes
+        before = console.get(REST).json()
+        text = console.get(f"{FORM}{name}&text=1").context["form"].initial["text"]
+        assert console.post(f"{FORM}{name}&text=1", {"text": text}).status_code == 302
+        assert console.get(REST).json() == before
+    assert "Object Lock configuration is present" in console.post(FORM + "versioning", {}).text
+
+
+def test_a_rule_of_a_client_keeps_what_the_form_has_no_field_for(console, s3):
+    tag, cold = {"Key": "tier", "Value": "tmp"}, [{"Days": 3, "StorageClass": "GLACIER"}]
+    rule = {"ID": "old", "Status": "Enabled", "Filter": {"Tag": tag}, "Transitions": cold}
+    s3.put_bucket_lifecycle_configuration(Bucket="photos", LifecycleConfiguration={"Rules": [rule]})
+    assert "tagged tier=tmp, label as GLACIER after 3 days" in console.get(PAGE).text
+    seen = console.get(FORM + "lifecycle&rule=0").context["seen"]
+    console.post(FORM + "lifecycle&rule=0", {**RULE, "seen": seen})
+    changed = {"Filter": {"And": {"Prefix": "logs/", "Tags": [tag]}}, "Expiration": {"Days": 7}}
+    late = console.post(FORM + "lifecycle&rule=0", {"remove": "", "seen": seen})
+    assert "somebody changed this setting" in late.text
+    assert s3.get_bucket_lifecycle_configuration(Bucket="photos")["Rules"] == [rule | changed]
+    console.post(FORM + "lifecycle&rule=0", {"remove": ""})
+    assert console.get(REST).json()["lifecycle"] == ""
+
+
+def test_the_preview_says_what_a_rule_would_delete(console, bucket, put_object, monkeypatch):
+    for key in ("logs/a", "logs/b", "other"):
+        put_object(bucket, key)
+    assert "would delete no objects" in console.post(PREVIEW + "lifecycle", RULE).text
+    later = clock.utcnow() + timedelta(days=9)
+    monkeypatch.setattr(clock, "utcnow", lambda: later)
+    audited = AuditEntry.objects.count()
+    assert "would delete 2 objects, 10 B" in console.post(PREVIEW + "lifecycle", RULE).text
+    assert (console.get(REST).json()["lifecycle"], AuditEntry.objects.count()) == ("", audited)
+    console.post(FORM + "lifecycle", RULE)
+    assert "would delete 2 objects" in console.get(PAGE + "&due=1").text
+    asked = {"document": console.get(REST).json()["lifecycle"]}
+    due = console.post("/api/buckets/photos/lifecycle/preview/", asked).json()
+    assert (due["keys"], due["is_complete"]) == (["logs/a", "logs/b"], True)
+
+
+def test_templates_add_to_a_policy_that_is_checked(console, s3):
+    for name in BUCKET_TEMPLATES:
+        text = console.get(f"{FORM}policy&template={name}").context["form"].initial["text"]
+        assert "makes the bucket public" in console.post(PREVIEW + "policy", {"text": text}).text
+        assert console.post(FORM + "policy", {"text": text}).status_code == 302
+    assert "Allow everybody: s3:GetObject" in console.get(PAGE).text
+    console.post(FORM + "public_access_block", {"block_public_policy": "on"})
+    for page in (PREVIEW, FORM):
+        assert "Public policies are blocked" in console.post(page + "policy", {"text": text}).text
+    assert "{typed" in console.post(FORM + "policy", {"text": "{typed"}).text
+
+
+def test_rest_sets_and_removes_documents(api, s3):
+    def put(name, document):
+        return api.put(f"{REST}{name}/", {"document": document}, content_type="application/json")
+
+    tags = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"
+    assert "<Key>a</Key>" in put("tagging", tags).json()["document"]
+    assert put("tagging", "").json() == {"document": ""}
+    for name, document in (("cors", tags), ("object_lock", ""), ("website", tags)):
+        assert put(name, document).status_code == 400
+
+
+def test_a_viewer_sees_every_setting_and_changes_none(client, bucket):
+    client.force_login(people.make_person(username="vera", role=Role.VIEWER))
+    for page in (PAGE, "/admin/usage/", f"/admin/storage/bucket/{bucket.pk}/change/"):
+        assert client.get(page).status_code == 200
+    for name in SETTINGS:
+        assert ">Save<" not in client.get(FORM + name).text
+        assert client.post(FORM + name, {"is_on": "on"}).status_code == 403
+    assert client.put(REST + "policy/").status_code == 403
