@@ -280,12 +280,12 @@ class MoveView(APIView):
 
     @extend_schema(
         operation_id="buckets_move",
-        request=serializers.MoveSerializer,
+        request=serializers.MoveObjectsSerializer,
         responses={201: CopyJobSerializer},
     )
     def post(self, request: Request, name: str) -> Response:
         """Start a job that moves or renames objects. It overwrites nothing."""
-        wanted = _valid(serializers.MoveSerializer, request.data)
+        wanted = _valid(serializers.MoveObjectsSerializer, request.data)
         to = selectors.get_bucket(wanted.pop("to_bucket", name)), wanted.pop("to_prefix")
         chosen = Selection(selectors.get_bucket(name), **wanted)
         return _started(moving.start_move(chosen, *to, author=request.user.get_username()))

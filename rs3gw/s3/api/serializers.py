@@ -89,7 +89,7 @@ class SelectionSerializer(PrefixSerializer):
     )
 
 
-class MoveSerializer(SelectionSerializer):
+class MoveObjectsSerializer(SelectionSerializer):
     """What to move, and where."""
 
     to_prefix = serializers.CharField(
