@@ -9,12 +9,13 @@ import logging
 import mmap
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from functools import lru_cache, wraps
 from pathlib import Path
 from typing import TypeVar
 
 from django.conf import settings
-from django.db import transaction
+from django.db import OperationalError, transaction
 
 from rs3gw.common import clock, database
 
@@ -37,8 +38,10 @@ def cached(read: Callable[[str], T]) -> Callable[[str], T]:
         if known is not None and known[0] == version and 0 <= now - known[1] < FRESH_SECONDS:
             return known[2]
         value = read(name)
-        # Other threads will answer from it without asking the database.
-        database.wait_for_sync()
+        # Other threads will answer from it without asking the database. Reads go on if the
+        # disk fails.
+        with suppress(OperationalError):
+            database.wait_for_sync()
         if len(values) >= ENTRIES_MAX:
             values.clear()
         # Strangers can ask for any name, so a long one must not take memory.
