@@ -7,13 +7,12 @@ whole small request.
 
 import logging
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache, partial
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
-from django.core.handlers.base import BaseHandler
-from django.core.handlers.wsgi import WSGIHandler, WSGIRequest
+from django.core.handlers.wsgi import WSGIRequest
 from django.db import OperationalError
 from django.http.response import HttpResponseBase, HttpResponseNotFound
 from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
@@ -45,7 +44,7 @@ class BareRequest:
         self.method: str = environ["REQUEST_METHOD"].upper()
 
 
-class LeanHandler(WSGIHandler):
+class LeanHandler:
     """A WSGI handler without middleware, signals or URL resolution: one view answers all.
 
     Args:
@@ -56,13 +55,10 @@ class LeanHandler(WSGIHandler):
     def __init__(
         self, view_path: str, request_class: Callable[[dict[str, Any]], object] = WSGIRequest
     ) -> None:
-        BaseHandler.__init__(self)
         self._view: View = import_string(view_path)
         self._request_class = request_class
 
-    def __call__(  # type: ignore[override]
-        self, environ: dict[str, Any], start_response: Any
-    ) -> Iterable[bytes]:
+    def __call__(self, environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
         """Answer one request."""
         database: Any = own_connection()
         database.has_read = True
@@ -71,7 +67,8 @@ class LeanHandler(WSGIHandler):
         except BaseException:
             release_connections()
             raise
-        answer = _Answer(response)
+        answer = _Stream() if response.streaming else _Whole([response.content])  # type: ignore[attr-defined]
+        answer.response, answer.file_slice = response, getattr(response, "file_to_stream", None)
         if database.has_read and not _is_durable(database, environ):
             answer.close()
             return _disk_fails(start_response)
@@ -85,30 +82,29 @@ class LeanHandler(WSGIHandler):
 
 
 class _Answer:
-    """A response's chunks; closing it gives the database connection back.
+    """A response's chunks; closing it gives the database connection back."""
 
-    The server takes its `length` for a Content-Length that the response does not have.
-
-    A `FileResponse`-like view gives its file as `response.file_to_stream`; when that is a part of
-    a file (`environ["rs3gw.file_slice"]`), the kernel sends it.
-    """
-
-    def __init__(self, response: HttpResponseBase) -> None:
-        self._response = response
-        self.length = None if response.streaming else len(response.content)  # type: ignore[attr-defined]
-        self.file_slice = getattr(response, "file_to_stream", None)
-
-    def __iter__(self) -> Any:
-        return iter(self._response)
+    response: Any
+    # A part of a file that the kernel sends instead, if the view has one.
+    file_slice: object
 
     def close(self) -> None:
         """End the response."""
         try:
-            for closer in self._response._resource_closers:  # type: ignore[attr-defined]
+            for closer in self.response._resource_closers:
                 closer()
         finally:
             release_connections()
             request_ids.end()
+
+
+class _Whole(_Answer, list[bytes]):
+    """A body in one piece, whose length the server can tell."""
+
+
+class _Stream(_Answer):
+    def __iter__(self) -> Iterator[bytes]:
+        return iter(self.response)
 
 
 def _is_durable(database: Any, environ: dict[str, Any]) -> bool:
@@ -166,8 +162,8 @@ def s3_port_app() -> WsgiApp:
 
 def is_s3_request(request: Request) -> bool:
     """Return whether a request on the S3 port is S3's; the control plane is never turned away."""
-    path = unquote_to_bytes(request.target.partition(b"?")[0]).decode("latin-1")
-    if not _is_control(path):
+    path = request.target.partition(b"?")[0]
+    if not _is_control((unquote_to_bytes(path) if b"%" in path else path).decode("latin-1")):
         return True
     headers = {name.lower(): value.strip() for name, value in request.headers}
     is_signed = headers.get(b"authorization", b"").startswith(b"AWS4-HMAC-SHA256")

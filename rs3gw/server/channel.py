@@ -15,6 +15,7 @@ from types import MappingProxyType
 from typing import Any
 
 from rs3gw.server.file_slice import FileSlice
+from rs3gw.server.protocol import ClientGoneError
 
 logger = logging.getLogger(__name__)
 RECEIVE_BYTES_MAX = 256 * 1024
@@ -91,9 +92,12 @@ class Channel:
         """Send all of `data`; `more` says that something follows at once.
 
         Raises:
-            OSError: The client does not take it.
+            ClientGoneError: The client does not take it.
         """
-        self.socket.sendall(data, socket.MSG_MORE if more else 0)
+        try:
+            self.socket.sendall(data, socket.MSG_MORE if more else 0)
+        except OSError as error:
+            raise ClientGoneError("the client does not take its answer") from error
 
     def send_now(self, data: bytes) -> None:
         """Send what goes without waiting: a last word to a client that may not be listening.

@@ -2,6 +2,7 @@
 
 import enum
 import logging
+import queue
 import socket
 from http import HTTPStatus
 from typing import Any
@@ -36,25 +37,18 @@ class Verdict(enum.Enum):
 
 
 class Host:
-    """What a connection asks of its listener while it is served.
+    """What the connections of one port have in common.
 
     Attributes:
         admission: Which requests may run; None when all may.
+        ready: Connections that wait for a thread.
+        is_closing: The server stops, so each connection ends with its next answer.
     """
 
     admission: Admission | None = None
+    ready: "queue.SimpleQueue[Any]"
+    is_closing = False
     answered_count = 0
-
-    def is_stopping(self) -> bool:
-        """Return whether the server is going down."""
-        return False
-
-    def is_contended(self) -> bool:
-        """Return whether other connections wait for a thread."""
-        return False
-
-    def leave(self) -> None:
-        """Give the place of a request that has run to the next one."""
 
 
 class Connection:
@@ -72,6 +66,7 @@ class Connection:
         self, channel: Channel, peer: tuple[str, int], base: dict[str, Any], limits: ServerLimits
     ) -> None:
         self._channel = channel
+        self.send = channel.send
         self.peer = peer
         self.limits = limits
         self.waits_since = clock.monotonic()
@@ -114,7 +109,7 @@ class Connection:
                 verdict = self._admit_and_answer(app, request, host)
                 if verdict is not None:
                     return verdict
-                if host.is_contended() and clock.monotonic() > turn_ends:
+                if not host.ready.empty() and clock.monotonic() > turn_ends:
                     return self._rest()
         except BadRequestError as error:
             return self.refuse(error.status)
@@ -138,7 +133,9 @@ class Connection:
             was_inside = bool(parser.requests)
             try:
                 data = self._channel.receive(
-                    self.limits.linger_seconds, HEAD_RECEIVE_BYTES, is_hurried=host.is_contended()
+                    self.limits.linger_seconds,
+                    HEAD_RECEIVE_BYTES,
+                    is_hurried=not host.ready.empty(),
                 )
             except BlockingIOError:
                 return Verdict.PARK
@@ -169,13 +166,13 @@ class Connection:
         base = {**self._base, **facts} if facts else self._base
         try:
             exchange = Exchange(self, request, keeps_alive=keeps_alive)
-            keeps_alive = exchange.run(app, base, host.is_stopping)
+            keeps_alive = exchange.run(app, base, host)
             if not keeps_alive or not (request.is_complete or self._drain(request)):
                 is_quiet = request.is_complete and self._parser.failure is None
                 return Verdict.CLOSE if is_quiet else Verdict.CLOSE_GENTLY
         finally:
-            if door is Door.IN:
-                host.leave()
+            if door is Door.IN and admission and (waiter := admission.leave()):
+                host.ready.put(waiter)
         self._parser.requests.popleft()
         self.waits_since = clock.monotonic()
         return None
@@ -237,17 +234,6 @@ class Connection:
         rate_min = self.limits.body_rate_min
         due_seconds = request.body_bytes / rate_min if rate_min else float("inf")
         return request.waited_seconds > self.limits.progress_timeout_seconds + due_seconds
-
-    def send(self, data: bytes, *, more: bool = False) -> None:
-        """Send all of `data`; `more` says that something follows at once.
-
-        Raises:
-            ClientGoneError: The client does not take it.
-        """
-        try:
-            self._channel.send(data, more=more)
-        except OSError as error:
-            raise ClientGoneError("the client does not take its answer") from error
 
     def send_file(self, part: FileSlice, length: int) -> None:
         """Send the first `length` bytes of a part of a file.

@@ -10,6 +10,7 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from email.utils import formatdate
+from functools import lru_cache
 from typing import Any, Protocol
 from urllib.parse import unquote_to_bytes
 
@@ -26,9 +27,13 @@ KNOWN_NAMES_MAX = 1000
 UNDERSCORED = "rs3gw.underscored_headers"
 # All other headers by lower-case name, as one application would have to gather them again.
 PLAIN_HEADERS = "rs3gw.headers"
-# The server frames answers; what an application says of it is left out.
 _breaks_line = re.compile("[\r\n\0]").search
+# The server frames answers; what an application says of it is left out.
 OUR_HEADERS = frozenset({"connection", "transfer-encoding", "keep-alive", "server", "date"})
+
+
+class Server(Protocol):
+    is_closing: bool
 
 
 class Client(Protocol):
@@ -47,12 +52,20 @@ class Client(Protocol):
         """Send the first `length` bytes of a part of a file."""
 
 
-class BodyReader:
-    """`wsgi.input`: the body of one request, as it arrives."""
+class Exchange:
+    """One request and its answer. It is also `wsgi.input`: the request's body, as it arrives."""
 
-    def __init__(self, next_piece: Callable[[], bytes]) -> None:
-        self._next_piece = next_piece
-        self._rest = b""
+    _awaits_continue = _is_head_sent = _is_chunked = False
+    _status = ""
+    _headers: Iterable[tuple[str, str]] = ()
+    _left_bytes: int | None = None
+
+    def __init__(self, client: Client, request: Request, *, keeps_alive: bool) -> None:
+        self._client = client
+        self._request = request
+        self._keeps_alive = keeps_alive
+
+    # --- the request ---------------------------------------------------------------------------
 
     def read(self, size: int | None = -1) -> bytes:
         """Return `size` bytes, fewer only at the end of the body; all of it when negative.
@@ -61,23 +74,27 @@ class BodyReader:
             BodyCutOffError: The body ended before it was complete.
         """
         wanted = sys.maxsize if size is None or size < 0 else size
+        request = self._request
         pieces: list[bytes] = []
-        while wanted > 0 and (piece := self._rest or self._next_piece()):
-            self._rest = piece[wanted:]
-            pieces.append(piece[:wanted] if self._rest else piece)
-            wanted -= len(pieces[-1])
+        while wanted > 0 and (request.body or (not request.is_complete and self._receive())):
+            self._awaits_continue = False
+            piece = request.body.popleft()
+            if len(piece) > wanted:
+                request.body.appendleft(piece[wanted:])
+                piece = piece[:wanted]
+            pieces.append(piece)
+            wanted -= len(piece)
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
     def readline(self, size: int | None = -1) -> bytes:
         """Return one line with its end, `size` bytes of it at most."""
         limit = sys.maxsize if size is None or size < 0 else size
         pieces: list[bytes] = []
-        while limit > 0 and (piece := self._rest or self._next_piece()):
+        while limit > 0 and self._receive():
+            piece = self._request.body[0]
             end = piece.find(b"\n", 0, limit) + 1
-            cut = end or min(limit, len(piece))
-            self._rest = piece[cut:]
-            pieces.append(piece[:cut])
-            limit -= cut
+            pieces.append(self.read(end or min(limit, len(piece))))
+            limit -= len(pieces[-1])
             if end:
                 break
         return b"".join(pieces)
@@ -96,35 +113,15 @@ class BodyReader:
     def __iter__(self) -> Iterator[bytes]:
         return iter(self.readline, b"")
 
-
-class Exchange:
-    """One request and its answer."""
-
-    def __init__(self, client: Client, request: Request, *, keeps_alive: bool) -> None:
-        self._client = client
-        self._request = request
-        self._keeps_alive = keeps_alive
-        self._awaits_continue = False
-        self._status = ""
-        self._headers: list[tuple[str, str]] = []
-        self._is_head_sent = False
-        self._is_chunked = False
-        self._left_bytes: int | None = None
-
-    # --- the request ---------------------------------------------------------------------------
-
-    def next_piece(self) -> bytes:
-        """Return the next piece of the body, b"" at its end."""
+    def _receive(self) -> bool:
+        """Wait until a piece of the body is there; return False at its end."""
         request = self._request
-        while not request.body:
-            if request.is_complete:
-                return b""
+        while not request.body and not request.is_complete:
             if self._awaits_continue:
                 self._awaits_continue = False
                 self._client.send(CONTINUE)
             self._client.receive_body(request)
-        self._awaits_continue = False
-        return request.body.popleft()
+        return bool(request.body)
 
     def _environ(self, base: dict[str, Any]) -> dict[str, Any]:
         request = self._request
@@ -141,11 +138,11 @@ class Exchange:
             "SERVER_PROTOCOL": f"HTTP/{request.version}",
             "REMOTE_ADDR": self._client.peer[0],
             "REMOTE_PORT": str(self._client.peer[1]),
-            "wsgi.input": BodyReader(self.next_piece),
+            "wsgi.input": self,
         }
         plain: dict[str, str] = {}
         for name, value in request.headers:
-            key, lowered = _known_names.get(name) or _names_of(name)
+            key, lowered = _names_of(name)
             text = value.strip().decode("latin-1")
             if not key:
                 underscored = environ.setdefault(UNDERSCORED, {})
@@ -163,12 +160,12 @@ class Exchange:
 
     # --- the answer ----------------------------------------------------------------------------
 
-    def run(self, app: WsgiApp, base: dict[str, Any], is_stopping: Callable[[], bool]) -> bool:
+    def run(self, app: WsgiApp, base: dict[str, Any], server: Server) -> bool:
         """Call the application and send its answer; return whether the connection may go on."""
         answer: Iterable[bytes] = ()
         try:
             answer = app(self._environ(base), self._start)
-            self._keeps_alive = self._keeps_alive and not is_stopping()
+            self._keeps_alive = self._keeps_alive and not server.is_closing
             self._send_answer(answer)
         except ClientGoneError:
             self._keeps_alive = False
@@ -176,17 +173,12 @@ class Exchange:
             logger.exception("the application failed")
             self._answer_failure()
         finally:
-            self._end(answer)
+            try:
+                if hasattr(answer, "close"):
+                    answer.close()
+            except Exception:
+                logger.exception("closing an answer failed")
         return self._keeps_alive
-
-    def _end(self, answer: Iterable[bytes]) -> None:
-        close = getattr(answer, "close", None)
-        if close is None:
-            return
-        try:
-            close()
-        except Exception:
-            logger.exception("closing an answer failed")
 
     def _start(
         self, status: str, headers: list[tuple[str, str]], exc_info: Any = None
@@ -205,14 +197,14 @@ class Exchange:
         if isinstance(part, FileSlice):
             self._send_file(part)
             return
-        only_length: int | None = getattr(answer, "length", None)
+        only_length = None
         if isinstance(answer, list | tuple) and len(answer) <= 1:
             only_length = len(answer[0]) if answer else 0
         for chunk in answer:
             if chunk:
                 self._write(chunk, only_length)
         if not self._is_head_sent:
-            self._send(self._compose(only_length), b"")
+            self._client.send(self._compose(only_length))
         if self._is_chunked:
             self._client.send(b"0\r\n\r\n")
         elif self._left_bytes:
@@ -223,7 +215,7 @@ class Exchange:
         head = self._compose(part.length)
         length = part.length if self._left_bytes is None else min(part.length, self._left_bytes)
         if self._is_chunked or not length:
-            self._send(head, b"")
+            self._client.send(head)
             return
         self._client.send(head, more=True)
         try:
@@ -243,16 +235,11 @@ class Exchange:
             self._left_bytes -= len(chunk)
         elif self._is_chunked:
             chunk = b"%x\r\n%b\r\n" % (len(chunk), chunk)
-        self._send(head, chunk)
-
-    def _send(self, head: bytes, data: bytes) -> None:
-        if head and len(data) <= COALESCE_BYTES_MAX:
-            self._client.send(head + data)
-            return
-        if head:
+        if head and len(chunk) > COALESCE_BYTES_MAX:
             self._client.send(head, more=True)
-        if data:
-            self._client.send(data)
+            head = b""
+        if head or chunk:
+            self._client.send(head + chunk)
 
     def _compose(self, length: int | None) -> bytes:
         """Return the answer's head; `length` is the body's where it is known without a header."""
@@ -269,7 +256,7 @@ class Exchange:
             elif lowered not in OUR_HEADERS and not _breaks_line(name + value):
                 lines.append(f"{name}: {value}")
         self._frame(lines, declared, length)
-        lines.append(_server_and_date())
+        lines.append(_server_and_date(int(clock.now())))
         has_more = not self._request.is_complete and self._has_much_to_come()
         if not self._keeps_alive or has_more:
             self._keeps_alive = False
@@ -352,9 +339,7 @@ def _path_of(target: str) -> str:
     return "/" + authority_and_path[len(authority_and_path.partition("?")[0]) :]
 
 
-_known_names: dict[bytes, tuple[str, str]] = {}
-
-
+@lru_cache(maxsize=KNOWN_NAMES_MAX)
 def _names_of(name: bytes) -> tuple[str, str]:
     """Return a header's name in the environment, "" for one that could be taken for another.
 
@@ -365,18 +350,9 @@ def _names_of(name: bytes) -> tuple[str, str]:
     key = "" if "_" in text else text.upper().replace("-", "_")
     if key and key not in ("CONTENT_TYPE", "CONTENT_LENGTH"):
         key = f"HTTP_{key}"
-    names = key, text.lower()
-    if len(_known_names) < KNOWN_NAMES_MAX:
-        _known_names[name] = names
-    return names
+    return key, text.lower()
 
 
-_stamp: tuple[int, str] = (0, "")
-
-
-def _server_and_date() -> str:
-    global _stamp
-    second = int(clock.now())
-    if _stamp[0] != second:
-        _stamp = (second, f"Server: rs3gw\r\nDate: {formatdate(second, usegmt=True)}")
-    return _stamp[1]
+@lru_cache(maxsize=1)
+def _server_and_date(second: int) -> str:
+    return f"Server: rs3gw\r\nDate: {formatdate(second, usegmt=True)}"

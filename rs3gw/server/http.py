@@ -15,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from rs3gw.common import clock, shared
-from rs3gw.server.admission import Admission, Waiter
+from rs3gw.server.admission import Admission
 from rs3gw.server.channel import Channel
 from rs3gw.server.connection import Connection, Host, Verdict
 from rs3gw.server.exchange import base_environ
@@ -78,14 +78,13 @@ class Listener(Host):
         # While this process leaves a connection to others: until when, and `_accepted` then.
         self._yielded: tuple[float, int] | None = None
         self._accepted = shared.numbers()
-        self._ready: queue.SimpleQueue[Connection | None] = queue.SimpleQueue()
+        self.ready = queue.SimpleQueue()
         self._served: queue.SimpleQueue[tuple[Connection, Verdict]] = queue.SimpleQueue()
         self._parked: set[Connection] = set()
         self._busy: set[Connection] = set()
         self._closing: set[Connection] = set()
         self._lock = threading.Lock()
         self._stopping = threading.Event()
-        self._retiring = threading.Event()
         self._threads: list[threading.Thread] = []
         scheme = "https" if config.certificate else "http"
         self._base = base_environ(scheme, config.host, self.port, is_forked=config.processes > 1)
@@ -115,7 +114,7 @@ class Listener(Host):
 
     def retire(self) -> None:
         """Serve on, but end each connection with its next answer, so that its client leaves."""
-        self._retiring.set()
+        self.is_closing = True
 
     def stop(self, drain_seconds: float, hurried: threading.Event | None = None) -> None:
         """Stop accepting, let running requests end for up to `drain_seconds`, and close.
@@ -129,6 +128,7 @@ class Listener(Host):
             if self._stopping.is_set():
                 return
             self._stopping.set()
+            self.is_closing = True
         deadline = clock.monotonic() + drain_seconds
         self._wake()
         self._threads[0].join(drain_seconds + JOIN_SECONDS)
@@ -138,7 +138,7 @@ class Listener(Host):
             for connection in self._busy:
                 connection.abort()
         for _ in range(self._config.threads):
-            self._ready.put(None)
+            self.ready.put(None)
         for thread in self._threads:
             thread.join(JOIN_SECONDS)
         while not self._served.empty():
@@ -160,25 +160,6 @@ class Listener(Host):
             self._busy.clear()
         for connection in unserved:
             connection.close()
-
-    def is_stopping(self) -> bool:
-        """Return whether the server is going down, or about to."""
-        return self._stopping.is_set() or self._retiring.is_set()
-
-    def is_contended(self) -> bool:
-        """Return whether connections wait for a thread."""
-        return not self._ready.empty()
-
-    def leave(self) -> None:
-        """Give the place of a request that has run to the one that waited longest."""
-        assert self.admission is not None
-        waiter = self.admission.leave()
-        if waiter is not None:
-            self._resume(waiter)
-
-    def _resume(self, waiter: Waiter) -> None:
-        assert isinstance(waiter, Connection)
-        self._ready.put(waiter)
 
     def open_count(self) -> int:
         """Return how many connections this process has, and let the others know."""
@@ -233,7 +214,7 @@ class Listener(Host):
     def _hand_over(self, connection: Connection) -> None:
         with self._lock:
             self._busy.add(connection)
-        self._ready.put(connection)
+        self.ready.put(connection)
 
     def _forget(self, selector: selectors.BaseSelector, connection: Connection) -> None:
         selector.unregister(connection)
@@ -321,7 +302,7 @@ class Listener(Host):
     def _sweep(self, selector: selectors.BaseSelector) -> None:
         """Close what has waited for too long."""
         for waiter in self.admission.take_overdue() if self.admission else []:
-            self._resume(waiter)
+            self.ready.put(waiter)
         oldest = clock.monotonic() - self._config.limits.closing_seconds
         for connection in [c for c in self._closing if c.waits_since < oldest]:
             self._forget(selector, connection)
@@ -334,7 +315,7 @@ class Listener(Host):
 
     def _work(self) -> None:
         try:
-            while (connection := self._ready.get()) is not None:
+            while (connection := self.ready.get()) is not None:
                 self._serve(connection)
         finally:
             self._config.on_thread_end()
@@ -348,7 +329,7 @@ class Listener(Host):
         if verdict is Verdict.QUEUE and self.admission and self.admission.queue(connection):
             return
         if verdict in (Verdict.AGAIN, Verdict.QUEUE):
-            self._ready.put(connection)
+            self.ready.put(connection)
             return
         with self._lock:
             self._busy.discard(connection)

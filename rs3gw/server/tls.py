@@ -16,7 +16,7 @@ from typing import Protocol
 from rs3gw.common.errors import SettingError
 from rs3gw.server.channel import Channel, HandshakeError, NothingYetError, buffers
 from rs3gw.server.file_slice import FileSlice
-from rs3gw.server.protocol import BadRequestError
+from rs3gw.server.protocol import BadRequestError, ClientGoneError
 
 logger = logging.getLogger(__name__)
 PROTOCOL = "http/1.1"
@@ -223,7 +223,7 @@ class TlsChannel(Channel):
         """
         if not self._is_clear:
             if not self.is_ready:
-                raise HandshakeError("there is no common language yet")
+                raise HandshakeError("the TLS handshake is not complete")
             self._encrypt(memoryview(data))
             data = self._outgoing.read()
         super().send_now(data)
@@ -243,9 +243,12 @@ class TlsChannel(Channel):
 
     def _encrypt(self, data: memoryview) -> None:
         if self._tls is None:
-            raise HandshakeError("there is no common language yet")
-        while data:
-            data = data[self._tls.write(data) :]
+            raise HandshakeError("the TLS handshake is not complete")
+        try:
+            while data:
+                data = data[self._tls.write(data) :]
+        except ssl.SSLError as error:
+            raise ClientGoneError("the client has ended TLS") from error
 
     def _flush(self) -> None:
         if not self._outgoing.pending:
