@@ -1,9 +1,7 @@
 """`/api/cluster/join-tokens`: join tokens and the nodes that use them."""
 
-from collections.abc import Callable
 from typing import Any
 
-from drf_spectacular.utils import extend_schema
 from rest_framework import serializers, status
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -11,6 +9,7 @@ from rest_framework.views import APIView
 
 from cluster.models import JoinToken
 from cluster.services import tokens
+from rs3gw.common.api_operations import Data, operation
 
 DAY_SECONDS = 86_400
 
@@ -73,24 +72,23 @@ class MadeJoinTokenSerializer(JoinTokenSerializer):
 
 
 class JoinTokensView(APIView):
-    @extend_schema(operation_id="cluster_join_tokens_list", responses=JoinTokensSerializer)
+    @operation("cluster_join_tokens_list", answer=JoinTokensSerializer)
     def get(self, request: Request) -> Response:
         """Return all tokens, and the nodes that wait with them."""
         rows = JoinToken.objects.all()
         return Response({"tokens": JoinTokenSerializer(rows, many=True).data})
 
-    @extend_schema(
-        operation_id="cluster_join_tokens_create",
-        request=NewJoinTokenSerializer,
-        responses={201: MadeJoinTokenSerializer},
+    @operation(
+        "cluster_join_tokens_create",
+        body=NewJoinTokenSerializer,
+        answer=MadeJoinTokenSerializer,
+        status=201,
     )
-    def post(self, request: Request) -> Response:
+    def post(self, request: Request, data: Data) -> Response:
         """Create a token for one new node; only this answer contains it."""
-        wish = NewJoinTokenSerializer(data=request.data)
-        wish.is_valid(raise_exception=True)
         row, text = tokens.create(
-            lifetime_seconds=wish.validated_data["expires_seconds"],
-            is_preapproved=wish.validated_data["is_preapproved"],
+            lifetime_seconds=data["expires_seconds"],
+            is_preapproved=data["is_preapproved"],
             author=request.user.get_username(),
         )
         made = {"token": text, "command": tokens.join_command(text)}
@@ -98,32 +96,22 @@ class JoinTokensView(APIView):
         return Response(answer, status.HTTP_201_CREATED, headers={"Cache-Control": "no-store"})
 
 
-def _decided(request: Request, decide: Callable[..., JoinToken], token_id: str) -> Response:
-    return Response(JoinTokenSerializer(decide(token_id, author=request.user.get_username())).data)
-
-
 class ApproveView(APIView):
-    @extend_schema(
-        operation_id="cluster_join_tokens_approve", request=None, responses=JoinTokenSerializer
-    )
-    def post(self, request: Request, token_id: str) -> Response:
+    @operation("cluster_join_tokens_approve", answer=JoinTokenSerializer)
+    def post(self, request: Request, token_id: str) -> JoinToken:
         """Let in the node that waits with this token."""
-        return _decided(request, tokens.approve, token_id)
+        return tokens.approve(token_id, author=request.user.get_username())
 
 
 class RefuseView(APIView):
-    @extend_schema(
-        operation_id="cluster_join_tokens_refuse", request=None, responses=JoinTokenSerializer
-    )
-    def post(self, request: Request, token_id: str) -> Response:
+    @operation("cluster_join_tokens_refuse", answer=JoinTokenSerializer)
+    def post(self, request: Request, token_id: str) -> JoinToken:
         """Refuse the node that waits with this token."""
-        return _decided(request, tokens.refuse, token_id)
+        return tokens.refuse(token_id, author=request.user.get_username())
 
 
 class RevokeView(APIView):
-    @extend_schema(
-        operation_id="cluster_join_tokens_revoke", request=None, responses=JoinTokenSerializer
-    )
-    def post(self, request: Request, token_id: str) -> Response:
+    @operation("cluster_join_tokens_revoke", answer=JoinTokenSerializer)
+    def post(self, request: Request, token_id: str) -> JoinToken:
         """Make a token useless on every member."""
-        return _decided(request, tokens.revoke, token_id)
+        return tokens.revoke(token_id, author=request.user.get_username())

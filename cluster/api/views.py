@@ -23,41 +23,42 @@ from cluster.core.node import NodeInfo
 from cluster.models import LeaveRun
 from cluster.services import leave_progress, leaving, reachability
 from cluster.services.errors import ClusterConflict
+from rs3gw.common.api_operations import operation
 
 
 class NodesView(APIView):
-    @extend_schema(operation_id="cluster_nodes_list", responses=NodesSerializer)
+    @operation("cluster_nodes_list", answer=NodesSerializer)
     def get(self, request: Request) -> Response:
         """Return the nodes that have not left, as the answering node knows them."""
         return Response({"nodes": NodeSerializer(selectors.members(), many=True).data})
 
 
 class MatrixView(APIView):
-    @extend_schema(operation_id="cluster_matrix_retrieve", responses=MatrixSerializer)
-    def get(self, request: Request) -> Response:
+    @operation("cluster_matrix_retrieve", answer=MatrixSerializer)
+    def get(self, request: Request) -> object:
         """Return which nodes hear and reach each other, as reported to the answering node."""
         names, rows = reachability.matrix()
         one_way = [list(pair) for pair in reachability.asymmetric(rows)]
         found = {"nodes": names, "views": rows, "one_way": one_way}
-        return Response(MatrixSerializer(found).data)
+        return found
 
 
 class NodeView(APIView):
-    @extend_schema(operation_id="cluster_nodes_retrieve", responses=NodeDetailSerializer)
-    def get(self, request: Request, node_id: str) -> Response:
+    @operation("cluster_nodes_retrieve", answer=NodeDetailSerializer)
+    def get(self, request: Request, node_id: str) -> object:
         """Return a node and the latest changes of its state."""
         node = _find(node_id)
         told = ("commit", "is_stopping", "protocol", "shown_state", "waits_because")
         values: dict[str, object] = {**asdict(node), **{n: getattr(node, n) for n in told}}
         values["transitions"] = selectors.transitions(node_id)
-        return Response(NodeDetailSerializer(values).data)
+        return values
 
 
 class NodeLeaveView(APIView):
-    @extend_schema(operation_id="cluster_nodes_leave_retrieve", responses=LeaveRunSerializer)
-    def get(self, request: Request, node_id: str) -> Response:
+    @operation("cluster_nodes_leave_retrieve", answer=LeaveRunSerializer)
+    def get(self, request: Request, node_id: str) -> object:
         """Return the progress of the answering node's latest leave."""
-        return Response(LeaveRunSerializer(_own_run(node_id)).data)
+        return _own_run(node_id)
 
     @extend_schema(
         operation_id="cluster_nodes_leave",
@@ -77,14 +78,14 @@ class NodeLeaveView(APIView):
         told = [peer.node_id for peer in selectors.routable() if not peer.is_self]
         return Response(LeftSerializer({"node_id": node_id, "told": told}).data)
 
-    @extend_schema(operation_id="cluster_nodes_leave_cancel", responses=LeaveRunSerializer)
-    def delete(self, request: Request, node_id: str) -> Response:
+    @operation("cluster_nodes_leave_cancel", answer=LeaveRunSerializer)
+    def delete(self, request: Request, node_id: str) -> object:
         """Cancel the answering node's leave, unless it has left already."""
         run = _own_run(node_id)
         if not leaving.cancel_leave():
             raise ClusterConflict("This node is not leaving.")
         run.refresh_from_db()
-        return Response(LeaveRunSerializer(run).data)
+        return run
 
 
 def _own_run(node_id: str) -> LeaveRun:

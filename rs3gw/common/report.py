@@ -5,17 +5,20 @@ import json
 import sys
 from collections.abc import Iterable, Sequence
 from pathlib import Path
+from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.typed_text import text_of
 
+AUTHOR = "command line"
 SECRET_BYTES_MAX = 4096
 
 
 def add_json(parser: argparse.ArgumentParser) -> None:
     """Let a command, or one of its actions, answer to programs."""
-    parser.add_argument("--json", action="store_true", help="for programs")
+    parser.add_argument("--json", action="store_true", help="print JSON")
 
 
 def secret_in(name: str) -> str:
@@ -35,7 +38,13 @@ def secret_in(name: str) -> str:
 
 
 class ReportCommand(BaseCommand):
-    """A command that tells something."""
+    """A command that prints tables or JSON, and expected errors without a traceback."""
+
+    def execute(self, *args: Any, **options: Any) -> Any:
+        try:
+            return super().execute(*args, **options)
+        except Rs3gwError as error:
+            raise CommandError(error.message) from None
 
     def write_json(self, value: object) -> None:
         """Print a value for programs; times and other values without a form in JSON as text."""

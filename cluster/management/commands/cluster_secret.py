@@ -6,10 +6,7 @@ import sys
 from dataclasses import asdict
 from typing import Any
 
-from django.core.management.base import CommandError
-
 from cluster.services import secret_rotation
-from cluster.services.errors import ClusterConflict
 from cluster.services.secret_rotation import MemberUse, Progress
 from rs3gw.common.report import ReportCommand, add_json
 
@@ -29,21 +26,14 @@ class Command(ReportCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         action = options["action"]
-        try:
-            if action == "rotate":
-                made = secret_rotation.rotate(author=AUTHOR)
-                self.stdout.write(
-                    f"Created the secret {made.name}. The members are changing to it."
-                )
-            elif action == "export":
-                self.stdout.write(json.dumps(secret_rotation.export()))
-            else:
-                progress = secret_rotation.take(sys.stdin.read()) if action == "take" else None
-                self._show(
-                    progress or secret_rotation.progress(), is_json=options.get("json", False)
-                )
-        except ClusterConflict as error:
-            raise CommandError(error.message) from None
+        if action == "rotate":
+            made = secret_rotation.rotate(author=AUTHOR)
+            self.stdout.write(f"Created the secret {made.name}. The members are changing to it.")
+        elif action == "export":
+            self.stdout.write(json.dumps(secret_rotation.export()))
+        else:
+            progress = secret_rotation.take(sys.stdin.read()) if action == "take" else None
+            self._show(progress or secret_rotation.progress(), is_json=options.get("json", False))
 
     def _show(self, progress: Progress, *, is_json: bool) -> None:
         if is_json:

@@ -4,13 +4,13 @@ import argparse
 from typing import Any
 
 from django.conf import settings
-from django.core.management.base import BaseCommand, CommandError
+from django.core.management.base import CommandError
 
 from cluster.services import joining, token_join
-from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.report import ReportCommand
 
 
-class Command(BaseCommand):
+class Command(ReportCommand):
     help = (
         "Let this node join a cluster: a new one with a join token, before its first start; one "
         "that was a member, without."
@@ -29,20 +29,17 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         token = options["token"] or settings.RS3GW_JOIN_TOKEN
-        try:
-            if options["token"] or (token and not settings.RS3GW_CLUSTER_SECRET):
-                seeds = options["seed"] or settings.RS3GW_CLUSTER_SEED_NODES
-                token_join.enter(token, seeds, report=self._say)
-                self._say("Start the node now: rs3gw serve --init, and rs3gw worker.")
-                return
-            if settings.RS3GW_CLUSTER_ENABLED and not settings.RS3GW_CLUSTER_SECRET:
-                raise CommandError(
-                    "This node has no cluster secret. Give it --token and --seed; a member makes a "
-                    "token with `rs3gw join_token create`."
-                )
-            node = joining.join()
-        except Rs3gwError as error:
-            raise CommandError(error.message) from None
+        if options["token"] or (token and not settings.RS3GW_CLUSTER_SECRET):
+            seeds = options["seed"] or settings.RS3GW_CLUSTER_SEED_NODES
+            token_join.enter(token, seeds, report=self._say)
+            self._say("Start the node now: rs3gw serve --init, and rs3gw worker.")
+            return
+        if settings.RS3GW_CLUSTER_ENABLED and not settings.RS3GW_CLUSTER_SECRET:
+            raise CommandError(
+                "This node has no cluster secret. Give it --token and --seed; a member makes a "
+                "token with `rs3gw join_token create`."
+            )
+        node = joining.join()
         self.stdout.write(
             f"{node.node_id} is {node.state}; The worker connects it to the other nodes."
         )

@@ -7,7 +7,6 @@ from django.core.management.base import CommandError
 
 from cluster.models import JoinToken
 from cluster.services import tokens
-from cluster.services.errors import ClusterConflict
 from rs3gw.common.env import parse_duration
 from rs3gw.common.report import ReportCommand, add_json
 
@@ -38,17 +37,14 @@ class Command(ReportCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         action = options["action"]
-        try:
-            if action == "create":
-                self._create(options)
-            elif action == "list":
-                self._list(is_json=options["json"])
-            else:
-                row = STEPS[action](options["token_id"], author=AUTHOR)
-                whose = f" of {row.node_id}" if row.node_id else ""
-                self.stdout.write(f"The token {row.token_id}{whose} is {row.state}.")
-        except ClusterConflict as error:
-            raise CommandError(error.message) from None
+        if action == "create":
+            self._create(options)
+        elif action == "list":
+            self._list(is_json=options["json"])
+        else:
+            row = STEPS[action](options["token_id"], author=AUTHOR)
+            whose = f" of {row.node_id}" if row.node_id else ""
+            self.stdout.write(f"The token {row.token_id}{whose} is {row.state}.")
 
     def _create(self, options: dict[str, Any]) -> None:
         seconds = parse_duration(options["expires"])

@@ -3,18 +3,18 @@
 import argparse
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError
+from django.core.management.base import CommandError
 
 from cluster.models import LeaveRun, LeaveState
 from cluster.services import leaving
-from cluster.services.errors import ClusterConflict
 from rs3gw.common import clock, identity
+from rs3gw.common.report import ReportCommand
 
 POLL_SECONDS = 0.5
 WORKER_SECONDS = 10.0
 
 
-class Command(BaseCommand):
+class Command(ReportCommand):
     help = "Remove this node from its cluster. A node that you only stop stays a member."
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
@@ -23,17 +23,14 @@ class Command(BaseCommand):
         choice.add_argument("--cancel", action="store_true", help="cancel a leave")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        try:
-            if options["cancel"]:
-                self._cancel()
-                return
-            run = leaving.request_leave("rs3gw leave")
-            if options["no_wait"]:
-                self.stdout.write("The worker is taking this node out. See rs3gw cluster_status.")
-                return
-            self._wait(run)
-        except ClusterConflict as error:
-            raise CommandError(error.message) from None
+        if options["cancel"]:
+            self._cancel()
+            return
+        run = leaving.request_leave("rs3gw leave")
+        if options["no_wait"]:
+            self.stdout.write("The worker is taking this node out. See rs3gw cluster_status.")
+            return
+        self._wait(run)
         names = ", ".join(sorted(run.told)) or "none, there is no other node"
         self.stdout.write(f"{identity.load().node_id} has left. Informed nodes: {names}.")
 

@@ -7,19 +7,16 @@ from django.core.management.base import CommandError
 
 from replication.core.jobs import Order
 from replication.jobs import steering, turns
-from replication.log.errors import ControlError
-from replication.management.commands.jobs import AUTHOR, follow, told
+from replication.management.commands.jobs import follow, told
 from replication.models import Comparison, CopyKind, JobState
 from replication.repair.anti_entropy import comparisons
 from rs3gw.common import clock
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json
 
 COLUMNS = ("PEER", "OUTCOME", "BUCKETS", "DIFFER", "IN FLIGHT", "REPAIRED", "CAUSES")
 
 
 class Command(ReportCommand):
-    """`rs3gw compare [--peer NAME | --region NAME] [--bucket NAME] [--repair] [--json]`."""
-
     help = (
         "Compare this node's index with that of one other node, or of all that are alive; with "
         "--region, compare what rules send to another region with its copy there. "
@@ -41,15 +38,12 @@ class Command(ReportCommand):
         if options["region"]:
             self._with_region(options)
             return
-        try:
-            made = comparisons.start(
-                peer=options["peer"],
-                bucket=options["bucket"],
-                is_dry_run=not options["repair"],
-                author=AUTHOR,
-            )
-        except ControlError as error:
-            raise CommandError(error.message) from None
+        made = comparisons.start(
+            peer=options["peer"],
+            bucket=options["bucket"],
+            is_dry_run=not options["repair"],
+            author=AUTHOR,
+        )
         for job in made:
             turns.work_on(job)
             # The worker may have been faster.
@@ -71,10 +65,7 @@ class Command(ReportCommand):
             bucket=options["bucket"],
             is_dry_run=not options["repair"],
         )
-        try:
-            job = steering.start(order, "rs3gw compare", author=AUTHOR)
-        except ControlError as error:
-            raise CommandError(error.message) from None
+        job = steering.start(order, "rs3gw compare", author=AUTHOR)
         follow(job)
         if options["json"]:
             self.write_json(told(job))

@@ -7,23 +7,18 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from replication.regions import conflicts
-from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json
 from rs3gw.storage.models import ConflictRecord, ConflictState
 from rs3gw.storage.selectors import get_bucket
 
-AUTHOR = "command line"
 COLUMNS = ("CONFLICT", "STATE", "STRATEGY", "WRITTEN", "BUCKET", "KEY")
 VALUE_COLUMNS = ("WRITE", "SHOWN", "WRITTEN", "NODE", "REGION", "BYTES", "ETAG")
 
 
 class Command(ReportCommand):
-    """`manage.py conflicts list|show|resolve`."""
-
     help = "List concurrent writes of one key, show what differs, and decide which one stays."
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        """Add the three commands."""
         commands = parser.add_subparsers(dest="command", required=True)
         found = commands.add_parser("list", help="conflicts, the newest first")
         found.add_argument("--bucket", default="", help="only of this bucket")
@@ -43,12 +38,8 @@ class Command(ReportCommand):
             add_json(command)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Carry one command out."""
         run = {"list": self._list, "show": self._show, "resolve": self._resolve}
-        try:
-            run[options["command"]](options)
-        except Rs3gwError as error:
-            raise CommandError(error.message) from None
+        run[options["command"]](options)
 
     def _list(self, options: dict[str, Any]) -> None:
         found = ConflictRecord.objects.filter(key__startswith=options["prefix"])

@@ -6,14 +6,12 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from replication.jobs import steering
-from replication.management.commands.jobs import AUTHOR
 from replication.models import Addressing, CopyJob, CopyKind
 from replication.regions.core.imports import Options
 from replication.regions.importing import imports
 from replication.regions.region_writes import S3Options, save_s3_region
 from rs3gw.common import clock
-from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.report import ReportCommand, add_json, secret_in
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json, secret_in
 from rs3gw.common.units import format_bytes, format_duration, format_rate, parse_size
 
 COLUMNS = ("BUCKET", "FROM", "STATE", "PHASE", "DONE", "RATE", "LEFT", "DIFFER", "PROBLEM")
@@ -27,8 +25,6 @@ POLL_SECONDS = 1.0
 
 
 class Command(ReportCommand):
-    """`rs3gw import_bucket start | status | finish | pause | resume | cancel`."""
-
     help = (
         "Copy a bucket from any S3 server to this region. An object that has not arrived is "
         "fetched when a client asks for it, so clients can move at any time; `finish` copies the "
@@ -68,16 +64,13 @@ class Command(ReportCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         action = options["action"]
-        try:
-            if action == "start":
-                self._start(options)
-            elif action in STEPS:
-                job = imports.find(options["bucket"])
-                STEPS[action](job, author=AUTHOR)
-                if options["wait"]:
-                    _wait(job)
-        except Rs3gwError as error:
-            raise CommandError(error.message) from None
+        if action == "start":
+            self._start(options)
+        elif action in STEPS:
+            job = imports.find(options["bucket"])
+            STEPS[action](job, author=AUTHOR)
+            if options["wait"]:
+                _wait(job)
         found = CopyJob.objects.filter(kind=CopyKind.IMPORT)
         if options["bucket"]:
             found = found.filter(bucket=options["bucket"])

@@ -8,11 +8,9 @@ from django.core.management.base import CommandError
 from replication.jobs import steering
 from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob, Job, JobState
 from rs3gw.common import clock
-from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json
 from rs3gw.common.units import format_bytes, format_duration
 
-AUTHOR = "command line"
 COLUMNS = ("JOB", "STATE", "DONE", "LEFT", "SENT", "DIFFER", "UNSETTLED", "PROBLEM")
 STEPS = {"pause": steering.pause, "resume": steering.resume, "cancel": steering.cancel}
 STALL_SECONDS = 120.0
@@ -26,8 +24,6 @@ SHOWN = (
 
 
 class Command(ReportCommand):
-    """`rs3gw jobs [--pause NAME | --resume NAME | --cancel NAME] [--json]`."""
-
     help = (
         "Show the jobs that copy and compare buckets between regions, and the open jobs of this "
         "node; pause, resume or cancel one."
@@ -48,10 +44,7 @@ class Command(ReportCommand):
                     raise CommandError(
                         f"There is no job {options[step]!r}; `rs3gw jobs` lists them."
                     )
-                try:
-                    change(job, author=AUTHOR)
-                except Rs3gwError as error:
-                    raise CommandError(error.message) from None
+                change(job, author=AUTHOR)
         if options["json"]:
             self.write_json([told(job) for job in found.values()])
         else:

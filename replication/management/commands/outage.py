@@ -4,9 +4,6 @@ import argparse
 from dataclasses import asdict
 from typing import Any
 
-from django.core.management.base import CommandError
-
-from replication.log.errors import ControlError
 from replication.regions.core.outage import Outage, RegionOutage
 from replication.regions.insight.outage import simulate
 from rs3gw.common.report import ReportCommand, add_json
@@ -14,27 +11,20 @@ from rs3gw.common.units import format_bytes, format_duration
 
 
 class Command(ReportCommand):
-    """`manage.py outage [--node NAME ...] [--region NAME ...] [--minutes 60] [--json]`."""
-
     help = "Tell what it would mean that members or remote regions are gone. Nothing is changed."
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        """Add the options."""
         parser.add_argument("--node", action="append", default=[], help="a member that is gone")
         parser.add_argument("--region", action="append", default=[], help="a region that is gone")
         parser.add_argument("--minutes", type=float, default=60.0, help="how long regions are gone")
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Print the answer."""
-        try:
-            found = simulate(
-                nodes=options["node"],
-                regions=options["region"],
-                lasts_seconds=options["minutes"] * 60,
-            )
-        except ControlError as error:
-            raise CommandError(error.message) from None
+        found = simulate(
+            nodes=options["node"],
+            regions=options["region"],
+            lasts_seconds=options["minutes"] * 60,
+        )
         if options["json"]:
             self.write_json(asdict(found))
             return

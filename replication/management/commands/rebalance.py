@@ -7,7 +7,6 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from replication.log.core.body_placement import Plan
-from replication.log.errors import ControlError
 from replication.log.placement import current
 from replication.models import JobKind
 from replication.repair.healing import report, worker
@@ -17,8 +16,6 @@ from rs3gw.common.units import format_bytes
 
 
 class Command(ReportCommand):
-    """`rs3gw rebalance [--dry-run] [--leaving NODE | --weight NODE=W] [--json]`."""
-
     help = (
         "Start a job that moves large objects to the nodes where they belong. With --dry-run, only "
         "show what each node holds and what would move."
@@ -35,12 +32,9 @@ class Command(ReportCommand):
         is_thought = bool(options["leaving"] or options["weight"])
         if is_thought and not options["dry_run"]:
             raise CommandError("--leaving and --weight are for --dry-run: nothing is changed here.")
-        try:
-            found = report.preview(_plan(options))
-            if not options["dry_run"]:
-                worker.start_walk(JobKind.AUDIT, "rs3gw rebalance", current())
-        except ControlError as error:
-            raise CommandError(error.message) from None
+        found = report.preview(_plan(options))
+        if not options["dry_run"]:
+            worker.start_walk(JobKind.AUDIT, "rs3gw rebalance", current())
         if options["json"]:
             self.write_json(asdict(found))
         else:

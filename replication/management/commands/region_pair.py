@@ -3,26 +3,18 @@
 import argparse
 from typing import Any
 
-from django.core.management.base import CommandError
-
-from replication.log.errors import ControlError
 from replication.regions import pairing
 from replication.regions.pairing import EXPIRES_SECONDS
-from rs3gw.common.report import ReportCommand, add_json, secret_in
-
-AUTHOR = "command line"
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json, secret_in
 
 
 class Command(ReportCommand):
-    """`manage.py region_pair [TOKEN] [--json]`."""
-
     help = (
         "Without a token, make one: it is shown once and pairs one region with this one. With a "
         "token that another region made, pair this region with it."
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        """Add the arguments."""
         parser.add_argument(
             "token", nargs="?", help="what the other region shows; - for the standard input"
         )
@@ -30,21 +22,17 @@ class Command(ReportCommand):
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Make a token, or use one."""
-        try:
-            if options["token"] is None:
-                seconds = options["expires_hours"] * 3600
-                token = pairing.invite_region(author=AUTHOR, expires_seconds=seconds)
-                if options["json"]:
-                    self.write_json({"token": token, "expires_seconds": seconds})
-                    return
-                self.stdout.write(token)
-                self.stderr.write("Give it to `rs3gw region_pair` in the other region.")
+        if options["token"] is None:
+            seconds = options["expires_hours"] * 3600
+            token = pairing.invite_region(author=AUTHOR, expires_seconds=seconds)
+            if options["json"]:
+                self.write_json({"token": token, "expires_seconds": seconds})
                 return
-            given = options["token"]
-            region = pairing.join_region(secret_in(given) if given == "-" else given, author=AUTHOR)
-        except ControlError as error:
-            raise CommandError(error.message) from None
+            self.stdout.write(token)
+            self.stderr.write("Give it to `rs3gw region_pair` in the other region.")
+            return
+        given = options["token"]
+        region = pairing.join_region(secret_in(given) if given == "-" else given, author=AUTHOR)
         if options["json"]:
             self.write_json({"region": region.name, "endpoints": region.endpoints})
             return

@@ -8,26 +8,20 @@ from django.core.management.base import CommandError
 from replication.models import ReplicationRegion
 from replication.regions.connecting import run_region_test, verdict_of
 from replication.regions.core.region_checks import Verdict
-from rs3gw.common.report import ReportCommand, add_json
-
-AUTHOR = "command line"
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json
 
 
 class Command(ReportCommand):
-    """`manage.py region_test NAME [--json]`."""
-
     help = (
         "Use a region as replication does, with small objects that are removed again. "
         "Ends with status 1 when something that replication needs does not work."
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        """Add the options."""
         parser.add_argument("name", help="the region's name")
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Test the region from this node and print each check."""
         region = ReplicationRegion.objects.filter(name=options["name"]).first()
         if region is None:
             known = ", ".join(ReplicationRegion.objects.values_list("name", flat=True)) or "none"

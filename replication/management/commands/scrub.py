@@ -8,7 +8,6 @@ from django.forms.models import model_to_dict
 
 from replication.jobs import steering
 from replication.jobs.turns import Turn
-from replication.log.errors import ControlError
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair import index_repair
 from replication.repair.healing import scrub, worker
@@ -29,8 +28,6 @@ SHOWN = [
 
 
 class Command(ReportCommand):
-    """`rs3gw scrub [--now] [--json]`, or `--give-up-entries`."""
-
     help = (
         "Have the worker check all objects of this node for damage; with --now, check them here "
         "without pauses, and wait for the end."
@@ -54,13 +51,10 @@ class Command(ReportCommand):
             else:
                 self.stdout.write(f"{removed} damaged index entries were removed")
             return
-        try:
-            known = HealingJob.objects.filter(kind=JobKind.SCRUB, state__in=OPEN_STATES).first()
-            job = known or worker.start_scrub("rs3gw scrub")
-            if job.state == JobState.PAUSED:
-                steering.resume(job, author="rs3gw scrub")
-        except ControlError as error:
-            raise CommandError(error.message) from None
+        known = HealingJob.objects.filter(kind=JobKind.SCRUB, state__in=OPEN_STATES).first()
+        job = known or worker.start_scrub("rs3gw scrub")
+        if job.state == JobState.PAUSED:
+            steering.resume(job, author="rs3gw scrub")
         if options["now"]:
             _finish(job)
         job.refresh_from_db()

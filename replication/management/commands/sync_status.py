@@ -9,19 +9,15 @@ from rs3gw.common.report import ReportCommand, add_json
 
 
 class Command(ReportCommand):
-    """`manage.py sync_status [--json]`."""
-
     help = (
         "Say of each node and region that this node sends to whether it is in sync, and what "
         "speaks against it. Ends with status 1 when one is not."
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        """Add the options."""
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Print one line for each destination, and the reasons."""
         links = canaries.links()
         if options["json"]:
             self.write_json([asdict(link) for link in links])

@@ -4,34 +4,24 @@ import argparse
 from collections.abc import Mapping
 from typing import Any
 
-from django.core.management.base import CommandError
-
 from replication.regions.tracing import Question, trace
 from rs3gw.common.report import ReportCommand, add_json
-from rs3gw.storage.errors import NoSuchBucket
 
 
 class Command(ReportCommand):
-    """`manage.py trace BUCKET KEY [--version-id ID] [--json]`."""
-
     help = "Ask every member and every region that a key goes to what they have of it."
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        """Add the options."""
         parser.add_argument("bucket")
         parser.add_argument("key")
         parser.add_argument("--version-id", help="this version, not the newest")
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Print the verdict and what it rests on."""
         question = Question(
             bucket=options["bucket"], key=options["key"], version_id=options["version_id"]
         )
-        try:
-            found = trace(question)
-        except NoSuchBucket as error:
-            raise CommandError(error.message) from None
+        found = trace(question)
         if options["json"]:
             self.write_json(found)
             return

@@ -17,12 +17,9 @@ from rs3gw.common.units import format_bytes, format_duration
 
 
 class Command(ReportCommand):
-    """`manage.py what_if BUCKET REGION [--filter JSON] [--limit BYTES] [--json]`."""
-
     help = "Count what a rule from a bucket to a region would send. Nothing is saved or sent."
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        """Add the arguments."""
         parser.add_argument("bucket")
         parser.add_argument("region")
         parser.add_argument("--filter", default="{}", help='such as {"prefix": "logs/"}')
@@ -30,7 +27,6 @@ class Command(ReportCommand):
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Print the counts and samples."""
         if not ReplicationRegion.objects.filter(name=options["region"]).exists():
             names = ", ".join(ReplicationRegion.objects.values_list("name", flat=True))
             raise CommandError(f"There is no region {options['region']}. Known are: {names or '-'}")

@@ -16,7 +16,9 @@ from replication.log import bodies
 from replication.log.api.viewsets import ModelSerializer, NewestFirst, ReadOnlyViewSet, Serializer
 from replication.log.errors import ControlError
 from replication.regions import conflicts
-from replication.regions.conflicts import MANY_MAX
+from replication.regions.conflicts import MANY_MAX, Texts
+from replication.regions.core.conflict_choices import Line
+from rs3gw.common.api_operations import Data, operation, serializer_of
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ConflictRecord, ConflictValue
 
@@ -113,19 +115,17 @@ class SettledSerializer(Serializer):
     has_more = serializers.BooleanField(help_text="Others wait, beyond the limit.")
 
 
-class LineSerializer(Serializer):
-    """A line of one of two texts, or of both."""
-
-    kind = serializers.CharField(help_text="same, old, new; gap for equal lines left out.")
-    text = serializers.CharField(help_text="The line; of a gap how many there are.")
-
-
-class DifferenceSerializer(Serializer):
-    """How two writes differ."""
-
-    lines = LineSerializer(many=True)
-    problem = serializers.CharField(help_text="Why there is nothing to compare; may be empty.")
-    is_cut = serializers.BooleanField(help_text="There are more lines.")
+LineSerializer = serializer_of(
+    Line,
+    kind="same, old, new; gap for equal lines left out.",
+    text="The line; of a gap how many there are.",
+)
+DifferenceSerializer = serializer_of(
+    Texts,
+    "Difference",
+    problem="Why there is nothing to compare; may be empty.",
+    is_cut="There are more lines.",
+)
 
 
 class ConflictViewSet(ReadOnlyViewSet):
@@ -155,27 +155,24 @@ class ConflictViewSet(ReadOnlyViewSet):
             record=record,
             value=conflicts.find_value(record, form.validated_data["write"]),
             others_to=form.validated_data["others_to"],
-            author=str(request.user.get_username()),
+            author=request.user.get_username(),
         )
         return Response(self.get_serializer(self.get_object()).data)
 
-    @extend_schema(request=SettleManySerializer, responses=SettledSerializer)
+    @operation(body=SettleManySerializer, answer=SettledSerializer)
     @action(detail=False, methods=["post"], url_path="settle")
-    def settle(self, request: Request) -> Response:
+    def settle(self, request: Request, data: Data) -> Response:
         """Settle the conflicts of a bucket that wait for a person, up to a limit."""
-        form = SettleManySerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        asked = dict(form.validated_data)
-        bucket = selectors.get_bucket(asked.pop("bucket"))
+        bucket = selectors.get_bucket(data.pop("bucket"))
         others = conflicts.Others(
-            decided=asked.pop("includes_decided"), kept=asked.pop("keeps_others")
+            decided=data.pop("includes_decided"), kept=data.pop("keeps_others")
         )
-        count = conflicts.conflicts_in(bucket, asked["prefix"], others).count()
-        if asked.pop("is_dry_run"):
-            has_more = count > asked["limit"]
+        count = conflicts.conflicts_in(bucket, data["prefix"], others).count()
+        if data.pop("is_dry_run"):
+            has_more = count > data["limit"]
             return Response({"count": count, "done": 0, "failed": [], "has_more": has_more})
         found = conflicts.settle_many(
-            bucket=bucket, **asked, others=others, author=str(request.user.get_username())
+            bucket=bucket, **data, others=others, author=request.user.get_username()
         )
         failed = [{"key": key, "reason": reason} for key, reason in found.failed]
         told = {"done": found.done, "failed": failed, "has_more": found.has_more}
@@ -185,7 +182,7 @@ class ConflictViewSet(ReadOnlyViewSet):
     @action(detail=True, methods=["post"])
     def undo(self, request: Request, identity: str) -> Response:
         """Bring back what readers saw before a person decided, if nobody wrote the key since."""
-        author = str(request.user.get_username())
+        author = request.user.get_username()
         conflicts.undo_decision(record=self.get_object(), author=author)
         return Response(self.get_serializer(self.get_object()).data)
 

@@ -78,7 +78,7 @@ class ImportViewSet(mixins.CreateModelMixin, JobViewSet):
             bucket=wanted["bucket"],
             region=wanted["region"],
             options=Options(**{name: wanted[name] for name in _OPTIONS}),
-            author=str(request.user.get_username()),
+            author=request.user.get_username(),
         )
         return Response(self.get_serializer(job).data, status=status.HTTP_201_CREATED)
 

@@ -1,95 +1,47 @@
 """Questions before something happens: what a rule would do, what an outage would mean."""
 
 from dataclasses import asdict, replace
-from typing import TYPE_CHECKING, Any
 
-from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
-from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.core.filters import ReplicationFilter
+from replication.log.core.body_placement import Load
 from replication.regions.api.rules import RuleSerializer
+from replication.regions.core.canaries import Evidence
+from replication.regions.core.outage import Outage
+from replication.regions.core.preview import Leaving
+from replication.regions.core.topology import Place
 from replication.regions.insight import canaries, outage, topology
-from replication.regions.insight.draft import look_at
+from replication.regions.insight.draft import Calls, S3Call, look_at
+from replication.regions.insight.outage import Answer
+from replication.regions.insight.preview import Preview, Trial
 from replication.regions.region_writes import rule_of
 from rs3gw.common import clock, hlc
+from rs3gw.common.api_operations import Data, Serializer, operation, serializer_of
 
-if TYPE_CHECKING:
-    Serializer = serializers.Serializer[Any]
-else:
-    Serializer = serializers.Serializer
-
-
-class SampleSerializer(Serializer):
-    """An object that was looked at."""
-
-    key = serializers.CharField()
-    size_bytes = serializers.IntegerField()
-    reason = serializers.CharField()
-
-
-class LeavingSerializer(Serializer):
-    """What a saved rule has copied, and the rule as it is asked about would leave there."""
-
-    objects = serializers.IntegerField()
-    size_bytes = serializers.IntegerField()
-    sample = serializers.ListField(child=serializers.CharField(), help_text="Some of their keys.")
-    is_complete = serializers.BooleanField(help_text="Whether all objects were looked at.")
+LeavingSerializer = serializer_of(
+    Leaving, sample="Some of their keys.", is_complete="Whether all objects were looked at."
+)
+RulePreviewSerializer = serializer_of(
+    Preview,
+    "RulePreview",
+    is_complete="Whether all objects were looked at.",
+    overlaps="Objects that another rule decides about.",
+    wire_bytes="After compression, measured on samples.",
+    leaving="Copies that the saved rule of this name made and this one is not about.",
+)
+TrialSerializer = serializer_of(Trial, is_there="Whether the bucket holds it now.")
+S3CallSerializer = serializer_of(S3Call, unsaid="Options for which S3 has no words.")
+CallsSerializer = serializer_of(
+    Calls,
+    mirror="For the other region: brings back what is written there.",
+    no_mirror="Why there is no way back.",
+)
 
 
-class RulePreviewSerializer(Serializer):
-    """What a rule would do with what its bucket holds now."""
-
-    is_complete = serializers.BooleanField(help_text="Whether all objects were looked at.")
-    objects = serializers.IntegerField()
-    size_bytes = serializers.IntegerField()
-    left_out = serializers.IntegerField()
-    overlaps = serializers.DictField(
-        child=serializers.IntegerField(), help_text="Objects that another rule decides about."
-    )
-    matched = SampleSerializer(many=True)
-    unmatched = SampleSerializer(many=True)
-    wire_bytes = serializers.IntegerField(help_text="After compression, measured on samples.")
-    seconds_left = serializers.FloatField(allow_null=True)
-    leaving = LeavingSerializer(
-        help_text="Copies that the saved rule of this name made and this one is not about."
-    )
-    free_bytes = serializers.IntegerField(allow_null=True)
-    warnings = serializers.ListField(child=serializers.CharField())
-
-
-class TrialSerializer(Serializer):
-    """What the rule would do with one key."""
-
-    key = serializers.CharField()
-    is_sent = serializers.BooleanField()
-    reason = serializers.CharField(allow_blank=True)
-    is_there = serializers.BooleanField(help_text="Whether the bucket holds it now.")
-
-
-class S3CallSerializer(Serializer):
-    """The rule as a call of S3, with all rules of its bucket."""
-
-    text = serializers.CharField()
-    unsaid = serializers.ListField(
-        child=serializers.CharField(), help_text="Options for which S3 has no words."
-    )
-
-
-class CallsSerializer(Serializer):
-    """The rule as commands of a shell."""
-
-    rest = serializers.CharField()
-    s3 = S3CallSerializer(allow_null=True)
-    mirror = serializers.CharField(
-        allow_blank=True, help_text="For the other region: brings back what is written there."
-    )
-    no_mirror = serializers.CharField(allow_blank=True, help_text="Why there is no way back.")
-
-
-class DraftSerializer(RulePreviewSerializer):
+class DraftSerializer(RulePreviewSerializer):  # type: ignore[valid-type,misc]
     """What is to be known of a rule before it is saved."""
 
     words = serializers.CharField(
@@ -119,70 +71,34 @@ class PreviewedRuleSerializer(RuleSerializer):
 
 
 class RulePreviewView(APIView):
-    """What a rule would do, before it is saved."""
-
-    @extend_schema(
-        operation_id="rules_preview",
-        request=PreviewedRuleSerializer,
-        responses=DraftSerializer,
-    )
-    def post(self, request: Request) -> Response:
+    @operation("rules_preview", body=PreviewedRuleSerializer, answer=DraftSerializer)
+    def post(self, request: Request, data: Data) -> object:
         """Count what the rule would send, and show samples with the reason; nothing is saved."""
-        form = PreviewedRuleSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        asked = dict(form.validated_data)
-        key, tags = asked.pop("try_key", ""), asked.pop("try_tags", {})
-        asked.pop("left", None)
-        has_existing = asked.pop("copies_existing", None)
-        wanted = ReplicationFilter.from_json(asked.pop("filter", {}))
-        rule = rule_of(**{"name": "", **asked, "filter": wanted})
+        key, tags = data.pop("try_key", ""), data.pop("try_tags", {})
+        data.pop("left", None)
+        has_existing = data.pop("copies_existing", None)
+        wanted = ReplicationFilter.from_json(data.pop("filter", {}))
+        rule = rule_of(**{"name": "", **data, "filter": wanted})
         if has_existing is False:
             rule = replace(rule, since_hlc=hlc.pack(clock.now_ms()))
         found = look_at(rule, key=key, tags=tags)
         told = {name: getattr(found, name) for name in ("words", "notes", "tried", "calls")}
-        return Response(DraftSerializer({**asdict(found.preview), **told}).data)
+        return {**asdict(found.preview), **told}
 
 
-class NodeLoadSerializer(Serializer):
-    """Bodies and their bytes."""
-
-    bodies = serializers.IntegerField()
-    size_bytes = serializers.IntegerField()
-
-
-class NodeOutageSerializer(Serializer):
-    """What it would mean that members of this region are gone."""
-
-    nodes = serializers.ListField(child=serializers.CharField())
-    has_majority = serializers.BooleanField()
-    refusing = serializers.ListField(
-        child=serializers.CharField(), help_text="Buckets that refuse writes."
-    )
-    degrading = serializers.ListField(
-        child=serializers.CharField(), help_text="Buckets that refuse writes for a while."
-    )
-    single = NodeLoadSerializer(help_text="Objects with one copy left.")
-    unreadable = NodeLoadSerializer(help_text="Objects without a copy, until a member comes back.")
-    only_there = serializers.DictField(
-        child=serializers.IntegerField(), help_text="Changes that no other member has, by member."
-    )
-
-
-class RegionOutageSerializer(Serializer):
-    """What it would mean that a remote region cannot be reached for a while."""
-
-    destination = serializers.CharField()
-    missing_seconds = serializers.FloatField()
-    missing_bytes = serializers.IntegerField()
-    catch_up_seconds = serializers.FloatField(allow_null=True)
-
-
-class OutageAnswerSerializer(Serializer):
-    """What an outage would mean."""
-
-    region = NodeOutageSerializer()
-    weakest = NodeOutageSerializer(many=True, help_text="The same for each single member.")
-    regions = RegionOutageSerializer(many=True)
+NodeLoadSerializer = serializer_of(Load, "NodeLoad")
+NodeOutageSerializer = serializer_of(
+    Outage,
+    "NodeOutage",
+    refusing="Buckets that refuse writes.",
+    degrading="Buckets that refuse writes for a while.",
+    single="Objects with one copy left.",
+    unreadable="Objects without a copy, until a member comes back.",
+    only_there="Changes that no other member has, by member.",
+)
+OutageAnswerSerializer = serializer_of(
+    Answer, "OutageAnswer", weakest="The same for each single member."
+)
 
 
 class OutageQuestionSerializer(Serializer):
@@ -198,16 +114,7 @@ class OutageQuestionSerializer(Serializer):
     )
 
 
-class EvidenceSerializer(Serializer):
-    """What is known of a destination; ages in seconds."""
-
-    waiting = serializers.IntegerField()
-    waiting_seconds = serializers.FloatField()
-    parked = serializers.IntegerField()
-    compared_age_seconds = serializers.FloatField(allow_null=True)
-    is_equal = serializers.BooleanField(help_text="What the last comparison found.")
-    canary_age_seconds = serializers.FloatField(allow_null=True)
-    canary_error = serializers.CharField(allow_blank=True)
+EvidenceSerializer = serializer_of(Evidence, is_equal="What the last comparison found.")
 
 
 class LinkTruthSerializer(Serializer):
@@ -230,19 +137,13 @@ class SyncSerializer(Serializer):
 
 
 class SyncView(APIView):
-    """Whether the destinations of this node hold what was written here."""
-
-    @extend_schema(operation_id="cluster_sync", responses=SyncSerializer)
-    def get(self, request: Request) -> Response:
+    @operation("cluster_sync", answer=SyncSerializer)
+    def get(self, request: Request) -> object:
         """Say of each destination whether it is in sync, by three kinds of evidence."""
-        return Response(SyncSerializer({"links": canaries.links()}).data)
+        return {"links": canaries.links()}
 
 
-class PlaceSerializer(Serializer):
-    """A bucket of a region."""
-
-    region = serializers.CharField()
-    bucket = serializers.CharField()
+PlaceSerializer = serializer_of(Place)
 
 
 class EdgeSerializer(Serializer):
@@ -265,24 +166,14 @@ class TopologySerializer(Serializer):
 
 
 class TopologyView(APIView):
-    """The rules of all regions that this one is paired with."""
-
-    @extend_schema(operation_id="topology", responses=TopologySerializer)
-    def get(self, request: Request) -> Response:
+    @operation("topology", answer=TopologySerializer)
+    def get(self, request: Request) -> object:
         """Return the rules that are known, and what is missing or would go wrong."""
-        return Response(TopologySerializer(topology.overview()).data)
+        return topology.overview()
 
 
 class OutageView(APIView):
-    """The outage simulator; nothing is broken by asking."""
-
-    @extend_schema(
-        operation_id="outage_simulate",
-        request=OutageQuestionSerializer,
-        responses=OutageAnswerSerializer,
-    )
-    def post(self, request: Request) -> Response:
+    @operation("outage_simulate", body=OutageQuestionSerializer, answer=OutageAnswerSerializer)
+    def post(self, request: Request, data: Data) -> object:
         """Tell which buckets would refuse writes, which bodies would be single, what is missing."""
-        form = OutageQuestionSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        return Response(OutageAnswerSerializer(outage.simulate(**form.validated_data)).data)
+        return outage.simulate(**data)

@@ -96,7 +96,7 @@ class CopyJobViewSet(mixins.CreateModelMixin, JobViewSet):
         """Start a job, such as copying a bucket or comparing it with its copy."""
         form = OrderSerializer(data=request.data)
         form.is_valid(raise_exception=True)
-        author = str(request.user.get_username())
+        author = request.user.get_username()
         job = steering.start(Order(**form.validated_data), "asked for", author=author)
         return Response(self.get_serializer(job).data, status=status.HTTP_201_CREATED)
 

@@ -1,21 +1,13 @@
 """What leaving, returning, repairing or removing a node would do, by REST."""
 
-from typing import TYPE_CHECKING, Any
-
-from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
-from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.regions.core.node_removal import Step
 from replication.regions.insight import node_removal
 from replication.repair.api.healing import LoadSerializer
-
-if TYPE_CHECKING:
-    Serializer = serializers.Serializer[Any]
-else:
-    Serializer = serializers.Serializer
+from rs3gw.common.api_operations import Data, Serializer, operation
 
 
 class StepQuerySerializer(Serializer):
@@ -43,16 +35,8 @@ class ProspectSerializer(Serializer):
 
 
 class EffectsView(APIView):
-    """What a step would do to a node and its region. Asking changes nothing."""
-
-    @extend_schema(
-        operation_id="cluster_nodes_effects",
-        parameters=[StepQuerySerializer],
-        responses=ProspectSerializer,
-    )
-    def get(self, request: Request, node_id: str) -> Response:
+    @operation("cluster_nodes_effects", query=StepQuerySerializer, answer=ProspectSerializer)
+    def get(self, request: Request, data: Data, node_id: str) -> object:
         """Return what would happen if the node left, resumed, was filled up or was removed."""
-        query = StepQuerySerializer(data=request.query_params)
-        query.is_valid(raise_exception=True)
-        found = node_removal.prospect(node_id, Step(query.validated_data["step"]))
-        return Response(ProspectSerializer(found).data)
+        found = node_removal.prospect(node_id, Step(data["step"]))
+        return found

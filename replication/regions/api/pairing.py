@@ -1,9 +1,7 @@
 """Pairing regions by REST."""
 
-from typing import TYPE_CHECKING, Any
-
 from django.shortcuts import get_object_or_404
-from drf_spectacular.utils import extend_schema, extend_schema_field
+from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers, status
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -15,11 +13,7 @@ from replication.regions.api.regions import RegionSerializer
 from replication.regions.core.pairing import TOKEN_CHARS_MAX
 from replication.regions.core.shared_settings import HOMED, MEANINGS, Decided, Share, Standing
 from replication.regions.pairing import EXPIRES_SECONDS, EXPIRES_SECONDS_MAX
-
-if TYPE_CHECKING:
-    Serializer = serializers.Serializer[Any]
-else:
-    Serializer = serializers.Serializer
+from rs3gw.common.api_operations import Data, Serializer, operation
 
 
 class InviteSerializer(Serializer):
@@ -37,47 +31,26 @@ class PairingTokenSerializer(Serializer):
 
 
 class InviteView(APIView):
-    """Tokens by which other regions are paired with this one."""
-
-    @extend_schema(
-        operation_id="regions_invite",
-        request=InviteSerializer,
-        responses={201: PairingTokenSerializer},
-    )
-    def post(self, request: Request) -> Response:
+    @operation("regions_invite", body=InviteSerializer, answer=PairingTokenSerializer, status=201)
+    def post(self, request: Request, data: Data) -> Response:
         """Make a one-time token; enter it in the other region."""
-        form = InviteSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        token = pairing.invite_region(author=request.user.get_username(), **form.validated_data)
+        token = pairing.invite_region(author=request.user.get_username(), **data)
         return Response({"token": token}, status=status.HTTP_201_CREATED)
 
 
 class PairView(APIView):
-    """Regions that invited this one."""
-
-    @extend_schema(
-        operation_id="regions_pair",
-        request=PairingTokenSerializer,
-        responses={201: RegionSerializer},
-    )
-    def post(self, request: Request) -> Response:
+    @operation("regions_pair", body=PairingTokenSerializer, answer=RegionSerializer, status=201)
+    def post(self, request: Request, data: Data) -> object:
         """Pair this region with the one that made a token; both know each other afterwards."""
-        form = PairingTokenSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        token = form.validated_data["token"]
-        region = pairing.join_region(token, author=request.user.get_username())
-        return Response(RegionSerializer(region).data, status=status.HTTP_201_CREATED)
+        return pairing.join_region(data["token"], author=request.user.get_username())
 
 
 class KeyView(APIView):
-    """The key that two regions share."""
-
-    @extend_schema(operation_id="regions_rotate_key", request=None, responses={204: None})
-    def post(self, request: Request, name: str) -> Response:
+    @operation("regions_rotate_key", status=204)
+    def post(self, request: Request, name: str) -> None:
         """Agree on a new key with a paired region; nothing pauses meanwhile."""
         region = get_object_or_404(ReplicationRegion, name=name)
         pairing.rotate_pairing_key(region, author=request.user.get_username())
-        return Response(status=status.HTTP_204_NO_CONTENT)
 
 
 class SharesSerializer(Serializer):
@@ -117,23 +90,17 @@ class SharingSerializer(SharesSerializer):
 
 
 class SharesView(APIView):
-    """What a region shares with this one beside objects."""
-
-    @extend_schema(operation_id="regions_shares", responses=SharingSerializer)
-    def get(self, request: Request, name: str) -> Response:
+    @operation("regions_shares", answer=SharingSerializer)
+    def get(self, request: Request, name: str) -> object:
         """Return what is shared, and what becomes here of what the other region shares."""
         region = get_object_or_404(ReplicationRegion, name=name)
-        return Response(SharingSerializer(sharing.sharing_with(region.name)).data)
+        return sharing.sharing_with(region.name)
 
-    @extend_schema(
-        operation_id="regions_share", request=SharesSerializer, responses=SharingSerializer
-    )
-    def put(self, request: Request, name: str) -> Response:
+    @operation("regions_share", body=SharesSerializer, answer=SharingSerializer)
+    def put(self, request: Request, data: Data, name: str) -> Response:
         """Say what this region shares; it is shared when the other region says the same."""
         region = get_object_or_404(ReplicationRegion, name=name)
-        form = SharesSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        shares = form.validated_data["shares"]
+        shares = data["shares"]
         problem = sharing.share_with_region(region, shares, author=request.user.get_username())
         found = SharingSerializer(sharing.sharing_with(region.name)).data
         return Response({**found, "problem": problem})

@@ -1,6 +1,6 @@
 """Remote regions by REST: other rs3gw regions, and S3 endpoints of any make."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from django.shortcuts import get_object_or_404
 from drf_spectacular.utils import extend_schema, extend_schema_field, extend_schema_view
@@ -17,7 +17,7 @@ from replication.models import Addressing, RegionKind, RegionTest, ReplicationRe
 from replication.regions import connecting, pauses, region_writes
 from replication.regions.connecting import run_region_test, verdict_of
 from replication.regions.core.pairing import TOKEN_CHARS_MAX
-from replication.regions.core.region_checks import Verdict, worst
+from replication.regions.core.region_checks import Check, Verdict, worst
 from replication.regions.core.shared_settings import ENDPOINTS_MAX
 from replication.regions.region_writes import (
     PAIRING_KEY_BYTES,
@@ -25,29 +25,17 @@ from replication.regions.region_writes import (
     new_pairing_key,
     save_s3_region,
 )
+from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation, serializer_of
 from rs3gw.storage.models import EndpointCapabilities
 
 S3_FIELDS = ("signing_region", "addressing", "creates_buckets")
 KEY_FIELDS = ("access_key", "secret_key")
 COMMON_FIELDS = ("name", "label", "endpoints", "priority", "is_enabled")
 
-if TYPE_CHECKING:
-    ModelSerializer = serializers.ModelSerializer[Any]
-    Serializer = serializers.Serializer[Any]
-else:
-    ModelSerializer = serializers.ModelSerializer
-    Serializer = serializers.Serializer
 
-
-class CheckSerializer(Serializer):
-    """One thing that a connection test tried."""
-
-    name = serializers.CharField()
-    title = serializers.CharField()
-    verdict = serializers.ChoiceField(choices=[(v.value, v.value) for v in Verdict])
-    found = serializers.CharField()
-    meaning = serializers.CharField(help_text="What it means for replication.")
-    advice = serializers.CharField(help_text="What to do.")
+CheckSerializer = serializer_of(
+    Check, meaning="What it means for replication.", advice="What to do."
+)
 
 
 class RegionTestSerializer(ModelSerializer):
@@ -227,12 +215,12 @@ class RegionViewSet(NamedViewSet):
         """Remove a region that no rule leads to."""
         region_writes.delete_region(region=instance, author=self.author())
 
-    @extend_schema(request=None, responses=RegionTestSerializer)
+    @operation(answer=RegionTestSerializer)
     @action(detail=True, methods=["post"])
-    def test(self, request: Request, name: str) -> Response:
+    def test(self, request: Request, name: str) -> object:
         """Use the region as replication does, and tell what works and what does not."""
         test = run_region_test(self.get_object(), author=self.author())
-        return Response(RegionTestSerializer(test).data)
+        return test
 
 
 def _common(values: dict[str, Any]) -> dict[str, Any]:
@@ -283,8 +271,6 @@ class TrySerializer(Serializer):
 
 
 class TryRegionView(APIView):
-    """Regions that are not saved yet."""
-
     @extend_schema(
         operation_id="regions_try", request=TriedRegionSerializer, responses=TrySerializer
     )
@@ -358,17 +344,8 @@ class RemovalSerializer(Serializer):
 
 
 class RemoveRegionView(APIView):
-    """Regions that rules lead to."""
-
-    @extend_schema(
-        operation_id="regions_remove",
-        request=RemovalSerializer,
-        responses={status.HTTP_204_NO_CONTENT: None},
-    )
-    def post(self, request: Request, name: str) -> Response:
+    @operation("regions_remove", body=RemovalSerializer, status=204)
+    def post(self, request: Request, data: Data, name: str) -> None:
         """Remove a region with the rules that are named; refused while another leads there."""
         region = get_object_or_404(ReplicationRegion, name=name)
-        form = RemovalSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        connecting.remove_region(region, **form.validated_data, author=request.user.get_username())
-        return Response(status=status.HTTP_204_NO_CONTENT)
+        connecting.remove_region(region, **data, author=request.user.get_username())

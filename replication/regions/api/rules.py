@@ -20,7 +20,10 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions import region_writes, rule_history
+from replication.regions.core.rule_wording import Change
 from replication.regions.insight.rule_states import RuleState, states
+from replication.regions.rule_history import RuleRevision
+from rs3gw.common.api_operations import Data, operation, serializer_of
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -137,24 +140,10 @@ class MarkedRules(ModelViewSet):
         rule_history.refuse_stale(self.kwargs["name"], "" if mark == "*" else mark)
 
 
-class RuleChangeSerializer(Serializer):
-    """One option that a change of a rule was about."""
-
-    name = serializers.CharField()
-    before = serializers.JSONField(allow_null=True)
-    after = serializers.JSONField(allow_null=True)
-
-
-class RuleRevisionSerializer(Serializer):
-    """One state that a rule had."""
-
-    name = serializers.CharField(help_text="The same on every node.")
-    created_at = serializers.DateTimeField()
-    author = serializers.CharField(allow_blank=True)
-    is_current = serializers.BooleanField()
-    is_lost = serializers.BooleanField(help_text="A concurrent change won against it.")
-    is_deleted = serializers.BooleanField()
-    changes = RuleChangeSerializer(many=True)
+RuleChangeSerializer = serializer_of(Change, "RuleChange")
+RuleRevisionSerializer = serializer_of(
+    RuleRevision, name="The same on every node.", is_lost="A concurrent change won against it."
+)
 
 
 class RestoreSerializer(Serializer):
@@ -173,8 +162,6 @@ class RestoreSerializer(Serializer):
 
 
 class RuleRevisionsView(APIView):
-    """The states that a rule had."""
-
     queryset = BucketReplicationConfig.objects.select_related("region")
 
     @extend_schema(operation_id="rules_revisions", responses=RuleRevisionSerializer(many=True))
@@ -185,24 +172,18 @@ class RuleRevisionsView(APIView):
 
 
 class RuleRestoreView(APIView):
-    """Going back to a state that a rule had."""
-
     queryset = BucketReplicationConfig.objects.select_related("region")
 
-    @extend_schema(
-        operation_id="rules_restore", request=RestoreSerializer, responses=RuleSerializer
-    )
-    def post(self, request: Request, name: str) -> Response:
+    @operation("rules_restore", body=RestoreSerializer, answer=RuleSerializer)
+    def post(self, request: Request, data: Data, name: str) -> object:
         """Save the rule once more as it was."""
-        form = RestoreSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
         rule = rule_history.restore_rule(
             get_object_or_404(self.queryset, name=name),
-            form.validated_data["revision"],
-            left=form.validated_data.get("left"),
+            data["revision"],
+            left=data.get("left"),
             author=request.user.get_username(),
         )
-        return Response(RuleSerializer(rule).data)
+        return rule
 
 
 class RuleViewSet(MarkedRules, NamedViewSet):

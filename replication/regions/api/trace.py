@@ -1,22 +1,16 @@
 """`/api/trace/`: where one key is, and why it is not somewhere."""
 
-from typing import TYPE_CHECKING, Any
-
-from drf_spectacular.utils import extend_schema
-from rest_framework import serializers, status
+from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.regions.api.jobs import CopyJobSerializer
 from replication.regions.copying import single_object
+from replication.regions.core.trace_summary import Explained
 from replication.regions.tracing import Question, trace
+from rs3gw.common.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.storage.selectors import get_bucket
-
-if TYPE_CHECKING:
-    Serializer = serializers.Serializer[Any]
-else:
-    Serializer = serializers.Serializer
 
 
 class TraceQuerySerializer(Serializer):
@@ -71,14 +65,7 @@ class TracedMemberSerializer(TracedPlaceSerializer):
     bodies = BodyCountSerializer()
 
 
-class ExplainedRuleSerializer(Serializer):
-    """What a rule does with the version, and why."""
-
-    rule = serializers.CharField()
-    bucket = serializers.CharField()
-    region = serializers.CharField()
-    is_chosen = serializers.BooleanField()
-    reason = serializers.CharField()
+ExplainedRuleSerializer = serializer_of(Explained, "ExplainedRule")
 
 
 class TracedDestinationSerializer(Serializer):
@@ -132,16 +119,10 @@ class TraceSerializer(Serializer):
 
 
 class TraceView(APIView):
-    """One key, wherever it is."""
-
-    @extend_schema(
-        operation_id="trace", parameters=[TraceQuerySerializer], responses=TraceSerializer
-    )
-    def get(self, request: Request) -> Response:
+    @operation("trace", query=TraceQuerySerializer, answer=TraceSerializer)
+    def get(self, request: Request, data: Data) -> Response:
         """Ask every member and every region that the key goes to, now, and say what is missing."""
-        asked = TraceQuerySerializer(data=request.query_params)
-        asked.is_valid(raise_exception=True)
-        return Response(trace(Question(**asked.validated_data)))
+        return Response(trace(Question(**data)))
 
 
 class CopyOnceSerializer(Serializer):
@@ -153,20 +134,13 @@ class CopyOnceSerializer(Serializer):
 
 
 class CopyView(APIView):
-    """One object, copied because somebody asks for it."""
-
-    @extend_schema(
-        operation_id="trace_copy", request=CopyOnceSerializer, responses={202: CopyJobSerializer}
-    )
-    def post(self, request: Request) -> Response:
+    @operation("trace_copy", body=CopyOnceSerializer, answer=CopyJobSerializer, status=202)
+    def post(self, request: Request, data: Data) -> object:
         """Copy an object to a region once, whatever the rules say; answers with the job."""
-        form = CopyOnceSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        asked = form.validated_data
         job = single_object.copy_once(
-            bucket=get_bucket(asked["bucket"]),
-            key=asked["key"],
-            region=asked["region"],
-            author=str(request.user.get_username()),
+            bucket=get_bucket(data["bucket"]),
+            key=data["key"],
+            region=data["region"],
+            author=request.user.get_username(),
         )
-        return Response(CopyJobSerializer(job).data, status=status.HTTP_202_ACCEPTED)
+        return job

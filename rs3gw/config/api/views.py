@@ -1,7 +1,7 @@
 """`/api/config`: the configuration as a document, what it would change, and the change."""
 
 import json
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from drf_spectacular.types import OpenApiTypes
 from drf_spectacular.utils import extend_schema
@@ -12,16 +12,12 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
+from rs3gw.common.api_operations import Data, Serializer, operation
 from rs3gw.config import services
 from rs3gw.config.core import plan_text
 from rs3gw.config.core.plan import Action, Plan
 from rs3gw.config.yaml_text import read_yaml, write_yaml
 from rs3gw.people.access import has_right
-
-if TYPE_CHECKING:
-    _Serializer = serializers.Serializer[Any]
-else:
-    _Serializer = serializers.Serializer
 
 
 class YamlRenderer(BaseRenderer):
@@ -39,7 +35,7 @@ class YamlRenderer(BaseRenderer):
         return write_yaml(json.loads(JSONRenderer().render(data)))
 
 
-class WantedSerializer(_Serializer):
+class WantedSerializer(Serializer):
     """A configuration that is wanted."""
 
     configuration = serializers.JSONField(
@@ -61,7 +57,7 @@ class ApplySerializer(WantedSerializer):
     """A configuration that is to be made true."""
 
 
-class ChangeSerializer(_Serializer):
+class ChangeSerializer(Serializer):
     """One object that is not as the configuration says."""
 
     action = serializers.ChoiceField(choices=[(str(a), str(a)) for a in Action])
@@ -72,7 +68,7 @@ class ChangeSerializer(_Serializer):
     )
 
 
-class PlanSerializer(_Serializer):
+class PlanSerializer(Serializer):
     """What a configuration changes."""
 
     changes = ChangeSerializer(many=True)
@@ -82,8 +78,6 @@ class PlanSerializer(_Serializer):
 
 
 class ConfigView(APIView):
-    """The control plane as one document."""
-
     renderer_classes = (JSONRenderer, YamlRenderer)
 
     @extend_schema(responses=OpenApiTypes.OBJECT, operation_id="config_export")
@@ -93,30 +87,22 @@ class ConfigView(APIView):
 
 
 class PlanView(APIView):
-    """What a configuration would change."""
-
-    @extend_schema(request=WantedSerializer, responses=PlanSerializer, operation_id="config_plan")
-    def post(self, request: Request) -> Response:
+    @operation("config_plan", body=WantedSerializer, answer=PlanSerializer)
+    def post(self, request: Request, data: Data) -> Response:
         """Tell what a configuration would change; nothing is."""
-        form = WantedSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        return Response(plan_text.told(_plan(form.validated_data)))
+        return Response(plan_text.told(_plan(data)))
 
 
 class ApplyView(APIView):
-    """A configuration that becomes true."""
-
-    @extend_schema(request=ApplySerializer, responses=PlanSerializer, operation_id="config_apply")
-    def post(self, request: Request) -> Response:
+    @operation("config_apply", body=ApplySerializer, answer=PlanSerializer)
+    def post(self, request: Request, data: Data) -> Response:
         """Make this region as a configuration says, and tell what was changed."""
-        form = ApplySerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        plan = _plan(form.validated_data)
+        plan = _plan(data)
         for section, right in services.rights_for(plan).items():
             if not has_right(request, right):
                 raise PermissionDenied(f"Your role may not change {section}; nothing was changed.")
-        secrets = form.validated_data["secrets"]
-        services.apply(plan, secret_of=secrets.get, author=str(request.user.get_username()))
+        secrets = data["secrets"]
+        services.apply(plan, secret_of=secrets.get, author=request.user.get_username())
         return Response(plan_text.told(plan))
 
 

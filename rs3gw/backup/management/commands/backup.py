@@ -10,7 +10,6 @@ from django.core.management.base import CommandError
 from rs3gw.backup import services
 from rs3gw.backup.keys import BackupKey, read_key
 from rs3gw.backup.services import Summary
-from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.report import ReportCommand, add_json
 from rs3gw.common.units import format_bytes
 
@@ -46,11 +45,8 @@ class Command(ReportCommand):
             "restore": self._restore,
             "secrets": self._secrets,
         }
-        try:
-            key = read_key(options["key_file"], options["passphrase_file"])
-            run[options["action"]](key, options)
-        except Rs3gwError as error:
-            raise CommandError(error.message) from None
+        key = read_key(options["key_file"], options["passphrase_file"])
+        run[options["action"]](key, options)
 
     def _create(self, key: BackupKey, options: dict[str, Any]) -> None:
         has_bodies = options["with_bodies"]

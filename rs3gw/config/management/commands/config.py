@@ -8,7 +8,6 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from rs3gw.common import env, identity
-from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.report import ReportCommand, add_json
 from rs3gw.config import services
 from rs3gw.config.core import plan_text
@@ -20,8 +19,6 @@ CHANGES_STATUS = 2
 
 
 class Command(ReportCommand):
-    """`manage.py config export | plan FILE | apply FILE`."""
-
     help = (
         "Write users, keys, buckets, regions, rules and bandwidth limits to a file; tell what a "
         "file would change, with status 2 when there is something; or change it."
@@ -29,7 +26,6 @@ class Command(ReportCommand):
     _is_read = False
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        """Add the actions and their options."""
         actions = parser.add_subparsers(dest="action", required=True)
         export = actions.add_parser("export", help="write the configuration, without secrets")
         export.add_argument("--output", "-o", help="a file; else it is printed")
@@ -54,14 +50,10 @@ class Command(ReportCommand):
             raise SystemExit(1) from None
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Run the action."""
         self._is_read = True
         run = {"export": self._export, "plan": self._plan, "apply": self._apply}
-        try:
-            identity.load()
-            run[options["action"]](options)
-        except Rs3gwError as error:
-            raise CommandError(error.message) from None
+        identity.load()
+        run[options["action"]](options)
 
     def _export(self, options: dict[str, Any]) -> None:
         found = services.export()
