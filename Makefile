@@ -6,7 +6,7 @@ PYTHON ?= python3
 BIN := $(VENV)/bin
 PYTEST := $(BIN)/python -m pytest
 DEMO := .demo
-# Other users may run it; a Python in root's home they may not.
+# Tests run the image as another user, who cannot read a Python in root's home.
 IMAGE_PYTHON := $(if $(filter 0,$(shell id -u)),/usr/bin/python3,$(PYTHON))
 COMPILE := $(BIN)/uv pip compile pyproject.toml --quiet --universal --generate-hashes --python-version 3.11 --no-emit-index-url --custom-compile-command "make lock"
 # Static checks import the settings; they need a key that nobody uses and no database of a node.
@@ -38,7 +38,7 @@ programs: ## install the programs of conda-forge that the tests need into .progr
 	PYTHON=.programs/bin/python3.14 bash .ci/install.sh .venv-3.14 $^
 	touch $@
 
-image: setup ## install into .image what the image has in /opt/rs3gw; needs no container engine
+image: setup ## build the container image's files in .image, without a container engine
 	PYTHON=$(IMAGE_PYTHON) bash .ci/install.sh .image/venv requirements.txt
 	sh docker/build.sh .image/venv
 	cp docker/health.py .image/
@@ -67,28 +67,28 @@ fmt: setup ## format the code
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 
-unit: setup ## pure code, no database
+unit: setup ## unit tests, without a database
 	$(PYTEST) tests/unit tests/test_*.py
 
-property: setup ## laws, by Hypothesis, with new examples each time
+property: setup ## property tests by Hypothesis, with new examples each time
 	$(PYTEST) tests/property --hypothesis-profile new
 
 simulate: setup ## the seeded simulator; SEED=n replays one, SCHEDULES=n runs as many
 	RS3GW_SIM_SCHEDULES=$(or $(SCHEDULES),2000) $(PYTEST) tests/simulation \
 		$(if $(SEED),-s -k "deletes_stay_deleted_and")
 
-integration: setup apt ## everything with a database, on SQLite
+integration: setup apt ## integration tests on SQLite
 	$(PYTEST) tests/integration
 
-integration-postgres: setup apt ## the same on a PostgreSQL of its own
+integration-postgres: setup apt ## integration tests on a temporary PostgreSQL server
 	$(PYTEST) tests/integration --database postgres
 
-coverage: setup ## which lines the tests in one process run, as pages in .coverage-html
+coverage: setup ## write a coverage report to .coverage-html
 	$(BIN)/coverage run -m pytest -q tests/unit tests/property tests/integration
 	$(BIN)/coverage html
 	$(BIN)/coverage report --skip-covered --sort=cover
 
-probe: setup apt programs image ## real nodes as processes
+probe: setup apt programs image ## end-to-end tests with real node processes
 	$(PYTEST) tests/probe
 
 browser: setup ## the admin in a real browser
@@ -115,7 +115,7 @@ $(CLIENTS)/.installed: $(wildcard tests/clients/requirements*.txt) tests/clients
 	bash .ci/install.sh .venv-foreign $<
 	touch $@
 
-foreign: setup apt .venv-foreign/.installed ## replication to S3 servers of others: moto, SeaweedFS
+foreign: setup apt .venv-foreign/.installed ## replication to other S3 servers: moto, SeaweedFS
 	@echo "moto takes any credentials and checksums, so tests of wrong ones are left out"
 	FOREIGN_SERVER=moto $(PYTEST) tests/integration/foreign -k "not wrong_credentials and not wrong_bytes"
 	FOREIGN_SERVER=seaweedfs $(PYTEST) tests/integration/foreign
@@ -124,31 +124,31 @@ terraform: setup ## OpenTofu and the AWS provider against real nodes
 	bash .ci/conda.sh opentofu terraform-provider-aws
 	$(BIN)/python -m tests.clients.terraform
 
-fuzz: setup ## hostile input for everything that reads from the network; RUNS=10000 inputs for each
+fuzz: setup ## fuzz every parser of network input; RUNS=10000 inputs for each
 	RS3GW_FUZZ_RUNS=$(or $(RUNS),10000) $(PYTEST) tests/fuzz -o timeout=0
 
-fuzz-api: setup .venv-schema/.installed ## the REST API against its own description, by Schemathesis; RUNS=n for each operation
+fuzz-api: setup .venv-schema/.installed ## fuzz the REST API from its OpenAPI schema with Schemathesis; RUNS=n for each operation
 	$(BIN)/python -m tests.fuzz.schema --runs $(or $(RUNS),20)
 
-audit: setup .venv-schema/.installed ## ask PyPI, or else advisories that it carries, for known holes in what a node is made of
+audit: setup .venv-schema/.installed ## check the dependencies for known vulnerabilities
 	$(BIN)/python -m tests.audit
 
 .venv-schema/.installed: tests/fuzz/requirements.txt
 	bash .ci/install.sh .venv-schema $<
 	touch $@
 
-crash: setup apt ## kills of a loaded node, on each database and within each operation, and proof that faults are caught; SEED=n replays one
+crash: setup apt ## kill a node under load and in each operation, then check its data; SEED=n replays one
 	$(BIN)/python -m tests.crash.points $(if $(SEED),--seed $(SEED))
 	$(BIN)/python -m tests.crash.run --kills 200 --prove $(if $(SEED),--seed $(SEED))
 	$(BIN)/python -m tests.crash.run --kills 50 --database postgres $(if $(SEED),--seed $(SEED))
 
-chaos: setup apt ## real nodes under real faults, as root; WORDS="-k killed" runs a part
+chaos: setup apt ## test nodes with failing networks, disks and clocks, as root; WORDS="-k killed" runs a part
 	$(BIN)/python -m tests.chaos.lab.able && $(PYTEST) tests/chaos $(WORDS) || test $$? -eq 77
 
 gossip-sim: setup ## gossip and failure detection of up to 1000 simulated nodes; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.gossip_sim
 
-soak: setup apt ## MINUTES=20 of load, a fault in each or FAULTS=none, as root; SEED=n repeats
+soak: setup apt ## run load for MINUTES=20 with one fault a minute (or FAULTS=none), as root; SEED=n repeats
 	$(BIN)/python -m tests.chaos.lab.able && $(BIN)/python -m tests.chaos.soak $(or $(MINUTES),20) --faults $(or $(FAULTS),mixed) $(if $(SEED),--seed $(SEED)) $(WORDS) || test $$? -eq 77
 
 .venv-bench/.installed: tests/bench/requirements.txt
@@ -160,20 +160,20 @@ soak: setup apt ## MINUTES=20 of load, a fault in each or FAULTS=none, as root; 
 trips: setup ## how many functions and files a request or an event passes
 	$(BIN)/python -m tests.bench.trips
 
-bench: setup .venv-foreign/.installed .venv-bench/.installed ## a node beside S3 servers of others, PEERS=raw,seaweedfs for some; writes into docs/benchmarks.md
+bench: setup .venv-foreign/.installed .venv-bench/.installed ## compare a node with other S3 servers (PEERS=raw,seaweedfs selects some); writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.server_bench --write-docs
 	$(BIN)/python -m tests.bench.s3_bench --write-docs $(if $(PEERS),--peers $(PEERS))
 
-bench-replication: setup apt ## replication within a region, EVENTS=20000 and GIGABYTES=0.5 to catch up with; writes into docs/benchmarks.md
+bench-replication: setup apt ## measure replication within a region (backlog: EVENTS=20000, GIGABYTES=0.5); writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.replication_bench --write-docs $(if $(EVENTS),--events $(EVENTS)) $(if $(GIGABYTES),--gigabytes $(GIGABYTES))
 
-bench-scale: setup apt ## what a node costs with up to a million objects, OBJECTS=10000000 for more; writes into docs/benchmarks.md
+bench-scale: setup apt ## measure a node with up to a million objects, OBJECTS=10000000 for more; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.scale_bench --write-docs $(if $(OBJECTS),--objects $(OBJECTS))
 
 bench-throttle: setup ## measure how exactly bandwidth limits are kept; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.throttle_bench
 
-bench-regions: setup apt .venv-foreign/.installed ## replication between regions, beside rclone, aws-cli and SeaweedFS; writes into docs/benchmarks.md
+bench-regions: setup apt .venv-foreign/.installed ## compare replication between regions with rclone, aws-cli and SeaweedFS; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.region_bench --write-docs
 
 bench-overview: setup ## how long the overview of a large node takes; writes into docs/benchmarks.md
@@ -182,9 +182,9 @@ bench-overview: setup ## how long the overview of a large node takes; writes int
 bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/reliability.md
 	$(BIN)/python -m tests.bench.heal_bench --write-docs
 
-lock: setup ## pin what pyproject.toml asks for, with the hashes of its files
+lock: setup ## pin the dependencies of pyproject.toml, with hashes
 	$(COMPILE) --output-file requirements.txt
 	$(COMPILE) --constraint requirements.txt --extra dev --output-file requirements-dev.txt
 
-clean: ## remove what the targets made
+clean: ## remove environments, caches and build output
 	rm -rf $(VENV) .venv-3.14 .image dist .venv-bench .venv-foreign .venv-schema $(CLIENTS) .clients .programs $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage-html

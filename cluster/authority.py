@@ -127,7 +127,7 @@ class Authority:
 
 def create(now: datetime) -> Authority:
     key = ec.generate_private_key(ec.SECP256R1())
-    # A name of its own: certificates are looked up by their issuer's.
+    # Each authority needs a unique name: issuers are looked up by name.
     name = _named(f"rs3gw authority {x509.random_serial_number():x}"[:32])
     begun = _begun(key.public_key(), now, now + timedelta(days=AUTHORITY_DAYS))
     return Authority(key, _certify(begun.subject_name(name).issuer_name(name), key, depth=1))

@@ -23,7 +23,7 @@ from rs3gw.common.signing import body_sha256
 
 CLUSTER_NAMESPACE = uuid.UUID("6f1c2f6e-5a0b-4a3e-9d1e-7f0f6f7f2b61")
 LOOPBACK_HOSTS = frozenset({"127.0.0.1", "localhost", "[::1]"})
-# What decides on how many disks a write is: variables, and the settings that they become.
+# Variables that decide how many disks hold a write, with the names of their settings.
 SHARED_SETTINGS = {
     "RS3GW_REPLICATION_MODE": "RS3GW_REPLICATION_MODE",
     "RS3GW_REPLICATION_FACTOR": "RS3GW_REPLICATION_FACTOR",

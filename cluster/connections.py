@@ -76,7 +76,7 @@ class RegionConnection(http.client.HTTPConnection):
 
     def connect(self) -> None:
         super().connect()
-        # Regions on one machine are nothing odd, and no other service takes a node's requests.
+        # Loopback is allowed: regions may share a machine, and only nodes accept these requests.
         allowed = {LOOPBACK, *settings.RS3GW_LOCAL_TARGETS}
         reason = refusal_of(str(self.sock.getpeername()[0]), allowed)
         if reason:

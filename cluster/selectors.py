@@ -399,7 +399,7 @@ def _electorate(
 def seed_nodes(rows: Iterable[Node]) -> dict[str, str]:
     """Return the node at each seed address of another node; "" if it was never met."""
     seeds: Sequence[str] = conf.cluster_config().other_seeds()
-    # Who has left goes first, so that a node which took over its address replaces it.
+    # Nodes that left come first, so that a node which took over its address replaces it.
     left_first = sorted(rows, key=lambda row: row.state != Lifecycle.LEFT)
     by_address = {row.address: row.node_id for row in left_first}
     found = {seed: by_address.get(seed, "") for seed in seeds}

@@ -47,7 +47,7 @@ _STALE = (
     ssl.SSLZeroReturnError,
 )
 
-# By address: the versions of the protocol that its latest answer told.
+# The protocol versions in the latest answer from each address.
 spoken: dict[str, str] = {}
 
 
@@ -315,7 +315,7 @@ class PeerClient:
 
     def _judged(self, response: PeerResponse) -> PeerResponse:
         told = response.headers.get(protocol.HEADER, "")
-        # A refusal may come from something in front of the peer, which says nothing of it.
+        # A refusal may come from a proxy, which does not send the peer's versions.
         if told or response.status < 400:
             spoken[self.address] = told
         if response.status >= 400:

@@ -93,9 +93,8 @@ def anchors_of(path):
     return {re.sub(r"[^\w\- ]", "", h.lower()).strip().replace(" ", "-") for h in headings}
 
 
-@pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
-def test_links_inside_the_repository_lead_somewhere(path):
-    for link in LINK.findall(path.read_text(encoding="utf-8")):
+def test_links_inside_the_repository_lead_somewhere():
+    for path, link in ((page, to) for page in DOCUMENTS for to in LINK.findall(text_of(page))):
         if "://" in link or link.startswith("mailto:"):
             continue
         name, _, anchor = link.partition("#")

@@ -17,7 +17,7 @@ from cluster.core.membership import (
 )
 from cluster.core.node import Liveness, NodeInfo
 
-# A newer release may have more to say.
+# A newer release may send more fields.
 SECTIONS_MAX = 64
 DIGEST_CHARS_MAX = 64
 

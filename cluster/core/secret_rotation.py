@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from cluster.core.membership import MalformedMessage, whole_number
 
-# Processes of a member that still sign with the one before have stopped by then.
+# By then, no process of a member signs with the previous secret any more.
 GRACE_MS = 60_000
 NAME_CHARS = 8
 SEALED_CHARS_MAX = 500

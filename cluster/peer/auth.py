@@ -28,7 +28,7 @@ BODY_BYTES_MAX = 32 * 2**20
 STRANGERS_LOG_SECONDS = 60.0
 REREAD_SECONDS = 0.1
 SCOPE_CLUSTER = "cluster"
-# Where the server says what it knows of a client's certificate: {} is a connection without one.
+# The server stores the client's certificate under this key; {} means that it sent none.
 PEER_CERTIFICATE = "rs3gw.peer_certificate"
 EMPTY_SHA256 = body_sha256(b"")
 

@@ -44,7 +44,7 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
     own, told = now.own, _ask_members(now)
     member_sets = _member_sets(now, told).union(before)
     if own.is_member:
-        # It is counted since a moment ago. What was confirmed before that is on the others.
+        # This node has just begun to count. Other nodes have the writes confirmed before.
         member_sets = {members for members in member_sets if own.node_id not in members}
     kept = {own.node_id} if own.metadata.get(LABEL_COUNTED) == SAME_DISK else set[str]()
     missing = awaited(own.node_id, member_sets, kept.union(memory.copied))

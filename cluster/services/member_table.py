@@ -304,7 +304,7 @@ def _refute(heard: MemberRecord) -> None:
         if removal is not None:
             leave_as_removed(removal)
             return
-        # It had left by its own word, which a restored database has forgotten.
+        # This node had left, but its restored database does not know that.
         lifecycle, is_member, reason = Lifecycle.STARTING, False, "had left, and joins again"
     change_own(
         lifecycle,

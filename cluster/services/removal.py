@@ -98,6 +98,6 @@ def notice_refusal(body: bytes) -> None:
         removal = removal_from_json(notice.get("removal"))
     except (ValueError, MalformedMessage):
         return
-    # An answer that was long on its way may speak of a writer id from before a new join.
+    # A delayed answer may name the writer id from before this node joined again.
     if removal.node_id == identity.load().node_id:
         absorb(Removals([removal]))

@@ -26,7 +26,7 @@ from rs3gw.common.private_file import write_durably
 PATH_INTRODUCE = "/_cluster/introduce"
 KEY_FILE_NAME = "join-key.json"
 POLL_SECONDS = 1.0
-# Two rounds of votes and the word to all members fit in.
+# Long enough for two rounds of votes and a broadcast.
 ANSWER_TIMEOUT_SECONDS = 15.0
 SILENCE_SECONDS_MAX = 60.0
 # A token made a moment ago may not have reached the member that is asked.

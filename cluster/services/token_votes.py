@@ -40,7 +40,7 @@ def decide(token: JoinToken, wanted: str) -> str:
     number = 0
     for attempt in range(ATTEMPTS_MAX):
         if attempt:
-            # Two that decide at the same moment hold each other up until one is quicker.
+            # Concurrent proposers block each other; a random pause lets one of them win.
             clock.sleep(_rng.uniform(0, REST_SECONDS_MAX))
         ballot = Ballot(max(number, _own_vote(token.token_id).promised.number) + 1, _own_name())
         promises, number = _ask(token, ballot, "")

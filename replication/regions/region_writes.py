@@ -399,6 +399,20 @@ def save_s3_region(  # noqa: PLR0913  (what a region's form holds)
     return ReplicationRegion.objects.get(name=name)
 
 
+def save_region_form(values: Mapping[str, Any], *, author: str) -> ReplicationRegion:
+    """Save a region of either kind for the admin, REST or the configuration file.
+
+    `values` has the model's fields, and the secrets that change: `pairing_key`, or `access_key`
+    and `secret_key`.
+    """
+    names = ("name", "label", "endpoints", "priority", "is_enabled")
+    common = {name: values[name] for name in names if name in values}
+    if values.get("kind") != RegionKind.S3:
+        return save_region(**common, pairing_key=values.get("pairing_key") or None, author=author)
+    options = S3Options(**{name: values[name] for name in S3Options.__slots__ if name in values})
+    return save_s3_region(**common, options=options, author=author)
+
+
 def check_new_s3_region(name: str, endpoints: Sequence[str], options: S3Options) -> None:
     """Check a region that is to be added before anything is sent there.
 

@@ -1,1 +1,1 @@
-"""The control plane as one document: told, compared with a wanted one, and made like it."""
+"""Exports the region's configuration as a document, and plans and applies changes to it."""

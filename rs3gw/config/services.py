@@ -1,4 +1,4 @@
-"""The configuration of this region: told, compared with a wanted one, and made like it.
+"""Exports, plans and applies the configuration of this region.
 
 Every change is made by the service that the admin and REST call for it, one after the other. Where
 one fails the others that were made stay, and the next run goes on from there.
@@ -45,7 +45,7 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
         is_pruning: Whether objects of its sections that it does not name are removed.
 
     Raises:
-        BadConfiguration: It is for another region, or cannot be; the message has all reasons.
+        BadConfiguration: It is for another region, or is invalid; the message has all reasons.
     """
     said = dict(given) if isinstance(given, Mapping) else given
     region = said.pop(REGION, settings.RS3GW_REGION) if isinstance(said, dict) else ""

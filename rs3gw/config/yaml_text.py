@@ -1,4 +1,4 @@
-"""YAML as it is written and read here.
+"""Reads and writes the subset of YAML that configuration files use.
 
 Texts come from outside. They are bounded in length and depth; an alias is refused, for a few lines
 of them can stand for gigabytes; and so is a name that stands twice in one object. Plain words are
@@ -21,7 +21,7 @@ DEPTH_MAX = 40
 _TAG = "tag:yaml.org,2002:"
 _ODD_ENDS = frozenset("\x85\u2028\u2029")
 _DIGITS = list("-0123456789")
-# What words without quotes are, beside texts, and what they begin with.
+# Unquoted values that are not strings, with their possible first characters.
 _PLAIN = {
     "bool": ("true|false", ["t", "f"]),
     "null": ("null|~|", ["n", "~", ""]),
@@ -43,12 +43,12 @@ class _Loader(yaml.SafeLoader):
     depth = 0
 
     def compose_node(self, parent: Node | None, index: int) -> Node | None:
-        """Return the next value, if it is written out and not too deep in others."""
+        """Return the next value; refuse aliases and deep nesting."""
         problem = ""
         if self.check_event(AliasEvent):
-            problem = "aliases are not taken; write the value out"
+            problem = "aliases are not supported; write the value out"
         elif self.depth == DEPTH_MAX:
-            problem = f"there are more than {DEPTH_MAX} values in each other"
+            problem = f"values are nested more than {DEPTH_MAX} levels deep"
         if problem:
             mark = self.peek_event().start_mark  # type: ignore[no-untyped-call]
             raise ComposerError(None, None, problem, mark)
@@ -58,7 +58,7 @@ class _Loader(yaml.SafeLoader):
         return node
 
     def compose_mapping_node(self, anchor: Any) -> MappingNode:
-        """Return an object whose names are texts and stand there once."""
+        """Return a mapping; its keys must be unique strings."""
         node = super().compose_mapping_node(anchor)
         names: set[str] = set()
         for key, _ in node.value:
@@ -88,10 +88,10 @@ _Dumper.add_representer(str, _write_text)
 
 
 def read_yaml(text: str) -> Any:
-    """Return what a text says.
+    """Parse YAML.
 
     Raises:
-        BadConfiguration: It is no YAML, or YAML that is not taken here; the message says where.
+        BadConfiguration: The YAML is invalid or unsupported; the message says where.
     """
     if len(text) > TEXT_CHARS_MAX:
         raise BadConfiguration([f"A configuration has at most {TEXT_CHARS_MAX} characters."])
@@ -102,7 +102,7 @@ def read_yaml(text: str) -> Any:
         where = f"line {mark.line + 1}, column {mark.column + 1}: " if mark else ""
         raise BadConfiguration([f"{where}{error.problem}"]) from None
     except (yaml.YAMLError, ValueError) as error:
-        raise BadConfiguration([f"This is no YAML: {error}"]) from None
+        raise BadConfiguration([f"This is not valid YAML: {error}"]) from None
 
 
 def write_yaml(value: Any) -> str:

@@ -32,7 +32,7 @@ class _NoRedirects(HTTPRedirectHandler):
         self, req: Request, fp: IO[bytes], code: int, msg: str, headers: HTTPMessage, newurl: str
     ) -> None:
         fp.close()
-        raise RemoteError(f"The node sends requests on to {newurl}. If that is right, give it.")
+        raise RemoteError(f"The node redirects to {newurl}. If that is right, use that URL.")
 
 
 class Client:

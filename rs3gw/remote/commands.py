@@ -83,7 +83,7 @@ def _common(*, hidden: bool) -> list[click.Parameter]:
         option("--url", f"The node, such as https://node:9000; else {URL}."),
         option("--token", "Other users of this machine can read it here; better RS3GW_TOKEN."),
         option("--token-file", "A file with the token; else RS3GW_TOKEN_FILE."),
-        option("--ca-file", "Who signed the node's certificate, when no public authority did."),
+        option("--ca-file", "CA certificate to trust, if the node's is not from a public CA."),
         option("--timeout", "Seconds to wait for an answer.", type=click.FloatRange(1, 3600)),
         click.Option(
             ["--json"], is_flag=True, help="Print JSON.", expose_value=False, callback=_note
@@ -243,7 +243,7 @@ def _apply(file: TextIO, *, prune: bool, yes: bool) -> None:
         _say(plan, printing.plan)
     if plan["changes"] and not yes:
         if _is_json() or file is sys.stdin or not sys.stdin.isatty():
-            raise RemoteError("Nobody can be asked here. Look at `config plan`, then give --yes.")
+            raise RemoteError("Cannot ask for confirmation. Check `config plan`, then add --yes.")
         if not click.confirm(f"Make these changes at {client.url}?"):
             raise RemoteError("Nothing was changed.")
     named = [change["values"].get("secret_from_env") for change in plan["changes"]]

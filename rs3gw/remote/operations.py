@@ -45,7 +45,7 @@ def _steps(command: str, path: str, steps: Mapping[str, str]) -> list[Operation]
 _JOB = "name state percent seconds_left sent_objects sent_bytes differing last_error"
 _RULE = "name bucket region destination_bucket is_enabled is_paused waiting"
 _REGION = "name kind endpoints is_enabled"
-_PAUSE = {"pause": "Let changes wait.", "resume": "Send what has waited, and go on."}
+_PAUSE = {"pause": "Let changes wait.", "resume": "Resume, and send the changes that waited."}
 
 OPERATIONS: Sequence[Operation] = (
     Operation("status", "GET", "/api/cluster/status", "Show the region and its health."),
@@ -118,7 +118,7 @@ OPERATIONS: Sequence[Operation] = (
         rows="rules",
     ),
     Operation(
-        *("alerts mute", "POST", "/api/alerts/{name}/mute/", "Send no notice of a rule."),
+        *("alerts mute", "POST", "/api/alerts/{name}/mute/", "Mute an alert rule."),
         needs="seconds",
     ),
     Operation(

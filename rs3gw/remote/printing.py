@@ -58,7 +58,7 @@ def plan(answer: Mapping[str, Any]) -> Iterator[str]:
     if not answer["changes"]:
         yield "Nothing to change: everything is as the configuration says."
     if answer["unnamed"]:
-        yield f"Not named there, and left as it is without --prune: {cell(answer['unnamed'])}"
+        yield f"Not in the file, and kept without --prune: {cell(answer['unnamed'])}"
 
 
 def cell(value: Any) -> str:

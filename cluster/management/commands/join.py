@@ -41,7 +41,7 @@ class Command(ReportCommand):
             )
         node = joining.join()
         self.stdout.write(
-            f"{node.node_id} is {node.state}; The worker connects it to the other nodes."
+            f"{node.node_id} is {node.state}. The worker connects it to the other nodes."
         )
 
     def _say(self, text: str) -> None:

@@ -7,7 +7,7 @@ from django.core.management.base import CommandError
 
 from replication.core.jobs import Order
 from replication.jobs import steering, turns
-from replication.management.commands.jobs import follow, told
+from replication.management.commands.jobs import as_json, follow
 from replication.models import Comparison, CopyKind, JobState
 from replication.repair.anti_entropy import comparisons
 from rs3gw.common import clock
@@ -49,7 +49,7 @@ class Command(ReportCommand):
             # The worker may have been faster.
             follow(job)
         if options["json"]:
-            self.write_json([_told(job) for job in made])
+            self.write_json([_as_json(job) for job in made])
         else:
             self._print(made)
         if not all(job.is_clean for job in made):
@@ -68,7 +68,7 @@ class Command(ReportCommand):
         job = steering.start(order, "rs3gw compare", author=AUTHOR)
         follow(job)
         if options["json"]:
-            self.write_json(told(job))
+            self.write_json(as_json(job))
         else:
             causes = ", ".join(f"{cause} {n}" for cause, n in sorted(job.causes.items()))
             self.stdout.write(
@@ -107,7 +107,7 @@ def _cells(run: Comparison) -> tuple[str, ...]:
     )
 
 
-def _told(run: Comparison) -> dict[str, object]:
+def _as_json(run: Comparison) -> dict[str, object]:
     ended = run.finished_at or clock.utcnow()
     started = run.started_at or run.created_at
     return {

@@ -49,7 +49,7 @@ class Command(ReportCommand):
             found = found.filter(state=options["state"])
         shown = found.order_by("-pk").select_related("bucket")[: max(1, options["limit"])]
         if options["json"]:
-            self.write_json([_told(record) for record in shown])
+            self.write_json([_as_json(record) for record in shown])
             return
         self.write_table(
             COLUMNS,
@@ -62,7 +62,7 @@ class Command(ReportCommand):
     def _show(self, options: dict[str, Any]) -> None:
         record = _find(options["conflict"])
         if options["json"]:
-            self.write_json(_told(record))
+            self.write_json(_as_json(record))
             return
         self.stdout.write(f"{record.bucket}/{record.key}: {record.get_state_display()}")
         if record.error:
@@ -82,7 +82,7 @@ class Command(ReportCommand):
             record=record, value=value, others_to=options["others_to"], author=AUTHOR
         )
         if options["json"]:
-            self.write_json(_told(_find(record.identity)))
+            self.write_json(_as_json(_find(record.identity)))
         else:
             self.stdout.write(f"{record.bucket}/{record.key} is {value} now.")
 
@@ -115,7 +115,7 @@ def _find(name: str) -> ConflictRecord:
     return found[0]
 
 
-def _told(record: ConflictRecord) -> dict[str, Any]:
+def _as_json(record: ConflictRecord) -> dict[str, Any]:
     return {
         "identity": record.identity,
         "bucket": record.bucket.name,

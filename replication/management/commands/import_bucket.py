@@ -100,7 +100,7 @@ class Command(ReportCommand):
 
     def _show(self, found: list[CopyJob], *, is_json: bool) -> None:
         if is_json:
-            self.write_json([told(job) for job in found])
+            self.write_json([as_json(job) for job in found])
             return
         self.write_table(COLUMNS, (_cells(job) for job in found))
         for job in found:
@@ -149,8 +149,8 @@ def _cells(job: CopyJob) -> tuple[str, ...]:
     )
 
 
-def told(job: CopyJob) -> dict[str, object]:
-    """Return what programs are told of an import."""
+def as_json(job: CopyJob) -> dict[str, object]:
+    """Return an import as JSON values."""
     fields = (
         *("bucket", "region", "options", "state", "phase", "total_objects", "total_bytes"),
         *("done_objects", "done_bytes", "sent_objects", "sent_bytes", "differing", "repaired"),

@@ -46,7 +46,7 @@ class Command(ReportCommand):
                     )
                 change(job, author=AUTHOR)
         if options["json"]:
-            self.write_json([told(job) for job in found.values()])
+            self.write_json([as_json(job) for job in found.values()])
         else:
             self.write_table(COLUMNS, map(_cells, found.values()))
 
@@ -64,7 +64,7 @@ def name_of(job: Job) -> str:
     return job.name if isinstance(job, CopyJob) else f"{job.kind}:{job.pk}"
 
 
-def told(job: Job) -> dict[str, object]:
+def as_json(job: Job) -> dict[str, object]:
     values = {name: getattr(job, name) for name in SHOWN if hasattr(job, name)}
     return {"name": name_of(job), **values, "percent": job.percent}
 

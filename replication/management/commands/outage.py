@@ -11,7 +11,7 @@ from rs3gw.common.units import format_bytes, format_duration
 
 
 class Command(ReportCommand):
-    help = "Tell what it would mean that members or remote regions are gone. Nothing is changed."
+    help = "Show what would fail without some nodes or remote regions. Nothing is changed."
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         parser.add_argument("--node", action="append", default=[], help="a member that is gone")

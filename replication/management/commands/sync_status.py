@@ -10,8 +10,8 @@ from rs3gw.common.report import ReportCommand, add_json
 
 class Command(ReportCommand):
     help = (
-        "Say of each node and region that this node sends to whether it is in sync, and what "
-        "speaks against it. Ends with status 1 when one is not."
+        "Show whether each destination of this node is in sync, and why not. "
+        "The exit status is 1 if one is not."
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:

@@ -9,7 +9,7 @@ from rs3gw.common.report import ReportCommand, add_json
 
 
 class Command(ReportCommand):
-    help = "Ask every member and every region that a key goes to what they have of it."
+    help = "Show which nodes and regions have an object, and why others do not."
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         parser.add_argument("bucket")

@@ -35,9 +35,7 @@ from replication.regions.core.shared_settings import (
 from replication.regions.insight.rule_states import states
 from replication.regions.region_writes import (
     PAIRING_KEY_BYTES,
-    S3Options,
     new_pairing_key,
-    save_s3_region,
 )
 from rs3gw.common.admin import ServiceModelAdmin, badge, long_text, secret_page, table
 from rs3gw.storage.models import EndpointCapabilities
@@ -226,24 +224,6 @@ def _last_test(region: ReplicationRegion) -> RegionTest | None:
     return getattr(region, "last_test", None)
 
 
-def _save_s3(region: ReplicationRegion, form: dict[str, Any], author: str) -> ReplicationRegion:
-    return save_s3_region(
-        name=region.name,
-        label=region.label,
-        endpoints=region.endpoints,
-        priority=region.priority,
-        is_enabled=region.is_enabled,
-        options=S3Options(
-            access_key=form.get("access_key", ""),
-            secret_key=form.get("secret_key", ""),
-            signing_region=region.signing_region,
-            addressing=region.addressing,
-            creates_buckets=region.creates_buckets,
-        ),
-        author=author,
-    )
-
-
 @admin.register(ReplicationRegion)
 class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelAdmin):
     list_title = "regions"
@@ -368,24 +348,13 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
         )
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
-        if obj.kind == RegionKind.S3:
-            self.adopt(obj, _save_s3(obj, form.cleaned_data, request.user.get_username()))
-            return
-        key = form.cleaned_data.get("pairing_key") or None
-        if key is None and not (change and obj.sealed_pairing_key):
-            key = request.new_pairing_key = new_pairing_key()  # type: ignore[attr-defined]
-        saved = region_writes.save_region(
-            name=obj.name,
-            label=obj.label,
-            endpoints=obj.endpoints,
-            priority=obj.priority,
-            pairing_key=key,
-            is_enabled=obj.is_enabled,
-            author=request.user.get_username(),
-        )
+        values = form.cleaned_data | forms.model_to_dict(obj)
+        author, is_s3 = request.user.get_username(), obj.kind == RegionKind.S3
+        if not (is_s3 or values.get("pairing_key") or (change and obj.sealed_pairing_key)):
+            values["pairing_key"] = request.new_pairing_key = new_pairing_key()  # type: ignore[attr-defined]
+        saved = region_writes.save_region_form(values, author=author)
         self.adopt(obj, saved)
-        if "shares" in form.changed_data:
-            author = request.user.get_username()
+        if not is_s3 and "shares" in form.changed_data:
             problem = sharing_service.share_with_region(
                 saved, form.cleaned_data["shares"], author=author
             )

@@ -91,7 +91,7 @@ class SettleManySerializer(Serializer):
     )
     limit = serializers.IntegerField(default=100, min_value=1, max_value=MANY_MAX)
     includes_decided = serializers.BooleanField(
-        default=False, help_text="Those too that a strategy has decided, as long as they stand."
+        default=False, help_text="Include current conflicts that a strategy has decided."
     )
     keeps_others = serializers.BooleanField(
         default=False, help_text="Keep the values that lose under keys beside their own."
@@ -107,18 +107,18 @@ class FailedSerializer(Serializer):
 
 
 class SettledSerializer(Serializer):
-    """What became of them."""
+    """The result of settling conflicts."""
 
-    count = serializers.IntegerField(help_text="How many were meant, beyond the limit too.")
+    count = serializers.IntegerField(help_text="Matching conflicts, regardless of the limit.")
     done = serializers.IntegerField()
     failed = FailedSerializer(many=True)
-    has_more = serializers.BooleanField(help_text="Others wait, beyond the limit.")
+    has_more = serializers.BooleanField(help_text="More conflicts match than the limit.")
 
 
 LineSerializer = serializer_of(
     Line,
     kind="same, old, new; gap for equal lines left out.",
-    text="The line; of a gap how many there are.",
+    text="The line; for a gap, the number of omitted lines.",
 )
 DifferenceSerializer = serializer_of(
     Texts,
@@ -147,7 +147,7 @@ class ConflictViewSet(ReadOnlyViewSet):
     @extend_schema(request=KeepSerializer)
     @action(detail=True, methods=["post"])
     def keep(self, request: Request, identity: str) -> Response:
-        """Make one of the writes what the key holds; this settles the conflict if it stands."""
+        """Make one of the writes the current object, which settles the conflict."""
         form = KeepSerializer(data=request.data)
         form.is_valid(raise_exception=True)
         record = self.get_object()

@@ -70,7 +70,7 @@ class ImportViewSet(mixins.CreateModelMixin, JobViewSet):
 
     @extend_schema(request=ImportOrderSerializer, responses={201: ImportSerializer})
     def create(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        """Begin to bring a bucket here."""
+        """Start to import a bucket."""
         form = ImportOrderSerializer(data=request.data)
         form.is_valid(raise_exception=True)
         wanted = {"source": form.validated_data["bucket"], **form.validated_data}

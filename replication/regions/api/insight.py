@@ -1,4 +1,4 @@
-"""Questions before something happens: what a rule would do, what an outage would mean."""
+"""REST API for rule previews, the outage simulator, sync status and topology."""
 
 from dataclasses import asdict, replace
 
@@ -28,21 +28,21 @@ RulePreviewSerializer = serializer_of(
     Preview,
     "RulePreview",
     is_complete="Whether all objects were looked at.",
-    overlaps="Objects that another rule decides about.",
+    overlaps="Objects that a rule with a higher priority matches.",
     wire_bytes="After compression, measured on samples.",
-    leaving="Copies that the saved rule of this name made and this one is not about.",
+    leaving="Existing copies that would no longer match the rule.",
 )
 TrialSerializer = serializer_of(Trial, is_there="Whether the bucket holds it now.")
-S3CallSerializer = serializer_of(S3Call, unsaid="Options for which S3 has no words.")
+S3CallSerializer = serializer_of(S3Call, unsaid="Options that S3's API cannot express.")
 CallsSerializer = serializer_of(
     Calls,
     mirror="For the other region: brings back what is written there.",
-    no_mirror="Why there is no way back.",
+    no_mirror="Why no reverse rule is possible.",
 )
 
 
 class DraftSerializer(RulePreviewSerializer):  # type: ignore[valid-type,misc]
-    """What is to be known of a rule before it is saved."""
+    """The preview of an unsaved rule."""
 
     words = serializers.CharField(
         allow_blank=True, help_text="Which objects it chooses; empty for all."
@@ -102,7 +102,7 @@ OutageAnswerSerializer = serializer_of(
 
 
 class OutageQuestionSerializer(Serializer):
-    """What is thought to be gone."""
+    """The nodes and regions whose outage is simulated."""
 
     nodes = serializers.ListField(child=serializers.CharField(), default=list, max_length=1000)
     regions = serializers.ListField(child=serializers.CharField(), default=list, max_length=1000)
@@ -118,14 +118,14 @@ EvidenceSerializer = serializer_of(Evidence, is_equal="What the last comparison 
 
 
 class LinkTruthSerializer(Serializer):
-    """What may be said of one destination."""
+    """The sync status of one destination."""
 
     # As a word, not as a choice: the same word has other meanings elsewhere in the description.
     kind = serializers.CharField(help_text="member or region.")
     destination = serializers.CharField()
     is_in_sync = serializers.BooleanField(source="truth.is_in_sync")
     reasons = serializers.ListField(
-        child=serializers.CharField(), source="truth.reasons", help_text="What is against it."
+        child=serializers.CharField(), source="truth.reasons", help_text="Why it is not in sync."
     )
     evidence = EvidenceSerializer()
 
@@ -139,7 +139,7 @@ class SyncSerializer(Serializer):
 class SyncView(APIView):
     @operation("cluster_sync", answer=SyncSerializer)
     def get(self, request: Request) -> object:
-        """Say of each destination whether it is in sync, by three kinds of evidence."""
+        """Show which destinations are in sync, judged by backlog, comparison and a test object."""
         return {"links": canaries.links()}
 
 
@@ -156,12 +156,12 @@ class EdgeSerializer(Serializer):
 
 
 class TopologySerializer(Serializer):
-    """What leads where."""
+    """Which buckets are copied to which regions."""
 
     edges = EdgeSerializer(many=True)
     warnings = serializers.ListField(child=serializers.CharField())
     silent = serializers.ListField(
-        child=serializers.CharField(), help_text="Paired regions that did not tell their rules."
+        child=serializers.CharField(), help_text="Paired regions that did not report their rules."
     )
 
 
@@ -175,5 +175,5 @@ class TopologyView(APIView):
 class OutageView(APIView):
     @operation("outage_simulate", body=OutageQuestionSerializer, answer=OutageAnswerSerializer)
     def post(self, request: Request, data: Data) -> object:
-        """Tell which buckets would refuse writes, which bodies would be single, what is missing."""
+        """Simulate an outage: which buckets refuse writes, and which objects lose copies."""
         return outage.simulate(**data)

@@ -74,7 +74,7 @@ class OrderSerializer(Serializer):
     rule = serializers.CharField(
         max_length=63, default="", allow_blank=True, help_text="Of a backfill: which rule."
     )
-    is_dry_run = serializers.BooleanField(default=False, help_text="Only look.")
+    is_dry_run = serializers.BooleanField(default=False, help_text="Change nothing.")
 
     def validate_kind(self, kind: str) -> str:
         if kinds[kind].started_by:
@@ -125,7 +125,7 @@ class DeleteHoldSerializer(ModelSerializer):
 
 
 class DeleteHoldViewSet(ChangedByServices):
-    """Deletes of other regions that were too many; every node shows and decides all of them."""
+    """Deletes from other regions above the safety limit. Any node can release or reject them."""
 
     queryset = DeleteHold.objects.exclude(state=HoldState.COUNTING)
     serializer_class = DeleteHoldSerializer

@@ -17,7 +17,7 @@ from rs3gw.common.api_operations import Data, Serializer, operation
 
 
 class InviteSerializer(Serializer):
-    """How long a pairing token is good."""
+    """The lifetime of a pairing token."""
 
     expires_seconds = serializers.FloatField(
         default=EXPIRES_SECONDS, min_value=1, max_value=EXPIRES_SECONDS_MAX
@@ -25,7 +25,7 @@ class InviteSerializer(Serializer):
 
 
 class PairingTokenSerializer(Serializer):
-    """A pairing token: shown once, good for one region."""
+    """A pairing token: shown once, for a single use."""
 
     token = serializers.CharField(max_length=TOKEN_CHARS_MAX)
 
@@ -54,7 +54,7 @@ class KeyView(APIView):
 
 
 class SharesSerializer(Serializer):
-    """What of the control plane a region shares with a paired one."""
+    """The settings that a region shares with a paired one."""
 
     shares = serializers.ListField(
         child=serializers.ChoiceField(choices=[(s.value, s.value) for s in Share]),
@@ -73,12 +73,12 @@ class ReceivedSerializer(Serializer):
 
     @extend_schema_field(serializers.ChoiceField(choices=[(k, k) for k in HOMED.values()]))
     def get_kind(self, decided: Decided) -> str:
-        """Return which of both it is."""
+        """Return whether it is a region or a rule."""
         return HOMED[decided.offer.share]
 
 
 class SharingSerializer(SharesSerializer):
-    """What two regions share: what both of them say."""
+    """Two regions share the settings that both have chosen."""
 
     their_shares = serializers.ListField(
         child=serializers.CharField(), help_text="What the other region said last."
@@ -98,7 +98,7 @@ class SharesView(APIView):
 
     @operation("regions_share", body=SharesSerializer, answer=SharingSerializer)
     def put(self, request: Request, data: Data, name: str) -> Response:
-        """Say what this region shares; it is shared when the other region says the same."""
+        """Choose settings to share. Sharing starts when the other region chooses them too."""
         region = get_object_or_404(ReplicationRegion, name=name)
         shares = data["shares"]
         problem = sharing.share_with_region(region, shares, author=request.user.get_username())

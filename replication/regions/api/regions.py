@@ -1,7 +1,8 @@
-"""Remote regions by REST: other rs3gw regions, and S3 endpoints of any make."""
+"""Remote regions by REST: other rs3gw regions, and S3 endpoints of any provider."""
 
 from typing import Any
 
+from django.forms import model_to_dict
 from django.shortcuts import get_object_or_404
 from drf_spectacular.utils import extend_schema, extend_schema_field, extend_schema_view
 from rest_framework import serializers, status
@@ -23,14 +24,12 @@ from replication.regions.region_writes import (
     PAIRING_KEY_BYTES,
     S3Options,
     new_pairing_key,
-    save_s3_region,
 )
 from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation, serializer_of
 from rs3gw.storage.models import EndpointCapabilities
 
 S3_FIELDS = ("signing_region", "addressing", "creates_buckets")
 KEY_FIELDS = ("access_key", "secret_key")
-COMMON_FIELDS = ("name", "label", "endpoints", "priority", "is_enabled")
 
 
 CheckSerializer = serializer_of(
@@ -58,9 +57,7 @@ class RegionTestSerializer(ModelSerializer):
 class CapabilitiesSerializer(ModelSerializer):
     """What this node has found out about an endpoint of a region."""
 
-    limits = serializers.SerializerMethodField(
-        help_text="In sentences what is done differently for it."
-    )
+    limits = serializers.SerializerMethodField(help_text="How replication adapts to this endpoint.")
     tags = serializers.BooleanField(source="capabilities.tags")
     sha256 = serializers.BooleanField(source="capabilities.sha256")
     versioning = serializers.BooleanField(source="capabilities.versioning")
@@ -185,31 +182,18 @@ class RegionViewSet(NamedViewSet):
         form = self.get_serializer(data=request.data)
         form.is_valid(raise_exception=True)
         new = form.validated_data
-        if new.get("kind") == RegionKind.S3:
-            region = self._save_s3(new)
-            return Response(self.get_serializer(region).data, status=status.HTTP_201_CREATED)
-        key = new.get("pairing_key") or new_pairing_key()
-        region = region_writes.save_region(**_common(new), pairing_key=key, author=self.author())
-        answer = {**self.get_serializer(region).data, "pairing_key": key}
+        is_s3 = new.get("kind") == RegionKind.S3
+        key = {} if is_s3 else {"pairing_key": new.get("pairing_key") or new_pairing_key()}
+        region = region_writes.save_region_form({**new, **key}, author=self.author())
+        answer = {**self.get_serializer(region).data, **key}
         return Response(answer, status=status.HTTP_201_CREATED)
 
     def perform_update(self, serializer: Any) -> None:
         """Change a region; secrets that are left out stay as they are."""
         region, new = serializer.instance, serializer.validated_data
         self.refuse_other_name(region.name, new.get("name", region.name))
-        old = {field: getattr(region, field) for field in (*COMMON_FIELDS, *S3_FIELDS)}
-        merged = {**old, **new}
-        if new.get("kind", region.kind) == RegionKind.S3:
-            serializer.instance = self._save_s3(merged)
-            return
-        serializer.instance = region_writes.save_region(
-            **_common(merged), pairing_key=new.get("pairing_key"), author=self.author()
-        )
-
-    def _save_s3(self, values: dict[str, Any]) -> ReplicationRegion:
-        names = (*S3_FIELDS, *KEY_FIELDS)
-        options = S3Options(**{name: values[name] for name in names if name in values})
-        return save_s3_region(**_common(values), options=options, author=self.author())
+        values = {**model_to_dict(region), **new}
+        serializer.instance = region_writes.save_region_form(values, author=self.author())
 
     def perform_destroy(self, instance: ReplicationRegion) -> None:
         """Remove a region that no rule leads to."""
@@ -217,21 +201,17 @@ class RegionViewSet(NamedViewSet):
 
     @operation(answer=RegionTestSerializer)
     @action(detail=True, methods=["post"])
-    def test(self, request: Request, name: str) -> object:
+    def test(self, request: Request, name: str) -> Any:
         """Use the region as replication does, and tell what works and what does not."""
         test = run_region_test(self.get_object(), author=self.author())
         return test
-
-
-def _common(values: dict[str, Any]) -> dict[str, Any]:
-    return {name: values[name] for name in COMMON_FIELDS if name in values}
 
 
 class TriedRegionSerializer(Serializer):
     """A region that is not saved: a pairing token, or an S3 endpoint."""
 
     token = serializers.CharField(
-        required=False, max_length=TOKEN_CHARS_MAX, help_text="Of another rs3gw region; stays good."
+        required=False, max_length=TOKEN_CHARS_MAX, help_text="A pairing token; it stays valid."
     )
     name = serializers.CharField(required=False, max_length=63)
     endpoints = serializers.ListField(

@@ -35,13 +35,13 @@ class RuleSerializer(ModelSerializer):
         write_only=True,
         required=False,
         allow_null=True,
-        help_text="Whether it is about today's objects too; yes for a new rule.",
+        help_text="Whether existing objects are copied too; the default for a new rule.",
     )
     left = serializers.ChoiceField(
         choices=[(Left.KEEP, "stay as they are there"), (Left.REMOVE, "are removed there")],
         write_only=True,
         required=False,
-        help_text="What becomes of copies that it is about no more; needed when there are any.",
+        help_text="What happens to copies that no longer match; required if there are any.",
     )
     waiting = serializers.SerializerMethodField()
 
@@ -110,7 +110,7 @@ _IF_MATCH = OpenApiParameter(
 
 
 class MarkedRules(ModelViewSet):
-    """Gives each rule an ETag, and heeds the one that comes back with a change."""
+    """Gives each rule an ETag, and checks If-Match on changes."""
 
     def retrieve(self, request: Request, *args: Any, **kwargs: Any) -> Response:
         """Return a rule, with an ETag of its content."""
@@ -120,13 +120,13 @@ class MarkedRules(ModelViewSet):
 
     @extend_schema(parameters=[_IF_MATCH])
     def update(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        """Change a rule; with If-Match only when it is what was read."""
+        """Change a rule; with If-Match, only if its ETag still matches."""
         self._refuse_stale(request)
         return super().update(request, *args, **kwargs)
 
     @extend_schema(parameters=[_IF_MATCH])
     def partial_update(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        """Change a part of a rule; with If-Match only when it is what was read."""
+        """Change a part of a rule; with If-Match, only if its ETag still matches."""
         return super().partial_update(request, *args, **kwargs)
 
     @extend_schema(parameters=[_IF_MATCH])
@@ -147,7 +147,7 @@ RuleRevisionSerializer = serializer_of(
 
 
 class RestoreSerializer(Serializer):
-    """Which state is wanted back."""
+    """The revision to restore."""
 
     revision = serializers.CharField(max_length=40, help_text="Its name.")
     left = serializers.CharField(
@@ -155,7 +155,7 @@ class RestoreSerializer(Serializer):
     )
 
     def validate_left(self, text: str) -> Left:
-        """Return what becomes of copies that the rule was not about then."""
+        """Return what happens to copies that the restored rule does not match."""
         if text not in set(Left):
             raise serializers.ValidationError("Say keep or remove.")
         return Left(text)
@@ -166,7 +166,7 @@ class RuleRevisionsView(APIView):
 
     @extend_schema(operation_id="rules_revisions", responses=RuleRevisionSerializer(many=True))
     def get(self, request: Request, name: str) -> Response:
-        """Return them, the newest first, with what each changed."""
+        """List the revisions of a rule with their changes, the newest first."""
         found = rule_history.rule_revisions(get_object_or_404(self.queryset, name=name))
         return Response(RuleRevisionSerializer(found, many=True).data)
 
@@ -176,7 +176,7 @@ class RuleRestoreView(APIView):
 
     @operation("rules_restore", body=RestoreSerializer, answer=RuleSerializer)
     def post(self, request: Request, data: Data, name: str) -> object:
-        """Save the rule once more as it was."""
+        """Restore an earlier revision of a rule."""
         rule = rule_history.restore_rule(
             get_object_or_404(self.queryset, name=name),
             data["revision"],
@@ -216,13 +216,13 @@ class RuleViewSet(MarkedRules, NamedViewSet):
     @extend_schema(request=None)
     @action(detail=True, methods=["post"])
     def pause(self, request: Request, name: str) -> Response:
-        """Let what the rule is about wait, while the region's other rules go on."""
+        """Pause a rule. Its changes wait; the region's other rules continue."""
         return self._steered(region_writes.pause_rule)
 
     @extend_schema(request=None)
     @action(detail=True, methods=["post"])
     def resume(self, request: Request, name: str) -> Response:
-        """Send what has waited, and go on."""
+        """Resume, and send the changes that waited."""
         return self._steered(region_writes.resume_rule)
 
     def _steered(self, steer: Any) -> Response:

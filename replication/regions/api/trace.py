@@ -44,7 +44,7 @@ class TracedVersionSerializer(ServedSerializer):
 
 
 class TracedPlaceSerializer(Serializer):
-    """What a remote region says."""
+    """The object's state in a remote region."""
 
     name = serializers.CharField()
     problem = serializers.CharField(help_text="Why there is no answer; empty when there is.")
@@ -59,7 +59,7 @@ class BodyCountSerializer(Serializer):
 
 
 class TracedMemberSerializer(TracedPlaceSerializer):
-    """What a member of this region says."""
+    """The object's state on a node of this region."""
 
     should_hold = serializers.BooleanField(help_text="Whether placement wants the bytes there.")
     bodies = BodyCountSerializer()
@@ -108,8 +108,8 @@ class TraceSerializer(Serializer):
     bucket = serializers.CharField()
     key = serializers.CharField()
     version_id = serializers.CharField(allow_null=True)
-    headline = serializers.CharField(help_text="Why it is not somewhere, in one sentence.")
-    verdict = serializers.CharField(help_text="All of it in plain words.")
+    headline = serializers.CharField(help_text="Why a copy is missing, in one sentence.")
+    verdict = serializers.CharField(help_text="A summary of the whole trace.")
     status = serializers.CharField(help_text="As x-amz-replication-status; empty for none.")
     versions = TracedVersionSerializer(many=True)
     rules = ExplainedRuleSerializer(many=True)

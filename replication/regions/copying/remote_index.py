@@ -38,7 +38,7 @@ ROWS_MAX = 5000
 
 @runtime_checkable
 class RemoteIndex(Protocol):
-    """What can say which objects of a bucket a destination lacks."""
+    """Finds the objects of a bucket that a destination lacks."""
 
     def compare(
         self, bucket: str, incarnation: str, span: Span, originals: Sequence[Original]

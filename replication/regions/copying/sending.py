@@ -36,7 +36,7 @@ def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict
 
     Raises:
         PeerError: The region stopped answering; sending all of them again is harmless.
-        Halted: The turn ended before a limit let all of them through; so is that.
+        Halted: The turn ended before a limit let all of them through; also harmless.
     """
     failed: dict[str, str] = {}
     waiting = list(parcels)
@@ -109,7 +109,7 @@ def _within_limits(
 def _rule_of(batch: Sequence[Parcel]) -> Rule | None:
     """Return the rule whose limits hold for a batch, None when it is of several.
 
-    What a job copies has time: it gets the share of bulk traffic beside what is new.
+    Jobs are not urgent: they get the bandwidth share of bulk traffic.
     """
     rules = {parcel.rule.name: parcel.rule for parcel in batch if parcel.rule is not None}
     if len(rules) != 1:

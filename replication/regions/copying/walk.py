@@ -101,7 +101,7 @@ def _compare_next(turn: Turn[CopyJob], sender: Sender, aim: Aim) -> str:
     job, index = turn.job, index_of(sender)
     look = _look(job, index, aim)
     if look.differences and job.kind == CopyKind.VERIFY:
-        # What is equal at a second look was on its way.
+        # A difference that is gone at the second look was only a change in transit.
         clock.sleep(SECOND_LOOK_SECONDS)
         again = _look(job, index, aim)
         stayed = [found for found in again.differences if found in look.differences]

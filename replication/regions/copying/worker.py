@@ -54,7 +54,7 @@ def work() -> bool:
 
 
 def is_anything_there() -> bool:
-    """Return whether there is anything that `work` could be about: a rule, a job, held deletes."""
+    """Return whether any rule, job or held delete exists."""
     return (
         BucketReplicationConfig.objects.exists()
         or CopyJob.objects.filter(state=JobState.RUNNING).exists()

@@ -1,6 +1,6 @@
-"""Bringing buckets here from S3 servers of any make.
+"""Bringing buckets here from S3 servers of any provider.
 
-`imports` starts the jobs and goes over the source's listing, and `arrivals` stores what it fetches.
+`imports` starts the jobs and goes over the source's listing, and `storing` saves what it fetches.
 `read_through` fetches a key that a client asks for before it has arrived. `source` connects to the
 server; it is loaded only when there is one, because its library is large.
 """

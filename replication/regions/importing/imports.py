@@ -345,7 +345,7 @@ class _Walk:
 
 
 def _cause_of(error: Rs3gwError) -> str | None:
-    """Return why one object did not come, None if no other would come now either."""
+    """Return why one object failed, or None if the error affects all objects."""
     if isinstance(error, WriteIndeterminate):
         # It is stored here, and on its way to the other nodes.
         return ""

@@ -66,7 +66,7 @@ class Transfer(Pace):
 
 
 def held_of(entry: Entry | None) -> Held | None:
-    """Return what the newest version of a key is to an import; None for nothing."""
+    """Return the local state of a key for an import; None if it has no version."""
     if entry is None:
         return None
     return Held(

@@ -1,4 +1,4 @@
-"""A rule that somebody is writing: in words, counted, tried with a key, and as calls of an API."""
+"""Previews an unsaved rule: a summary, counts, a test with one key, and equivalent API calls."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -78,7 +78,7 @@ def _mirror(rule: Rule) -> str:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Draft:
-    """What is to be known of a rule before it is saved.
+    """The preview of an unsaved rule.
 
     Attributes:
         words: Which objects it chooses; "" for all.
@@ -97,7 +97,7 @@ class Draft:
 def look_at(
     rule: Rule, *, key: str = "", tags: Mapping[str, str], seconds_max: float | None = None
 ) -> Draft:
-    """Return what is to be known of a rule before it is saved; with a key, also what becomes of it.
+    """Preview an unsaved rule, and test it with a key if one is given.
 
     Raises:
         ControlError: There is no such bucket.

@@ -192,7 +192,7 @@ def _facts(entry: Entry) -> Facts:
 
 
 def _compressed_share(samples: list[Entry], level: int) -> float:
-    """Return what is left of these objects' first bytes once they are compressed."""
+    """Return the compression ratio of these objects' first bytes."""
     plain, compressed = 0, 0
     compressor = zstandard.ZstdCompressor(level=level)
     for entry in samples:

@@ -1,4 +1,4 @@
-"""How rules do: what waits for each, for how long, and what went wrong last."""
+"""The status of rules: what waits for each, for how long, and what went wrong last."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -20,7 +20,7 @@ from rs3gw.common import clock
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RuleState:
-    """How one rule does on this node.
+    """The status of one rule on this node.
 
     Attributes:
         waiting: Changes that it has to send, without parked ones.
@@ -37,7 +37,7 @@ class RuleState:
 
 
 def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
-    """Return how each of these rules does, by its id; `region` must be loaded."""
+    """Return the status of each rule, by its id; `region` must be loaded."""
     behind = unsent.of_rules()
     beside, failing = _beside(), _failing()
     now = clock.utcnow()

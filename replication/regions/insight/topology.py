@@ -41,7 +41,7 @@ class Topology:
     """Which bucket is copied where.
 
     Attributes:
-        silent: Paired regions that did not tell their rules.
+        silent: Paired regions that did not report their rules.
     """
 
     edges: tuple[Edge, ...]
@@ -119,7 +119,7 @@ def _ask(region: transport.Destination) -> tuple[list[ReportedLink], tuple[int, 
         up, nodes = (min(10_000, max(0, int(count))) for count in found["nodes"])
         return links_from_json(found["links"]), (up, nodes)
     except (cluster_transport.PeerError, ValueError, KeyError, TypeError) as error:
-        logger.info("%s does not tell of its links: %s", region.name, error)
+        logger.info("%s does not report its links: %s", region.name, error)
         return None
     finally:
         release_connections()

@@ -1,1 +1,1 @@
-"""Regions that are S3 endpoints of any make: sending objects there, and comparing what is there."""
+"""Regions that are S3 endpoints of any provider: sends objects there, and compares the copies."""

@@ -203,7 +203,7 @@ NEEDED: Otherwise = (
 )
 NO_BUCKET: Otherwise = (
     Verdict.FAILED,
-    "What is meant for this bucket is set aside until it is there.",
+    "Changes for this bucket are set aside until the bucket exists.",
     "Make the bucket there, or let the region make buckets.",
 )
 NO_TAGS: Otherwise = (
@@ -229,7 +229,7 @@ NO_ENCRYPTION: Otherwise = (
 )
 NO_VERSIONS: Otherwise = (
     Verdict.WARNING,
-    "The newest state of each object is there, and none before it.",
+    "The endpoint keeps only the newest version of each object.",
     "Switch versions on there if older states must survive an overwrite.",
 )
 LOCKED: Otherwise = (
@@ -264,7 +264,7 @@ def check_endpoint(access: Access, bucket: str) -> tuple[Any, list[Check]]:
             verdict=Verdict.FAILED,
             found=error.message,
             meaning="Nothing is sent through this endpoint.",
-            advice="Check its address, the credentials, the signing region and the way there.",
+            advice="Check its address, the credentials, the signing region and the network.",
         )
         return None, [refusal]
     found = f"answers in {(clock.monotonic() - started) * 1000:.0f} ms and knows the credentials"

@@ -77,7 +77,7 @@ def is_unsupported(error: ClientError) -> bool:
 
 
 def is_refusal(error: ClientError) -> bool:
-    """Return whether a request was refused for what it asks, not for who asks or when."""
+    """Return whether a refusal is about the request itself, not about credentials or load."""
     others = {"RequestTimeout", *ACCESS_HINTS, *BUSY_CODES, *FULL_CODES}
     return status_of(error) in {400, 405, 501} and code_of(error) not in others
 

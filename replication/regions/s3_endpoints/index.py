@@ -54,7 +54,7 @@ class Copy:
     """A bucket at an S3 region.
 
     Attributes:
-        incarnation: Which life of the bucket here it is a copy of, as that is called there.
+        incarnation: The incarnation of the source bucket, as the destination names it.
     """
 
     place: Place
@@ -120,7 +120,7 @@ class _Wanted:
         )
 
     def against(self, there: Identity | None) -> set[Item]:
-        """Return what is to be sent if this stands there: the newest state, and its delete."""
+        """Return what to send, given the remote object: the newest state, and its delete."""
         gone = NULL_VERSION if there is None else there.version_id
         deletes = {
             original.item

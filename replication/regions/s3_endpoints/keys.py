@@ -92,7 +92,7 @@ class Certainty(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Brought:
-    """What became of a key; one that is not sure is to be looked at again."""
+    """The outcome for a key. An uncertain one is checked again later."""
 
     sent_bytes: int
     certainty: Certainty
@@ -176,7 +176,7 @@ def _is_meant(errand: Errand, entry: Entry) -> bool:
 def _settle(
     place: buckets.Place, there: There, errand: Errand, ready: _Ready | None
 ) -> tuple[int, Step]:
-    """Do what is to be done about a key; return the bytes sent, and what was done."""
+    """Update a key at the endpoint; return the bytes sent and the action taken."""
     rule = errand.rule
     if rule.version_deletes:
         for version_id in errand.gone_versions:

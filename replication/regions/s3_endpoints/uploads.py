@@ -331,7 +331,7 @@ def _complete(
 
 
 def _completed_before(there: There, made: Outgoing, upload: ForeignUpload) -> Mapping[str, Any]:
-    """Return what is said of the object, if an upload was completed and its answer lost.
+    """Return the object's description, if an upload was completed and its answer lost.
 
     Raises:
         DestinationRefused: It was not completed; the next attempt begins another upload.

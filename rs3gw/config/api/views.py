@@ -36,13 +36,13 @@ class YamlRenderer(BaseRenderer):
 
 
 class WantedSerializer(Serializer):
-    """A configuration that is wanted."""
+    """A configuration to compare with the current one."""
 
     configuration = serializers.JSONField(
         help_text="An object as GET returns it, or a text of YAML. Sections may be left out."
     )
     prune = serializers.BooleanField(
-        default=False, help_text="Remove what its sections do not name."
+        default=False, help_text="Delete objects that the given sections do not list."
     )
     secrets = serializers.DictField(
         child=serializers.CharField(trim_whitespace=False),
@@ -54,17 +54,17 @@ class WantedSerializer(Serializer):
 
 
 class ApplySerializer(WantedSerializer):
-    """A configuration that is to be made true."""
+    """A configuration to apply."""
 
 
 class ChangeSerializer(Serializer):
-    """One object that is not as the configuration says."""
+    """An object that differs from the configuration."""
 
     action = serializers.ChoiceField(choices=[(str(a), str(a)) for a in Action])
     section = serializers.CharField()
     name = serializers.CharField()
     values = serializers.DictField(
-        child=serializers.DictField(), help_text="What it is `before` and `after`, by field."
+        child=serializers.DictField(), help_text="Each field's value `before` and `after`."
     )
 
 
@@ -73,7 +73,7 @@ class PlanSerializer(Serializer):
 
     changes = ChangeSerializer(many=True)
     unnamed = serializers.ListField(
-        child=serializers.CharField(), help_text="What it does not name and leaves as it is."
+        child=serializers.CharField(), help_text="Objects that are not listed, and are kept."
     )
 
 
@@ -89,21 +89,21 @@ class ConfigView(APIView):
 class PlanView(APIView):
     @operation("config_plan", body=WantedSerializer, answer=PlanSerializer)
     def post(self, request: Request, data: Data) -> Response:
-        """Tell what a configuration would change; nothing is."""
-        return Response(plan_text.told(_plan(data)))
+        """Show what a configuration would change, without changing anything."""
+        return Response(plan_text.as_json(_plan(data)))
 
 
 class ApplyView(APIView):
     @operation("config_apply", body=ApplySerializer, answer=PlanSerializer)
     def post(self, request: Request, data: Data) -> Response:
-        """Make this region as a configuration says, and tell what was changed."""
+        """Apply a configuration, and return the changes."""
         plan = _plan(data)
         for section, right in services.rights_for(plan).items():
             if not has_right(request, right):
                 raise PermissionDenied(f"Your role may not change {section}; nothing was changed.")
         secrets = data["secrets"]
         services.apply(plan, secret_of=secrets.get, author=request.user.get_username())
-        return Response(plan_text.told(plan))
+        return Response(plan_text.as_json(plan))
 
 
 def _plan(wanted: dict[str, Any]) -> Plan:

@@ -1,1 +1,1 @@
-"""What a configuration says, and what it would change: pure."""
+"""Parses configurations and computes plans, without I/O."""

@@ -1,10 +1,10 @@
 """A configuration as a value: sections of named objects, each with its fields.
 
-What a document says of an object is all there is to say of it: a field that is left out is at its
-default. There are two exceptions, which each kind names. A field that is *kept* stays as it is when
-it is left out, because others set it too. A field of *birth* counts only when the object is made.
+A document describes each object completely: an omitted field gets its default. There are two
+exceptions. An omitted *kept* field stays as it is, because S3 clients set it too. A *create-only*
+field counts only when the object is created.
 
-A section that is left out is not spoken of: nothing in it is changed.
+An omitted section is not changed.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -27,12 +27,12 @@ _TYPES = {
 
 
 class BadConfiguration(Rs3gwError):
-    """A configuration cannot be made true; the message has a line for each reason."""
+    """A configuration is invalid; the message has a line for each reason."""
 
     code = "BadConfiguration"
 
     def __init__(self, problems: Iterable[str]) -> None:
-        # They repeat words of a document that may be hostile to a terminal.
+        # Messages quote the document, which may contain control characters.
         found = ["".join(c if c.isprintable() else "?" for c in line) for line in problems]
         more = len(found) - PROBLEMS_MAX
         super().__init__("\n".join(found[:PROBLEMS_MAX] + [f"and {more} more"] * (more > 0)))
@@ -52,12 +52,12 @@ class Kind:
         defaults: Every field, with what leaving it out means.
         named: Fields that are the object's own name when they are left out.
         kept: Fields that stay as they are when they are left out.
-        birth: Fields that count only when the object is made.
+        create_only: Fields that count only when the object is made.
         fixed: Fields that cannot change afterwards, and stay when they are left out.
         refers: Fields that name an object, and the section that it is in.
         permanent: Objects that are never removed.
-        check: Given a name and all fields, returns them in their one form; raises ValueError or
-            Rs3gwError, with the reason, when they cannot be.
+        check: Given a name and all fields, returns them normalized; raises ValueError or
+            Rs3gwError, with the reason, if they are invalid.
     """
 
     section: str
@@ -65,26 +65,26 @@ class Kind:
     defaults: Fields
     named: frozenset[str] = frozenset()
     kept: frozenset[str] = frozenset()
-    birth: frozenset[str] = frozenset()
+    create_only: frozenset[str] = frozenset()
     fixed: frozenset[str] = frozenset()
     refers: Mapping[str, str] = field(default_factory=dict)
     permanent: frozenset[str] = frozenset()
     check: Callable[[str, Fields], Fields] = _as_given
 
     def defaults_of(self, name: str) -> dict[str, Any]:
-        """Return the fields of an object of which nothing is said."""
+        """Return the default fields of an object."""
         return {**self.defaults, **dict.fromkeys(self.named, name)}
 
 
 def read_document(given: object, kinds: Iterable[Kind]) -> dict[str, dict[str, Fields]]:
-    """Return what a document says, every value in its one form.
+    """Validate a document, and return it with normalized values.
 
     Args:
         given: Objects, lists, texts and numbers, as JSON or YAML give them.
-        kinds: What there may be.
+        kinds: The known sections.
 
     Raises:
-        BadConfiguration: It has another form, or values that cannot be.
+        BadConfiguration: Its structure or a value is invalid.
     """
     known = {kind.section: kind for kind in kinds}
     if not isinstance(given, dict):
@@ -112,7 +112,7 @@ def _read_section(kind: Kind, objects: Mapping[Any, Any], problems: list[str]) -
             reason = error.message if isinstance(error, Rs3gwError) else str(error)
             problems.append(f"{kind.noun} {name}: {reason.rstrip('.')}.")
         except RecursionError:
-            problems.append(f"{kind.noun} {name}: there are too many values in each other.")
+            problems.append(f"{kind.noun} {name}: values are nested too deeply.")
     return found
 
 
@@ -120,10 +120,10 @@ def _read_object(kind: Kind, name: object, given: object) -> Fields:
     if not isinstance(name, str):
         raise ValueError("a name is a text; put it into quotes")
     if not isinstance(given, dict | None):
-        raise ValueError(f"give its fields, of {', '.join(kind.defaults)}")
+        raise ValueError(f"give one or more of the fields {', '.join(kind.defaults)}")
     said = typed(given or {}, kind.defaults)
     full = kind.check(name, {**kind.defaults_of(name), **said})
-    optional = (kind.kept | kind.birth | kind.fixed) - said.keys()
+    optional = (kind.kept | kind.create_only | kind.fixed) - said.keys()
     return {key: value for key, value in full.items() if key not in optional}
 
 
@@ -136,7 +136,7 @@ def typed(given: Fields, defaults: Fields) -> dict[str, Any]:
     said = dict(given)
     for name, value in said.items():
         if name not in defaults:
-            raise ValueError(f"{name} is none of its fields, which are {', '.join(defaults)}")
+            raise ValueError(f"there is no field {name}; the fields are {', '.join(defaults)}")
         default = defaults[name]
         if value is None:
             said[name] = default
@@ -146,7 +146,7 @@ def typed(given: Fields, defaults: Fields) -> dict[str, Any]:
 
 
 def write_document(document: Document, kinds: Iterable[Kind]) -> dict[str, dict[str, Fields]]:
-    """Return a document without the fields that say what leaving them out means anyway."""
+    """Return a document without the fields that have their default."""
     return {
         kind.section: {
             name: _short(kind, name, fields)

@@ -1,7 +1,7 @@
-"""What must change so that a region is as a document says.
+"""Computes the changes that make a region match a document.
 
 Laws: carrying a plan out leads to what the document says; then the next plan is empty; without
-pruning nothing is removed; and what the document does not speak of stays as it is.
+pruning nothing is removed; and objects that the document omits stay as they are.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -25,7 +25,7 @@ class Action(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
-    """One object that is not as it should be.
+    """An object to create, change or delete.
 
     Attributes:
         action: What happens to it.
@@ -54,7 +54,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """What is to be done, in this order.
+    """The changes, in the order in which they are applied.
 
     Attributes:
         changes: Each object that differs.
@@ -76,7 +76,7 @@ def make_plan(
     """Return what must change so that `current` becomes what `wanted` says.
 
     Args:
-        current: All sections, every object with all of its fields but those of birth.
+        current: All sections, every object with all of its fields except create-only ones.
         wanted: A document as `read_document` returns it.
         kinds: In the order in which objects are made: what is referred to comes first.
         is_pruning: Whether objects of its sections that `wanted` does not name are removed.
@@ -115,7 +115,7 @@ def _compare(kind: Kind, name: str, known: Fields | None, said: Fields) -> Chang
     if known is None:
         after = {**kind.defaults_of(name), **said}
         return Change(action=Action.CREATE, kind=kind, name=name, before={}, after=after)
-    after = {**known, **{key: value for key, value in said.items() if key not in kind.birth}}
+    after = {**known, **{key: value for key, value in said.items() if key not in kind.create_only}}
     if after == known:
         return None
     return Change(action=Action.CHANGE, kind=kind, name=name, before=known, after=after)
@@ -126,7 +126,7 @@ def _removal(kind: Kind, name: str, known: Fields) -> Change:
 
 
 def _accounts_first(changes: Iterable[Change]) -> list[Change]:
-    """Return changes of a section, those of objects that belong to others of it at the end."""
+    """Sort the changes of a section: objects that refer to others in it come last."""
 
     def belongs_to_another(change: Change) -> bool:
         kind, fields = change.kind, change.after or change.before
@@ -169,7 +169,7 @@ def _changes_of_fixed(saves: Iterable[Change]) -> Iterable[str]:
 def _dangling(
     current: Document, changes: Sequence[Change], kinds: Iterable[Kind], others: Others
 ) -> Iterable[str]:
-    """Tell which objects would name others that are not there, where they did not before."""
+    """Report references that the changes would break."""
     after = carry_out(current, changes)
     for kind in kinds:
         for name, fields in after.get(kind.section, {}).items():
@@ -183,13 +183,13 @@ def _dangling(
 
 
 def carry_out(current: Document, changes: Iterable[Change]) -> dict[str, dict[str, Fields]]:
-    """Return what a document becomes by changes."""
+    """Return a document with the changes applied."""
     after = {section: dict(objects) for section, objects in current.items()}
     for change in changes:
         section = after.setdefault(change.kind.section, {})
         if change.action == Action.DELETE:
             del section[change.name]
         else:
-            birth = change.kind.birth
-            section[change.name] = {k: v for k, v in change.after.items() if k not in birth}
+            create_only = change.kind.create_only
+            section[change.name] = {k: v for k, v in change.after.items() if k not in create_only}
     return after

@@ -1,4 +1,4 @@
-"""A plan as people read it."""
+"""Formats a plan as text or JSON."""
 
 import json
 from collections.abc import Iterable
@@ -22,11 +22,11 @@ def lines_of(plan: Plan) -> Iterable[str]:
         shown = ", ".join(plan.unnamed[:UNNAMED_MAX])
         more = len(plan.unnamed) - UNNAMED_MAX
         rest = f" and {more} more" if more > 0 else ""
-        yield f"Not named there, and left as they are without --prune: {shown}{rest}."
+        yield f"Not in the file, and kept without --prune: {shown}{rest}."
 
 
-def told(plan: Plan) -> dict[str, Any]:
-    """Return a plan as programs are told of it."""
+def as_json(plan: Plan) -> dict[str, Any]:
+    """Return a plan as JSON values."""
     return {
         "changes": [
             {

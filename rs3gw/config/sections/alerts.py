@@ -1,6 +1,6 @@
-"""Rules of alerts that are otherwise than they come with rs3gw, and those that somebody added.
+"""Alert rules that were added, or that differ from their defaults.
 
-That a rule is muted for a while is no configuration.
+Mutes are not part of the configuration.
 """
 
 from rs3gw.alerts import selectors, services
@@ -13,7 +13,7 @@ _DEFAULTS = {
     "title": "",
     "measure": "",
     "threshold": 0,
-    # Where it is left out, a rule is over at its threshold.
+    # By default, an alert ends at its threshold.
     "clears_at": _SAME,
     "for_seconds": 300,
     "severity": str(Severity.WARNING),
@@ -39,7 +39,7 @@ def _rule(name: str, fields: Fields, muted_until: float = 0.0) -> Rule:
 
 
 def _told(rule: Rule) -> Fields:
-    """Return a rule's fields. What is measured is whole, so a fraction of a limit means nothing."""
+    """Return a rule's fields. Measurements are whole numbers, so limits are too."""
     whole = ("threshold", "clears_at", "for_seconds", "repeat_seconds")
     return {
         **{name: getattr(rule, name) for name in _DEFAULTS},

@@ -1,6 +1,6 @@
-"""Bandwidth limits by what they hold for: `node`, `region/NAME` or `bucket/NAME`.
+"""Bandwidth limits by scope: `node`, `region/NAME` or `bucket/NAME`.
 
-That a limit is lifted for a while is no configuration.
+Lifting a limit for a while is not part of the configuration.
 """
 
 from replication.core.schedule import check_rate, parse_schedule

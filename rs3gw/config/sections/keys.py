@@ -1,4 +1,4 @@
-"""Access keys. Their secrets are never told."""
+"""Access keys. Their secrets are never exported."""
 
 from datetime import UTC, datetime
 
@@ -84,7 +84,7 @@ ACCESS_KEYS = Section(
             SECRET: "",
         },
         kept=frozenset({"ends_at"}),
-        birth=frozenset({SECRET}),
+        create_only=frozenset({SECRET}),
         fixed=frozenset({"owner", "name"}),
         refers={"owner": "users"},
         check=_check,

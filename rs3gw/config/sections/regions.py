@@ -1,11 +1,9 @@
-"""Remote regions. Their secrets are never told."""
-
-from typing import Any
+"""Remote regions. Their secrets are never exported."""
 
 from replication.core.region import is_node_address
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions import region_writes
-from replication.regions.region_writes import S3Options, check_s3_region, save_s3_region
+from replication.regions.region_writes import S3Options, check_s3_region
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.sections.section import SECRET, Order, Section, check_fields
 
@@ -35,7 +33,9 @@ def _check(name: str, fields: Fields) -> Fields:
         return {**fields, "endpoints": [endpoint.rstrip("/") for endpoint in endpoints]}
     for endpoint in endpoints:
         if not is_node_address(endpoint):
-            raise ValueError(f"{endpoint} is no address; write host:port or http(s)://host:port")
+            raise ValueError(
+                f"{endpoint} is not an address; write host:port or http(s)://host:port"
+            )
     for option in (*_S3, _ACCESS_KEY):
         if fields[option] != _DEFAULTS[option]:
             raise ValueError(f"{option} is for regions of kind s3")
@@ -56,15 +56,9 @@ def _others() -> dict[str, str]:
 
 
 def _save(order: Order) -> None:
-    after, name = order.change.after, order.change.name
-    common: dict[str, Any] = {field: after[field] for field in _COMMON}
-    if after["kind"] == RegionKind.S3:
-        keys = {"access_key": after.get(_ACCESS_KEY, ""), "secret_key": order.secret}
-        options = S3Options(**{field: after[field] for field in _S3}, **keys)
-        save_s3_region(name=name, **common, options=options, author=order.author)
-    else:
-        key = order.secret or None
-        region_writes.save_region(name=name, **common, pairing_key=key, author=order.author)
+    secret = "secret_key" if order.change.after["kind"] == RegionKind.S3 else "pairing_key"
+    values = {**order.change.after, "name": order.change.name, secret: order.secret}
+    region_writes.save_region_form(values, author=order.author)
 
 
 def _remove(order: Order) -> None:
@@ -77,7 +71,7 @@ REGIONS = Section(
         section="regions",
         noun="region",
         defaults=_DEFAULTS,
-        birth=frozenset({_ACCESS_KEY, SECRET}),
+        create_only=frozenset({_ACCESS_KEY, SECRET}),
         fixed=frozenset({"kind"}),
         check=_check,
     ),

@@ -1,4 +1,4 @@
-"""Rules: which bucket's objects go to which region. Whether one is paused is no configuration."""
+"""Replication rules. Pauses are not part of the configuration."""
 
 from typing import Any
 
@@ -68,7 +68,7 @@ def _save(order: Order) -> None:
         bucket=change.after["bucket"],
         region=ReplicationRegion.objects.get(name=change.after["region"]),
         copies_existing=change.after[_COPIES] if is_said else None,
-        # A file says what is to be, and not what becomes of what was.
+        # A file cannot ask to remove copies that no longer match.
         left=Left.KEEP,
         author=order.author,
         is_paused=current is not None and current.is_paused,

@@ -1,4 +1,4 @@
-"""What every section can do: tell its objects, and change them by the services that REST uses."""
+"""The interface of a section: it reads its objects, and changes them as REST does."""
 
 import json
 from collections.abc import Callable, Mapping
@@ -37,7 +37,7 @@ class Section:
     Attributes:
         kind: What its objects look like.
         right: The right of Django that a person needs to change them.
-        read: Returns all of them by name, without their fields of birth.
+        read: Returns all of them by name, without their create-only fields.
         save: Creates or changes one.
         remove: Removes one.
         others: Returns those that a paired region shares and looks after, with its name.
@@ -70,7 +70,7 @@ def check_fields(row: Model, names: set[str]) -> None:
     """Check values by the fields of a model, as forms and REST do.
 
     Raises:
-        ValueError: One cannot be; the message names it.
+        ValueError: A value is invalid; the message names it.
     """
     try:
         row.clean_fields(exclude={field.name for field in row._meta.fields} - names)

@@ -168,7 +168,7 @@ def test_what_was_changed_since_is_changed_back_and_what_is_new_goes_with_prune(
     status, said = run(capsys, "plan", exported)
     assert status == 2
     assert 'backpressure: {"policy": "reject"} -> {"policy": "delay"}' in said
-    assert "left as they are without --prune: rule logs-to-cold." in said
+    assert "kept without --prune: rule logs-to-cold." in said
     assert run(capsys, "apply", exported, "--yes", "--prune")[0] == 0
 
     told = json.loads(run(capsys, "export", "--json")[1])
@@ -205,7 +205,7 @@ def test_a_file_that_cannot_be_is_refused_with_all_reasons_and_changes_nothing(
     lines = refused.value.message.splitlines()
     assert len(lines) == 15
     for reason in (
-        "user alice: emial is none of its fields",
+        "user alice: there is no field emial",
         "is_enabled is true or false",
         "policy must be none, delay or reject",
     ):
@@ -258,7 +258,7 @@ def test_a_replicated_bucket_keeps_its_versions_until_its_rules_are_gone(wanted,
 def test_a_plan_is_never_mistaken_for_a_typing_error(wanted, capsys):
     assert run(capsys, "plan", wanted, "--prnue")[0] == 1
     assert run(capsys, "plan", "nowhere.yaml")[0] == 1
-    with pytest.raises(CommandError, match="then give --yes"):
+    with pytest.raises(CommandError, match="then add --yes"):
         call_command("config", "apply", str(wanted))
 
 

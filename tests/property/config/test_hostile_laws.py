@@ -72,5 +72,5 @@ def test_any_document_is_read_or_refused_with_a_reason(document):
 def test_values_that_are_too_deep_are_refused():
     deep = reduce(lambda inner, _: {"a": inner}, range(3000), {})
 
-    with pytest.raises(BadConfiguration, match="too many values in each other"):
+    with pytest.raises(BadConfiguration, match="nested too deeply"):
         read_document({"users": {"alice": {"policies": {"deep": deep}}}}, KINDS)

@@ -24,7 +24,7 @@ PLACES = Kind(
     section="places",
     noun="place",
     defaults={"size": 1, "secret": ""},
-    birth=frozenset({"secret"}),
+    create_only=frozenset({"secret"}),
 )
 WAYS = Kind(
     section="ways",

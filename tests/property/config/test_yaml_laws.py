@@ -36,13 +36,13 @@ def test_words_without_quotes_are_read_as_json_would():
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
-        ("a: &x [1]\nb: [*x, *x]", "line 2, column 5: aliases are not taken"),
+        ("a: &x [1]\nb: [*x, *x]", "line 2, column 5: aliases are not supported"),
         ("a: 1\na: 2", "a is there twice"),
         ("3: 4", "a name is a text"),
         ("[" * 1000, f"more than {DEPTH_MAX}"),
         ("a: !!python/object/apply:os.system ['true']", "could not determine a constructor"),
-        ("a: !!int x", "no YAML"),
-        ("a: \x01", "no YAML"),
+        ("a: !!int x", "not valid YAML"),
+        ("a: \x01", "not valid YAML"),
         ("a: 1\n---\nb: 1", "another document"),
         ("a" * (TEXT_CHARS_MAX + 1), "at most"),
     ],

@@ -55,5 +55,5 @@ def test_a_plan_tells_old_and_new_values():
     assert list(printing.plan(answer)) == [
         "~ change photos in rules",
         "    priority: 1 -> 2",
-        "Not named there, and left as it is without --prune: rule old",
+        "Not in the file, and kept without --prune: rule old",
     ]

@@ -1,4 +1,4 @@
-"""The configuration of the region as a file: write it, compare it, make the region like it."""
+"""`rs3gw config`: exports, plans and applies the region's configuration file."""
 
 import argparse
 import sys
@@ -29,19 +29,19 @@ class Command(ReportCommand):
         actions = parser.add_subparsers(dest="action", required=True)
         export = actions.add_parser("export", help="write the configuration, without secrets")
         export.add_argument("--output", "-o", help="a file; else it is printed")
-        plan = actions.add_parser("plan", help="tell what would change; status 0, or 2 for changes")
-        apply = actions.add_parser("apply", help="make the region as the file says")
+        plan = actions.add_parser("plan", help="show the changes; status 2 if there are any")
+        apply = actions.add_parser("apply", help="apply the file")
         for action in (plan, apply):
             action.add_argument("file", help="YAML or JSON; - for the standard input")
             action.add_argument(
-                "--prune", action="store_true", help="remove what its sections do not name"
+                "--prune", action="store_true", help="delete objects that its sections omit"
             )
         apply.add_argument("--yes", action="store_true", help="do not ask")
         for action in (export, plan, apply):
             add_json(action)
 
     def run_from_argv(self, argv: list[str]) -> None:
-        """Run; options that are wrong end with status 1, for 2 says that there are changes."""
+        """Exit with status 1 on wrong options, because 2 means that there are changes."""
         try:
             super().run_from_argv(argv)
         except SystemExit as stop:
@@ -74,7 +74,7 @@ class Command(ReportCommand):
         plan = services.plan(read_yaml(_text_of(options["file"])), is_pruning=options["prune"])
         is_asking = bool(plan.changes) and not options["yes"]
         if is_asking and (options["json"] or options["file"] == "-" or not sys.stdin.isatty()):
-            raise CommandError("Nobody can be asked here. Look at `config plan`, then give --yes.")
+            raise CommandError("Cannot ask for confirmation. Check `config plan`, then add --yes.")
         self._show(plan, is_json=options["json"])
         if is_asking and input("Make these changes? [y/N] ").strip().lower() not in ("y", "yes"):
             raise CommandError("Nothing was changed.")
@@ -87,13 +87,13 @@ class Command(ReportCommand):
 
     def _show(self, plan: Plan, *, is_json: bool) -> None:
         if is_json:
-            self.write_json(plan_text.told(plan))
+            self.write_json(plan_text.as_json(plan))
         else:
             self.stdout.write("\n".join(plan_text.lines_of(plan)))
 
 
 def _text_of(name: str) -> str:
-    """Return the text of a file; no more of it than is read."""
+    """Read a file, up to one character beyond the size limit."""
     try:
         with sys.stdin if name == "-" else Path(name).open(encoding="utf-8") as file:
             return file.read(TEXT_CHARS_MAX + 1)
