@@ -6,8 +6,6 @@ PYTHON ?= python3
 BIN := $(VENV)/bin
 PYTEST := $(BIN)/python -m pytest
 DEMO := .demo
-# Tests run the image as another user, who cannot read a Python in root's home.
-IMAGE_PYTHON := $(if $(filter 0,$(shell id -u)),/usr/bin/python3,$(PYTHON))
 COMPILE := $(BIN)/uv pip compile pyproject.toml --quiet --universal --generate-hashes --python-version 3.11 --no-emit-index-url --custom-compile-command "make lock"
 # Static checks import the settings; they need a key that nobody uses and no database of a node.
 LINT_ENV := env RS3GW_SECRET_KEY=for-static-checks-only-0123456789abcdef RS3GW_DATABASE_URL=sqlite:///$(CURDIR)/.mypy_cache/lint.sqlite3
@@ -16,7 +14,7 @@ LINT_ENV := env RS3GW_SECRET_KEY=for-static-checks-only-0123456789abcdef RS3GW_D
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help setup apt programs image release run stop test coverage lint fmt unit property simulate integration integration-postgres probe clients s3-clients browser screenshots foreign terraform fuzz fuzz-api audit crash chaos soak gossip-sim bench bench-replication bench-scale bench-heal bench-throttle bench-regions bench-overview trips lock clean
+.PHONY: help setup apt programs image release run stop test coverage lint fmt unit property simulate integration integration-postgres probe clients s3-clients browser screenshots foreign terraform fuzz fuzz-api audit crash chaos soak gossip-sim bench bench-endurance bench-replication bench-scale bench-heal bench-throttle bench-regions bench-overview trips lock clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 24
@@ -38,8 +36,8 @@ programs: ## install the programs of conda-forge that the tests need into .progr
 	PYTHON=.programs/bin/python3.14 bash .ci/install.sh .venv-3.14 $^
 	touch $@
 
-image: setup ## build the container image's files in .image, without a container engine
-	PYTHON=$(IMAGE_PYTHON) bash .ci/install.sh .image/venv requirements.txt
+image: setup programs ## build the container image's files in .image, without a container engine
+	PYTHON=.programs/bin/python3.14 bash .ci/install.sh .image/venv requirements.txt
 	sh docker/build.sh .image/venv
 	cp docker/health.py .image/
 
@@ -160,9 +158,12 @@ soak: setup apt ## run load for MINUTES=20 with one fault a minute (or FAULTS=no
 trips: setup ## how many functions and files a request or an event passes
 	$(BIN)/python -m tests.bench.trips
 
-bench: setup .venv-foreign/.installed .venv-bench/.installed ## compare a node with other S3 servers (PEERS=raw,seaweedfs selects some); writes into docs/benchmarks.md
+bench: setup .venv-3.14/.installed .venv-foreign/.installed .venv-bench/.installed ## compare a node with other S3 servers (PEERS=raw,seaweedfs selects some); writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.server_bench --write-docs
 	$(BIN)/python -m tests.bench.s3_bench --write-docs $(if $(PEERS),--peers $(PEERS))
+
+bench-endurance: setup ## measure whether a node grows during the requests of a day; writes into docs/benchmarks.md
+	$(BIN)/python -m tests.bench.endurance --write-docs
 
 bench-replication: setup apt ## measure replication within a region (backlog: EVENTS=20000, GIGABYTES=0.5); writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.replication_bench --write-docs $(if $(EVENTS),--events $(EVENTS)) $(if $(GIGABYTES),--gigabytes $(GIGABYTES))

@@ -1,11 +1,11 @@
 # A node of rs3gw. From the repository's folder: docker build -f docker/Dockerfile -t rs3gw .
 # With --build-arg COMMIT=$(git rev-parse --short HEAD), nodes say what they were built from.
-FROM python:3.11-slim-bookworm AS build
+FROM python:3.14-slim-bookworm AS build
 COPY . /src
 ARG COMMIT=""
 RUN echo "$COMMIT" >/src/COMMIT && sh /src/docker/build.sh /opt/rs3gw/venv
 
-FROM python:3.11-slim-bookworm
+FROM python:3.14-slim-bookworm
 # The worker's private broker.
 RUN apt-get update && apt-get install -y --no-install-recommends redis-server && rm -rf /var/lib/apt/lists/*
 # Any user may run it: one that the image does not know is in group 0.

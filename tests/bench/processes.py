@@ -27,13 +27,12 @@ def processor_seconds(pids):
 
 
 def resident_mib(pid):
-    """Return the resident memory of a process; 0 when it is gone."""
+    """Return the resident memory of the largest of a process and its children."""
     with contextlib.suppress(psutil.NoSuchProcess):
-        return psutil.Process(pid).memory_info().rss / 2**20
+        return max((process.memory_info().rss for process in _tree(pid)), default=0) / 2**20
     return 0.0
 
 
 def taken_mib(pids):
     """Return the memory that processes take together; what they share counts once."""
-    found = [process.memory_full_info() for process in _trees(pids)]
-    return (sum(one.uss for one in found) + max(one.shared for one in found)) / 2**20
+    return sum(process.memory_full_info().pss for process in _trees(pids)) / 2**20

@@ -13,6 +13,7 @@ import sqlite3
 import sys
 import tempfile
 import threading
+import time
 from concurrent.futures import Future
 from pathlib import Path
 from urllib.parse import parse_qsl
@@ -166,6 +167,7 @@ def main():
     """Serve until killed."""
     os.environ.setdefault("RS3GW_SECRET_KEY", "b" * 40)
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
+    from rs3gw.common.cores import Affinity
     from rs3gw.server.http import HttpServer, ListenerConfig
 
     port, directory = sys.argv[1:]
@@ -173,8 +175,12 @@ def main():
     config = ListenerConfig(
         host="127.0.0.1", port=int(port), app=application, threads=THREADS, name="raw"
     )
-    HttpServer([config]).start()
-    threading.Event().wait()
+    server = HttpServer([config])
+    server.start()
+    affinity = Affinity(0)
+    while True:
+        time.sleep(affinity.INTERVAL_SECONDS)
+        affinity.follow(server.listeners[0].answered_count)
 
 
 if __name__ == "__main__":

@@ -19,7 +19,8 @@ PARTS = 3
 UPLOADS_A_CONNECTION = 2
 BUCKET, LIST_BUCKET = "bench", "listed"
 LISTED_KEYS, PAGE_KEYS = 1000, 100
-WARM_SECONDS = 1.0
+# Release 0.1.0 starts its extra processes when it has been busy for so long.
+WARM_SECONDS = 6.0
 # More than any server answers in a round: each body is new.
 PUTS_A_SECOND_MAX = 600
 

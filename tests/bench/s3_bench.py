@@ -111,7 +111,7 @@ def main():
     facts = report.facts(rounds=options.rounds)
     figures = compare(names, options.rounds, options.seconds)
     durable = report.durable(figures["node"]["PUT 4 KiB"].rate, CONNECTIONS)
-    tables = [facts, report.requests(figures), durable]
+    tables = [facts, report.requests(figures), report.goals(figures), durable]
     report.publish("requests", "\n\n".join(tables), options.write_docs)
     pages = listing.compare(options.keys, options.rounds)
     report.publish("listing", report.pages(pages, options.keys), options.write_docs)

@@ -1,13 +1,16 @@
 """The servers that are compared: a node, a raw handler on its HTTP server, and those of others."""
 
+import os
 import shutil
 import sys
 import tempfile
+from functools import partial
 from pathlib import Path
 
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.crash.node import CrashNode
 from tests.integration.foreign.servers import ProgramServer, SeaweedServer
+from tests.probe.test_releases import RELEASED, code_of
 from tests.servers import free_port
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -25,11 +28,15 @@ class Node(CrashNode):
 
     Args:
         is_profiled: Whether it collects what its requests cost; see `profiled_manage`.
+        processes: How many web processes it has; 0 for one for each core.
+        commit: Whose code it runs instead of this checkout's.
     """
 
-    def __init__(self, *, is_profiled=False, processes=0):
+    def __init__(self, *, is_profiled=False, processes=0, commit="", python=sys.executable):
         settings = {"RS3GW_WEB_PROCESSES": str(processes)} if processes else {}
         super().__init__(tempfile.mkdtemp(prefix="rs3gw-bench-"), settings=settings)
+        manage = code_of(commit, self.directory / "code") if commit else ROOT / "manage.py"
+        self._manage = [str(python), str(manage)]
         if is_profiled:
             self._manage = [sys.executable, "-m", "tests.bench.profiled_manage"]
         self.migrate()
@@ -95,6 +102,10 @@ class S3rver(ProgramServer):
 
 
 PEERS = {
+    "1-process": partial(Node, processes=1),
+    **({"2-processes": partial(Node, processes=2)} if len(os.sched_getaffinity(0)) > 2 else {}),
+    "python-3.14": partial(Node, python=ROOT / ".venv-3.14/bin/python"),
+    "0.1.0": partial(Node, commit=RELEASED),
     "raw": Raw,
     "seaweedfs": Seaweed,
     "rclone": Rclone,

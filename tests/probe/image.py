@@ -36,13 +36,13 @@ def programs():
     """Return the options for a root with Debian's programs and this installation, to read only."""
     assert (IMAGE / "venv/bin/rs3gw").exists(), "run `make image`"
     home = re.search(r"^home = (.+)/bin$", (IMAGE / "venv/pyvenv.cfg").read_text(), re.MULTILINE)[1]
-    own = [IMAGE, Path(guard.__file__).parent]
+    own = [Path(home), IMAGE, Path(guard.__file__).parent]
     # Those that bubblewrap makes by itself, others could not enter.
     folders = sorted({parent for path in own for parent in path.parents if parent.name})
     # First of all, because the checkout may lie in /tmp.
     options = ["--proc", "/proc", "--dev", "/dev", "--tmpfs", "/tmp"]
     options += [word for path in folders for word in ("--perms", "0755", "--dir", path)]
-    options += [word for path in ("/usr", home, *own) for word in ("--ro-bind", path, path)]
+    options += [word for path in ("/usr", *own) for word in ("--ro-bind", path, path)]
     for name in ("bin", "lib", "lib64", "sbin"):
         options += ["--symlink", f"usr/{name}", f"/{name}"]
     return options
