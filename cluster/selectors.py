@@ -3,6 +3,7 @@
 import threading
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from django.conf import settings
 
@@ -39,7 +40,7 @@ REPORTED = (
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Snapshot:
     """The membership table at one moment, and what follows from it."""
 
@@ -59,7 +60,7 @@ class Snapshot:
         """How this node was removed under its present writer id; None if it was not."""
         return self.removals.find(self.own.node_id, self.own.actor)
 
-    @property
+    @cached_property
     def closed_because(self) -> str:
         """Why this node accepts no writes now; "" if it does."""
         own, removal = self.own, self.own_removal
@@ -76,7 +77,7 @@ class Snapshot:
             )
         return ""
 
-    @property
+    @cached_property
     def is_copying(self) -> bool:
         """Whether this node is new and does not have all objects of the region yet."""
         return not self.own.is_member and self._is_on_its_way

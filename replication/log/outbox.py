@@ -56,7 +56,7 @@ def append(event: ReplicationEvent, *, shard: int, position: int) -> None:
             event.bucket_incarnation,
             event.key,
             event.version_id,
-            rows.dump(event.context.to_json()),
+            event.context.to_text(),
             event.body_sha256,
             event.body_size_bytes,
             rows.dump(dict(event.payload)),

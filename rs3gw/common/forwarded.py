@@ -7,6 +7,7 @@ the end: lists are read from there, and no further than to the first address tha
 import ipaddress
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
 from rs3gw.common.errors import SettingError
@@ -56,11 +57,10 @@ def client_of(environ: Mapping[str, Any], trusted: Sequence[Network]) -> Client:
         environ: The WSGI environment.
         trusted: Networks of the proxies that are believed.
     """
-    peer = _address(str(environ.get("REMOTE_ADDR", "")))
-    direct = Client(
-        str(peer or ""),
-        str(environ.get("wsgi.url_scheme", "http")),
-        str(environ.get("HTTP_HOST", "")),
+    peer, direct = _direct(
+        environ.get("REMOTE_ADDR", ""),
+        environ.get("wsgi.url_scheme", "http"),
+        environ.get("HTTP_HOST", ""),
     )
     if not trusted or peer is None or not _is_in(peer, trusted):
         return direct
@@ -70,6 +70,13 @@ def client_of(environ: Mapping[str, Any], trusted: Sequence[Network]) -> Client:
     return Client(
         address, scheme if scheme in _SCHEMES else direct.scheme, hop.get("host") or direct.host
     )
+
+
+# Each logged request asks, and parsing an address is slow.
+@lru_cache(maxsize=128)
+def _direct(address: str, scheme: str, host: str) -> tuple[Address | None, Client]:
+    peer = _address(address)
+    return peer, Client(str(peer or ""), scheme, host)
 
 
 def _hops(environ: Mapping[str, Any]) -> list[dict[str, str]]:

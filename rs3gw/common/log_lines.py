@@ -8,6 +8,8 @@ import json
 import logging
 import re
 from collections.abc import Mapping
+from contextlib import suppress
+from functools import lru_cache
 from typing import Any
 
 from rs3gw.common import clock, identity, request_ids
@@ -44,18 +46,14 @@ def without_secrets(text: str) -> str:
     return _SECRETS.sub(lambda found: f"{found[1] or found[2] or found[3]}***", text)
 
 
-_last: tuple[int, str] = (0, "")
+@lru_cache(maxsize=2)
+def _second(unix_seconds: int) -> str:
+    return clock.from_ms(unix_seconds * 1000).strftime("%Y-%m-%dT%H:%M:%S")
 
 
 def _utc(unix_seconds: float) -> str:
-    """Return a moment as in RFC 3339, with milliseconds."""
-    global _last
-    second = int(unix_seconds)
-    known, text = _last
-    if known != second:
-        text = clock.from_ms(second * 1000).strftime("%Y-%m-%dT%H:%M:%S")
-        _last = (second, text)
-    return f"{text}.{int((unix_seconds - second) * 1000):03d}Z"
+    """Return a time as in RFC 3339, with milliseconds."""
+    return f"{_second(int(unix_seconds))}.{int(unix_seconds % 1 * 1000):03d}Z"
 
 
 def _visible(text: str) -> str:
@@ -119,16 +117,19 @@ class JsonFormatter(logging.Formatter):
 
     def __init__(self, *, region: str, process: str) -> None:
         super().__init__()
-        self._place = {"region": region, "process": process}
+        self._place = {"node": "", "region": region, "process": process}
 
     def format(self, record: logging.LogRecord) -> str:
         """Return a record as a line."""
+        if not self._place["node"]:
+            # A node has no name before its first start.
+            with suppress(Rs3gwError):
+                self._place["node"] = identity.load().node_id
         line: dict[str, Any] = {
             "time": _utc(record.created),
             "level": record.levelname.lower(),
             "logger": record.name,
             "message": _bounded(without_secrets(record.getMessage())),
-            "node": _node_id(),
             **self._place,
         }
         ids = request_ids.current()
@@ -142,11 +143,3 @@ class JsonFormatter(logging.Formatter):
         if record.exc_info:
             line["exception"] = _bounded(without_secrets(self.formatException(record.exc_info)))
         return _visible(_encode(line))
-
-
-def _node_id() -> str:
-    """Return the name of this node, "" before it has one."""
-    try:
-        return identity.load().node_id
-    except Rs3gwError:
-        return ""

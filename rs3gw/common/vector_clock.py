@@ -5,8 +5,10 @@ there counts as 0. Under `merge` the clocks form a lattice: commutative, associa
 idempotent, and a merge is never below either side (Fidge 1988, Mattern 1989).
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import ItemsView, Iterator, Mapping
 from enum import StrEnum
+from itertools import starmap
+from operator import methodcaller
 
 
 class Causality(StrEnum):
@@ -43,6 +45,9 @@ class VectorClock(Mapping[int, int]):
     def __repr__(self) -> str:
         return f"VectorClock({self._entries})"
 
+    def items(self) -> ItemsView[int, int]:
+        return self._entries.items()
+
     def covers(self, actor: int, seq: int) -> bool:
         """Return whether this history has seen the event (actor, seq)."""
         return seq <= self._entries.get(actor, 0)
@@ -58,9 +63,7 @@ class VectorClock(Mapping[int, int]):
     def merge(self, other: Mapping[int, int]) -> "VectorClock":
         """Return the least clock that has seen all that either side has seen."""
         merged = dict(self._entries)
-        # Asking a mapping of ours item by item takes ten times as long.
-        seen = other._entries if isinstance(other, VectorClock) else other
-        for actor, seq in seen.items():
+        for actor, seq in other.items():
             if seq > merged.get(actor, 0):
                 merged[actor] = seq
         return VectorClock(merged)
@@ -81,6 +84,11 @@ class VectorClock(Mapping[int, int]):
     def to_json(self) -> dict[str, int]:
         """Return a JSON object; actors become strings, because JSON keys are."""
         return {str(actor): seq for actor, seq in sorted(self._entries.items())}
+
+    def to_text(self) -> str:
+        """Return the JSON text in the form of PostgreSQL's `jsonb`, which puts short keys first."""
+        pairs = sorted(starmap('"{}": {}'.format, self._entries.items()))
+        return "{" + ", ".join(sorted(pairs, key=methodcaller("index", ":"))) + "}"
 
     @classmethod
     def from_json(cls, value: Mapping[str, int]) -> "VectorClock":

@@ -2,6 +2,7 @@
 
 import logging
 import re
+from itertools import starmap
 
 from django.conf import settings
 from django.db import OperationalError
@@ -49,7 +50,7 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
             response = cors.preflight(s3_request)
         else:
             operation = s3_request.operation
-            response = _run_mended(s3_request, operation)
+            response = _run_with_repair(s3_request, operation)
     except Rs3gwError as error:
         response = _failure(s3_request, error)
     except OperationalError:
@@ -68,12 +69,12 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
         cors.add_headers_for(s3_request, response)
     headers = {"x-amz-request-id": s3_request.request_id, "x-amz-id-2": identity.load().node_id}
     if ids.written:
-        headers[SESSION_HEADER] = ",".join([f"{a}:{seq}" for a, seq in sorted(ids.written.items())])
+        headers[SESSION_HEADER] = ",".join(starmap("{}:{}".format, sorted(ids.written.items())))
     if s3_request.lag_seconds:
         headers[LAG_HEADER] = s3_request.lag_seconds
     add_headers(response, headers)
     traffic.count(s3_request, operation, response, clock.monotonic() - started)
-    _log_when_sent(s3_request, operation, response, started, ids.written)
+    _log_when_sent(s3_request, operation, response, started)
     return response
 
 
@@ -84,11 +85,11 @@ def slow_down(request: HttpRequest) -> HttpResponse:
     response = _failure(s3_request, S3Error("SlowDown", "Please reduce your request rate."))
     response["x-amz-request-id"] = s3_request.request_id
     response["x-amz-id-2"] = identity.load().node_id
-    _log_when_sent(s3_request, UNKNOWN, response, clock.monotonic(), {})
+    _log_when_sent(s3_request, UNKNOWN, response, clock.monotonic())
     return response
 
 
-def _run_mended(request: S3Request, operation: str) -> HttpResponseBase:
+def _run_with_repair(request: S3Request, operation: str) -> HttpResponseBase:
     """Run an operation; when an index entry is damaged, repair it from another node and retry.
 
     Raises:
@@ -206,11 +207,7 @@ def apply_backpressure(request: S3Request, operation: str) -> None:
 
 
 def _log_when_sent(
-    request: S3Request,
-    operation: str,
-    response: HttpResponseBase,
-    started: float,
-    written: dict[int, int],
+    request: S3Request, operation: str, response: HttpResponseBase, started: float
 ) -> None:
     """Log a request after its answer was sent, so that no client waits for it."""
     is_change = request.method not in access_log.READS
@@ -221,21 +218,23 @@ def _log_when_sent(
     def write() -> None:
         # Missing when the path could not be decoded.
         target = vars(request).get("target")
+        token = response.get(SESSION_HEADER)
         known = {
             "operation": operation,
             "bucket": target and target.bucket,
             "key": target and target.key,
             "error": request.error_code or None,
-            "dots": [f"{actor}.{seq}" for actor, seq in sorted(written.items())],
+            "dots": token and token.replace(":", ".").split(","),
             "bytes_in": _length(request.headers.get("content-length")),
-            "bytes_out": _length(response.headers.get("Content-Length")),
+            "bytes_out": int(response.get("Content-Length") or 0),
             "access_key": request.caller.access_key_id,
             "remote": request.client.address,
         }
         method, status = request.method, response.status_code
         if has_line:
             access_log.write("S3 request", method=method, status=status, started=started, **known)
-        spans.of_request(f"S3 {operation}", status, started, {"method": method, **known})
+        if spans.exporter() is not None:
+            spans.of_request(f"S3 {operation}", status, started, {"method": method, **known})
 
     response._resource_closers.append(write)  # type: ignore[attr-defined]
 

@@ -4,11 +4,14 @@ A page costs as many rows as it has items and groups, whatever the bucket's size
 common prefix is left by seeking past it.
 """
 
+import threading
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import ClassVar, Generic, NamedTuple, TypeVar, cast
 
+from rs3gw.common.database import own_connection
 from rs3gw.storage import resolution, rows
 from rs3gw.storage.core import listing
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
@@ -41,6 +44,9 @@ _POSITION = (
     "SELECT hlc, actor, seq FROM storage_objectversion WHERE bucket_id = %s AND key = %s "
     "AND version_id = %s ORDER BY hlc DESC, actor DESC, seq DESC LIMIT 1"
 )
+# SQLite's driver gives up Python's global lock for each value that it reads. Threads that read
+# pages at the same time would switch thousands of times a page, so they take turns.
+_sqlite_turn = threading.Lock()
 ListPage = listing.Page[Entry]
 
 
@@ -117,9 +123,9 @@ class _Range(Generic[E]):
         bounds: tuple[str, ...] = (
             (self.position,) if self.end is None else (self.position, self.end)
         )
-        return self.make(
-            self.bucket_id, rows.fetch_all(statement, (self.bucket_id, *bounds, limit))
-        )
+        with _sqlite_turn if own_connection().vendor == "sqlite" else nullcontext():
+            found = rows.fetch_all(statement, (self.bucket_id, *bounds, limit))
+        return self.make(self.bucket_id, found)
 
     def shows(self, entry: E) -> bool:
         """Return whether a row belongs on the page."""

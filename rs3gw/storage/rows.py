@@ -133,7 +133,7 @@ def read_siblings(bucket_id: int, key: str) -> list[Sibling]:
     Raises:
         EntryDamaged: A row is not what was written.
     """
-    return [sibling_of(bucket_id, key, row) for row in fetch_all(_SIBLINGS, (bucket_id, key))]
+    return _siblings(bucket_id, key, fetch_all(_SIBLINGS, (bucket_id, key)))
 
 
 def read_siblings_if_unchanged(bucket: Bucket, key: str) -> list[Sibling] | None:
@@ -146,7 +146,7 @@ def read_siblings_if_unchanged(bucket: Bucket, key: str) -> list[Sibling] | None
     found = fetch_all(_SIBLINGS_IF_UNCHANGED, (key, *known))
     if not found:
         return None
-    return [sibling_of(bucket.id, key, row) for row in found if row[0] is not None]
+    return [] if found[0][0] is None else _siblings(bucket.id, key, found)
 
 
 def check_absence(bucket_id: int, key: str) -> None:
@@ -160,30 +160,30 @@ def check_absence(bucket_id: int, key: str) -> None:
             _deny(sibling.row_id)
 
 
-def sibling_of(bucket_id: int, key: str, row: Row) -> Sibling:
-    """Return a row selected by `SIBLING_COLUMNS` as one of the values of its key.
-
-    Raises:
-        EntryDamaged: The row is not what was written.
-    """
-    row_id, version_id, actor, seq, stamp, context, state, is_latest, placing, listed, own = row
-    mark: bool | None = bool(is_latest)
-    if listed is not None and own is not None:
-        history = row_sums.of_history(key, (*row[1:7], placing))
-        if history != own >> 32 or bucket_id != listed // row_sums.BUCKET_UNIT:
-            read_entries([row_id])
-        if is_latest != listed % 2:
-            mark = None
-    return Sibling(
-        Stamp(actor, seq, stamp),
-        NOTHING_SEEN if context == "{}" else VectorClock.from_json(json.loads(context)),
-        state == "tombstone",
-        version_id,
-        row_id=row_id,
-        is_latest=mark,
-        is_marker=state == "marker",
-        placing=placing,
-    )
+def _siblings(bucket_id: int, key: str, found: Iterable[Row]) -> list[Sibling]:
+    """Check and convert rows that were selected by `SIBLING_COLUMNS`."""
+    siblings = []
+    for row in found:
+        row_id, version_id, actor, seq, stamp, context, state, is_latest, placing, listed, own = row
+        mark: bool | None = bool(is_latest)
+        if listed is not None and own is not None:
+            history = row_sums.of_history(key, (*row[1:7], placing))
+            if history != own >> 32 or bucket_id != listed // row_sums.BUCKET_UNIT:
+                read_entries([row_id])
+            if is_latest != listed % 2:
+                mark = None
+        sibling = Sibling(
+            Stamp(actor, seq, stamp),
+            NOTHING_SEEN if context == "{}" else VectorClock.from_json(json.loads(context)),
+            state == "tombstone",
+            version_id,
+            row_id=row_id,
+            is_latest=mark,
+            is_marker=state == "marker",
+            placing=placing,
+        )
+        siblings.append(sibling)
+    return siblings
 
 
 def read_rows(row_ids: Sequence[int]) -> list[Row]:
@@ -241,7 +241,7 @@ def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
         entry.actor,
         entry.seq,
         entry.hlc,
-        row_sums.dump(entry.context.to_json()),
+        entry.context.to_text(),
         "tombstone" if entry.is_tombstone else "marker" if entry.is_delete_marker else "live",
         entry.etag,
         entry.sha256,

@@ -95,11 +95,16 @@ def write_entry(
         placing=HERE,
         is_latest=True,
     )
-    if len(siblings) > 1 or (siblings and siblings[0].version_id != entry.version_id):
+    # Readers see a write that follows all values. Only a conflict, or a deleted version that
+    # uncovers another one, needs the whole join.
+    has_others = len(siblings) > 1 or (siblings and siblings[0].version_id != entry.version_id)
+    if stamped.settles or (entry.is_tombstone and has_others):
         return _put(stamped, siblings, inline)[0]
-    # Most writes replace all that their key held, so readers see them.
-    if siblings:
-        rows.delete_versions([siblings[0].row_id])
+    for sibling in siblings:
+        if sibling.version_id == entry.version_id:
+            rows.delete_versions([sibling.row_id])
+        elif sibling.is_latest is not False:
+            rows.set_latest(sibling.row_id, is_latest=False)
     stamped.row_id = rows.insert_entry(stamped, is_latest=True)
     if inline is not None:
         rows.upsert_inline(entry.sha256, inline)

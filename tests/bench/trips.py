@@ -68,6 +68,8 @@ def _typical(directory, periods):
         trips = [trip for trip in everything if trip["trip"] == name]
         if period:
             trips = [trip for trip in trips if period[0] <= trip["at"] <= period[1]]
+            # A trip has the end of the request before it, which must be of the same kind.
+            trips = [trip for trip in trips if trip["after"] == name] or trips
             fewest = min(trip["statements"] for trip in trips)
             trips = [trip for trip in trips if trip["statements"] == fewest]
         return sorted(trips, key=itemgetter("calls"))[len(trips) // 2]

@@ -188,7 +188,7 @@ def list_versions(request: S3Request) -> HttpResponse:
         version_marker=version_marker,
         max_keys=limit,
     )
-    more = ""
+    more, owner = "", cache(owner_xml)
     if page.is_truncated:
         marker = xml.key_text(page.next_key_marker, encoding)
         more = f"<NextKeyMarker>{marker}</NextKeyMarker>"
@@ -201,7 +201,10 @@ def list_versions(request: S3Request) -> HttpResponse:
         xml.tag("VersionIdMarker", version_marker),
         more,
         page_xml(request, "MaxKeys", limit, is_truncated=page.is_truncated),
-        *(_version(entry, encoding, bucket.owner) for entry in labelled(bucket, page.entries)),
+        *(
+            _version(entry, encoding, owner(entry.headers.owner or bucket.owner))
+            for entry in labelled(bucket, page.entries)
+        ),
         groups_xml(page.common_prefixes, encoding),
     )
     return xml_answer(body)
@@ -214,7 +217,7 @@ def groups_xml(prefixes: Iterable[str], encoding: str) -> str:
     )
 
 
-def _version(entry: Entry, encoding: str, bucket_owner: str) -> str:
+def _version(entry: Entry, encoding: str, owner: str) -> str:
     element = "DeleteMarker" if entry.is_delete_marker else "Version"
     bytes_ = ""
     if not entry.is_delete_marker:
@@ -228,8 +231,8 @@ def _version(entry: Entry, encoding: str, bucket_owner: str) -> str:
         f"<{element}><Key>{xml.key_text(entry.key, encoding)}</Key>"
         f"{xml.tag('VersionId', entry.version_id)}"
         f"<IsLatest>{str(entry.is_latest).lower()}</IsLatest>"
-        f"<LastModified>{iso(entry.last_modified)}</LastModified>"
-        f"{bytes_}{owner_xml(entry.headers.owner or bucket_owner)}</{element}>"
+        f"<LastModified>{iso_ms(hlc.physical_ms(entry.hlc))}</LastModified>"
+        f"{bytes_}{owner}</{element}>"
     )
 
 
@@ -237,6 +240,7 @@ HOUR_MS, MINUTE_MS = 3_600_000, 60_000
 # About two years.
 HOURS_MAX = 16_384
 NO_CHECKSUMS = "{}"
+_TWO_DIGITS = [f"{number:02}" for number in range(60)]
 
 
 def contents(lines: Sequence[Listed], encoding: str, bucket_owner: str) -> str:
@@ -274,7 +278,7 @@ def iso_ms(milliseconds: int) -> str:
     """Do `response.iso` for milliseconds since 1970, faster."""
     hour, rest = divmod(milliseconds, HOUR_MS)
     minute, rest = divmod(rest, MINUTE_MS)
-    return f"{_hour(hour)}{minute:02}:{rest // 1000:02}.000Z"
+    return f"{_hour(hour)}{_TWO_DIGITS[minute]}:{_TWO_DIGITS[rest // 1000]}.000Z"
 
 
 @lru_cache(maxsize=HOURS_MAX)

@@ -49,13 +49,9 @@ class Page(Generic[E]):
         """Return how many objects and groups the page has."""
         return len(self.entries) + len(self.common_prefixes)
 
-    def is_full(self) -> bool:
-        """Return whether one more item would exceed `keys_max`."""
-        return self.item_count() >= self.keys_max
-
     def add_entry(self, key: str, entry: E) -> bool:
         """Add an object; return False, and mark the page truncated, when it is full."""
-        if self.is_full():
+        if self.item_count() >= self.keys_max:
             self.is_truncated = True
             return False
         self.entries.append(entry)
@@ -64,7 +60,7 @@ class Page(Generic[E]):
 
     def add_group(self, group: str) -> bool:
         """Add a common prefix; return False, and mark the page truncated, when it is full."""
-        if self.is_full():
+        if self.item_count() >= self.keys_max:
             self.is_truncated = True
             return False
         self.common_prefixes.append(group)

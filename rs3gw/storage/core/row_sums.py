@@ -26,8 +26,8 @@ def dump(value: object) -> str:
     """Return JSON as every column of the index holds it, and as PostgreSQL gives it back."""
     if not value and value in ({}, []):
         return "{}" if value == {} else "[]"
-    # Most objects have one header, one checksum and one writer, so there is nothing to sort.
-    if type(value) is dict and len(value) == 1 and type(next(iter(value.values()))) in (str, int):
+    # Most objects have one header and one checksum, so there is nothing to sort.
+    if type(value) is dict and len(value) == 1 and type(next(iter(value.values()))) is str:
         return _encode(value)
     return _encode(_ordered(value))
 

@@ -101,10 +101,12 @@ class Newer:
 
 def key_context(siblings: Iterable[Sibling]) -> VectorClock:
     """Return everything that a set has seen: what a new write here would follow."""
-    context = None
+    seen: dict[int, int] = {}
     for sibling in siblings:
-        context = sibling.history() if context is None else context.merge(sibling.history())
-    return NOTHING_SEEN if context is None else context
+        for actor, seq in (*sibling.context.items(), (sibling.stamp.actor, sibling.stamp.seq)):
+            if seq > seen.get(actor, 0):
+                seen[actor] = seq
+    return VectorClock(seen)
 
 
 def join(current: Sequence[Sibling], incoming: Sibling) -> JoinResult:

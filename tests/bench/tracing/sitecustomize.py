@@ -42,6 +42,7 @@ DOORS = {
 
 class _Trips(threading.local):
     def __init__(self):
+        self.previous = ""
         self.begin()
 
     def begin(self):
@@ -79,6 +80,7 @@ def _watch(frame, event, arg):
         counts = {
             "trip": name(frame.f_locals),
             "at": time.time(),
+            "after": _trips.previous,
             "calls": _trips.calls,
             "files": sorted(_trips.files),
             "moves": _trips.moves,
@@ -87,6 +89,7 @@ def _watch(frame, event, arg):
         }
         with Path(OUTPUT, f"{os.getpid()}.jsonl").open("a") as output:
             output.write(json.dumps(counts) + "\n")
+        _trips.previous = counts["trip"]
         _trips.begin()
 
 

@@ -5,6 +5,7 @@ from hypothesis import strategies as st
 
 from rs3gw.common import hlc
 from rs3gw.common.vector_clock import Causality, VectorClock
+from rs3gw.storage.core import row_sums
 
 clocks = st.dictionaries(st.integers(1, 4), st.integers(0, 4), max_size=4).map(VectorClock)
 times_ms = st.integers(0, 2**47)
@@ -78,3 +79,8 @@ def test_hybrid_time_stays_within_a_step_of_the_largest_time_seen(last, remote, 
 @given(times_ms, times_ms)
 def test_drift_is_the_distance_in_milliseconds(remote_ms, now_ms):
     assert hlc.drift_ms(hlc.pack(remote_ms, 7), now_ms) == remote_ms - now_ms
+
+
+@given(st.dictionaries(st.integers(), st.integers(1)).map(VectorClock))
+def test_a_clock_is_written_like_all_json_of_the_index(clock):
+    assert clock.to_text() == row_sums.dump(clock.to_json())
