@@ -134,6 +134,7 @@ def _schedule() -> dict[str, object]:
         "take-history": _tick("replication.tasks.take_history", "maintain", 20.0),
         "watch-for-alerts": _tick("rs3gw.alerts.tasks.watch", "maintain", 15.0),
         "send-alerts": _tick("rs3gw.alerts.tasks.send", "maintain", 15.0),
+        "share-people": _tick("rs3gw.console.tasks.share_people", "maintain", 10.0),
         "end-pauses": _tick("rs3gw.console.tasks.end_pauses", "maintain", 10.0),
         "look-again": _tick("replication.tasks.look_again", "maintain", 15.0),
         "trim-log": _tick(

@@ -347,7 +347,7 @@ SECRET_KEY = envsecret("RS3GW_SECRET_KEY", bytes_min=32)
 RS3GW_HAS_OWN_KEY = False
 if not SECRET_KEY and not is_set("RS3GW_DATABASE_URL"):
     SECRET_KEY = own_key.read(RS3GW_DATA_DIR)
-    if not SECRET_KEY and _command in {"serve", "init_node"}:
+    if not SECRET_KEY and _command in {"serve", "init_node", "join"}:
         SECRET_KEY = own_key.make(RS3GW_DATA_DIR)
     RS3GW_HAS_OWN_KEY = bool(SECRET_KEY)
 RS3GW_SECRET_KEY_FALLBACKS = envsecret("RS3GW_SECRET_KEY_FALLBACKS", bytes_min=32)

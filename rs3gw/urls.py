@@ -8,6 +8,8 @@ from rs3gw.console import health
 
 admin.autodiscover()
 
+handler403 = "rs3gw.console.error_pages.forbidden"
+handler404 = "rs3gw.console.error_pages.not_found"
 urlpatterns = [
     path("admin/account/", include("rs3gw.people.urls")),
     path("admin/", admin.site.urls),

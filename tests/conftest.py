@@ -51,7 +51,6 @@ def _fresh_node(request):
     from replication.regions import replication_status
     from replication.regions.importing import read_through
     from replication.repair import index_repair, reads
-    from rs3gw.alerts import selectors as alerts
     from rs3gw.common import cache, identity
     from rs3gw.s3 import bucket_settings
     from rs3gw.storage import clock_shards, usage
@@ -69,7 +68,6 @@ def _fresh_node(request):
         rates.forget,
         meter.forget,
         replication_status.forget,
-        alerts.forget,
         read_through.forget,
         usage.forget,
         cache.forget,

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 from django import forms
+from django.conf import settings
 from django.contrib import admin, messages
 from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse
@@ -17,6 +18,13 @@ from rs3gw.common.admin import ServiceModelAdmin, badge, secret_page
 
 TONES = {"open": "info", "waiting": "warn", "approved": "ok", "used": "ok", "refused": "bad"}
 LIFETIMES = [("3600", "An hour"), ("86400", "A day"), ("604800", "A week"), ("2592000", "30 days")]
+
+NEW_NODE = """export RS3GW_REGION={}
+export RS3GW_CLUSTER_ENABLED=true
+export RS3GW_CLUSTER_NODE_ID=NAME
+export RS3GW_DATA_DIR=/var/lib/rs3gw
+export RS3GW_BIND_ADDR=HOST:9000
+export RS3GW_CLUSTER_ADVERTISE_ADDR=HOST:9001"""
 
 
 class JoinTokenForm(forms.ModelForm):  # type: ignore[type-arg]
@@ -100,10 +108,16 @@ class JoinTokenAdmin(ServiceModelAdmin):
         context = {
             "title": "New join token",
             "intro": (
-                "Run the command on the new node before its first start. The token lets one node "
+                "On the new machine, use these settings with its own name, address and data "
+                "directory; it makes its own secret key. Run the command before its first start, "
+                "approve it under Nodes, and start it with rs3gw serve. The token lets one node "
                 f"in, until {obj.expires_at:%Y-%m-%d %H:%M} UTC."
             ),
-            "values": [("Command", tokens.join_command(text)), ("Token", text)],
+            "values": [
+                ("Settings", NEW_NODE.format(settings.RS3GW_REGION)),
+                ("Command", tokens.join_command(text)),
+                ("Token", text),
+            ],
             "continue_url": reverse("admin:cluster_jointoken_changelist"),
         }
         return secret_page(request, self.admin_site, context)

@@ -147,6 +147,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full."
           runbook: docs/alerts.md#rs3gwdiskfull
+      - alert: Rs3gwChannelFails
+        expr: rs3gw_alert_channels_failing > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot send its own alerts to a channel."
+          runbook: docs/alerts.md#rs3gwchannelfails
       - alert: Rs3gwQuotaLow
         expr: rs3gw_quota_used_ratio > 0.8
         for: 5m

@@ -8,6 +8,7 @@ from pathlib import Path
 from cryptography import x509
 from django.conf import settings
 from django.db import transaction
+from django.db.models import Q
 
 from cluster import certificates
 from cluster import selectors as cluster
@@ -16,10 +17,18 @@ from cluster.services import disk_space
 from replication.log import failures, link_history, selectors
 from replication.models import DestinationKind, LinkState
 from replication.repair.healing import report
+from rs3gw.alerts import mail
 from rs3gw.alerts.core.decisions import Key
 from rs3gw.alerts.core.episodes import GAP_SECONDS, Span
 from rs3gw.alerts.core.measures import MEASURES, rounded
-from rs3gw.alerts.models import ABOUT_CHARS_MAX, Reading
+from rs3gw.alerts.models import (
+    ABOUT_CHARS_MAX,
+    AlertChannel,
+    AlertMessage,
+    ChannelKind,
+    MessageState,
+    Reading,
+)
 from rs3gw.common import clock
 from rs3gw.storage import quota_usage
 
@@ -36,6 +45,7 @@ def take() -> dict[Key, float]:
         **{("node_evicted", node): 1.0 for node in failures.evicted()},
         **_of_links(down),
         **_of_node(),
+        **{("channel_fails", name): 1.0 for name in failing_channels()},
         **{
             ("quota_used", f"The {one.kind} {one.name}"): 100 * one.used_ratio
             for one in quota_usage.all_quotas()
@@ -80,6 +90,15 @@ def _of_node() -> dict[Key, float]:
         "disk_used": 100.0 * disk_space.used_share(*disk_space.measure()),
     }
     return {(name, ""): float(value) for name, value in found.items()}
+
+
+def failing_channels() -> set[str]:
+    """Return the channels that did not accept a message, or that lack a mail server."""
+    failed = AlertMessage.objects.filter(state=MessageState.WAITING).exclude(last_error="")
+    fails = Q(name__in=failed.values("channel"))
+    if not mail.is_set_up():
+        fails |= Q(kind=ChannelKind.MAIL)
+    return set(AlertChannel.objects.filter(fails, is_enabled=True).values_list("name", flat=True))
 
 
 def https_certificate_end() -> float:

@@ -13,12 +13,14 @@ from rs3gw.common import secretbox
 RULE_SCOPE = "alert_rule"
 CHANNEL_SCOPE = "alert_channel"
 STANDING_SCOPE = "alert"
+MAIL_SCOPE = "mail_server"
 PURPOSE = "alert-channel"
 _RULE_FIELDS = tuple(name for name in Rule.__dataclass_fields__ if name != "name")
 _STANDING_FIELDS = ("value", "since", "told_at", "ended_at")
 
 
 def define_registers() -> None:
+    registers.define(MAIL_SCOPE, lambda *_: None)
     registers.define(RULE_SCOPE, apply_rule)
     registers.define(CHANNEL_SCOPE, apply_channel)
     registers.define(STANDING_SCOPE, apply_standing)

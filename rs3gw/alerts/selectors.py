@@ -1,14 +1,15 @@
 """Alerts, rules and channels with their present state."""
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime
-from functools import lru_cache
+
+from django.db.models import Max
 
 from replication.log import link_history
-from rs3gw.alerts import measuring
-from rs3gw.alerts.core.decisions import Key, Standing
-from rs3gw.alerts.core.episodes import Episode, Span, episodes
+from rs3gw.alerts import mail, measuring
+from rs3gw.alerts.core.decisions import Standing
+from rs3gw.alerts.core.episodes import Episode, episodes
 from rs3gw.alerts.core.measures import written
 from rs3gw.alerts.core.messages import sentence
 from rs3gw.alerts.core.rules import DEFAULTS, TONES, Rule
@@ -21,7 +22,7 @@ from rs3gw.alerts.models import (
     AlertStanding,
     MessageState,
 )
-from rs3gw.common import clock
+from rs3gw.common import clock, identity
 
 ENDED_SHOWN = 10
 SHOWN_SECONDS = 7 * 86_400
@@ -63,7 +64,7 @@ class RuleState:
     Attributes:
         value: Highest value now, measured of `about`.
         firing: Number of its alerts in the whole region.
-        fired: How often it fired on this node in seven days, or would have.
+        fired_at: When its last alert in the region began.
         is_own: Whether it is not built in.
         is_changed: Whether it differs from its default.
     """
@@ -72,9 +73,14 @@ class RuleState:
     value: float
     about: str
     firing: int
-    fired: int
+    fired_at: datetime | None
     is_own: bool
     is_changed: bool
+
+    @property
+    def fired(self) -> int:
+        """Return how often the rule, as it is now, would have fired here in seven days."""
+        return len(would_have_fired(self.rule))
 
     @property
     def value_text(self) -> str:
@@ -152,6 +158,11 @@ def firing_count() -> int:
 def firing(known: Sequence[Rule] | None = None) -> list[Alert]:
     """Return the alerts that fire in the region, the most severe first."""
     found = _with_rules(standings(), rules() if known is None else known)
+    values, own = measuring.current() if found else {}, ("", identity.load().node_id)
+    for index, alert in enumerate(found):
+        value = values.get((alert.rule.measure, alert.standing.about))
+        if value and alert.standing.node in own:
+            found[index] = replace(alert, standing=replace(alert.standing, value=value))
     order = list(TONES)
     return sorted(found, key=lambda alert: (order.index(alert.rule.severity), alert.standing.since))
 
@@ -172,7 +183,8 @@ def _with_rules(found: Sequence[Standing], known: Sequence[Rule]) -> list[Alert]
 
 
 def states(known: Sequence[Rule], alerts: Sequence[Alert]) -> list[RuleState]:
-    values, fired = measuring.current(), _fired(tuple(known), int(clock.now() // 60))
+    values = measuring.current()
+    began = dict(AlertStanding.objects.values_list("rule").annotate(Max("since")))
     changed = set(AlertRule.objects.values_list("name", flat=True))
     found = []
     for rule in known:
@@ -183,7 +195,7 @@ def states(known: Sequence[Rule], alerts: Sequence[Alert]) -> list[RuleState]:
             value=own.get(worst, 0.0),
             about=worst,
             firing=sum(alert.rule.name == rule.name for alert in alerts),
-            fired=fired[rule.name],
+            fired_at=clock.from_ms(int(began[rule.name] * 1000)) if rule.name in began else None,
             is_own=rule.name not in DEFAULT_NAMES,
             is_changed=rule.name in changed,
         )
@@ -191,31 +203,12 @@ def states(known: Sequence[Rule], alerts: Sequence[Alert]) -> list[RuleState]:
     return sorted(found, key=lambda state: not (state.firing and state.rule.is_enabled))
 
 
-@lru_cache(maxsize=4)
-def _fired(known: tuple[Rule, ...], minute: int) -> Mapping[str, int]:
-    """Count for all rules at once, once a minute: an open page asks every two seconds."""
-    now = minute * 60.0 + 60.0
-    spans = measuring.spans({rule.measure for rule in known}, since=now - measuring.WEEK_SECONDS)
-    return {rule.name: len(_episodes(rule, spans, now)) for rule in known}
-
-
-def forget() -> None:
-    _fired.cache_clear()
-
-
 def would_have_fired(rule: Rule) -> list[tuple[str, Episode]]:
     now = clock.now()
     spans = measuring.spans([rule.measure], since=now - measuring.WEEK_SECONDS)
-    return _episodes(rule, spans, now)
-
-
-def _episodes(
-    rule: Rule, spans: Mapping[Key, Sequence[Span]], now: float
-) -> list[tuple[str, Episode]]:
     found = [
         (about, episode)
-        for (measure, about), values in spans.items()
-        if measure == rule.measure
+        for (_, about), values in spans.items()
         for episode in episodes(rule, values, now)
     ]
     return sorted(found, key=lambda pair: -pair[1].since)
@@ -244,12 +237,13 @@ def channel_states() -> list[ChannelState]:
 def _channel_state(channel: AlertChannel, messages: Sequence[AlertMessage]) -> ChannelState:
     waiting = [row for row in messages if row.state == MessageState.WAITING]
     sent = [row.settled_at for row in messages if row.state == MessageState.SENT]
+    missing = mail.MISSING if channel.kind == "mail" and not mail.is_set_up() else ""
     return ChannelState(
         channel=channel,
         sent_at=clock.from_ms(int(max(sent) * 1000)) if sent else None,
         waiting=len(waiting),
         given_up=sum(row.state == MessageState.GIVEN_UP for row in messages),
-        error=next((row.last_error for row in waiting if row.last_error), ""),
+        error=next((row.last_error for row in waiting if row.last_error), missing),
     )
 
 

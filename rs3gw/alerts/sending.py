@@ -4,34 +4,27 @@ import json
 import logging
 import secrets
 from collections.abc import Mapping, Sequence
-from smtplib import SMTPException
 from typing import Any
 
 from django.conf import settings
-from django.core.mail import EmailMessage, get_connection
 
-from cluster import conf
-from rs3gw.alerts import replicated, selectors, webhook
+from rs3gw.alerts import mail, replicated, selectors, webhook
 from rs3gw.alerts.core import messages as core
 from rs3gw.alerts.core.decisions import Step
 from rs3gw.alerts.core.messages import KEPT_SECONDS, Sender
 from rs3gw.alerts.core.rules import Rule
-from rs3gw.alerts.errors import ChannelError
 from rs3gw.alerts.models import AlertChannel, AlertMessage, ChannelKind, MessageState
 from rs3gw.alerts.selectors import SHOWN_SECONDS
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.mail_server import MailServer
 
 logger = logging.getLogger(__name__)
 WAITING_MAX = 200
 SENT_AT_ONCE_MAX = 20
-MAIL_SUBJECT_CHARS_MAX = 150
-MAIL_TIMEOUT_SECONDS = 10
 
 
 def sender() -> Sender:
-    page = f"{conf.s3_url()}/admin/alerts/"
+    page = f"{mail.admin_url()}alerts/"
     return Sender(node=identity.load().node_id, region=settings.RS3GW_REGION, page=page)
 
 
@@ -96,7 +89,12 @@ def _send(channel: AlertChannel, message: AlertMessage) -> bool:
 def tell(channel: AlertChannel, document: Mapping[str, Any], message_id: str) -> None:
     """Send a document to a channel now; raises `ChannelError` when it was not accepted."""
     if channel.kind == ChannelKind.MAIL:
-        _mail(channel.place.split(", "), document, message_id)
+        mail.send(
+            channel.place.split(", "),
+            document["text"],
+            _mail_text(document),
+            {"X-Rs3gw-Alert": message_id},
+        )
         return
     known = replicated.secrets_of(channel)
     body = json.dumps({"id": message_id, **document}, ensure_ascii=False).encode()
@@ -124,35 +122,6 @@ def test(channel: AlertChannel) -> None:
         created_at=now,
         settled_at=now,
     )
-
-
-def _mail(recipients: Sequence[str], document: Mapping[str, Any], message_id: str) -> None:
-    """Send a message; `message_id` is the same when it is sent again."""
-    server: MailServer = settings.RS3GW_MAIL
-    if not server.host:
-        raise ChannelError("This node has no mail server: set RS3GW_SMTP_URL on every node.")
-    subject = f"[{document['region']}] {document['text']}"
-    message = EmailMessage(
-        subject=" ".join(subject.split())[:MAIL_SUBJECT_CHARS_MAX],
-        body=_mail_text(document),
-        from_email=server.sender,
-        to=list(recipients),
-        headers={"X-Rs3gw-Alert": message_id, "Auto-Submitted": "auto-generated"},
-        connection=get_connection(
-            host=server.host,
-            port=server.port,
-            username=server.user,
-            password=server.password,
-            use_ssl=server.is_secure,
-            use_tls=server.becomes_secure,
-            timeout=MAIL_TIMEOUT_SECONDS,
-        ),
-    )
-    try:
-        message.send()
-    except (SMTPException, OSError) as error:
-        reason = str(error) or type(error).__name__
-        raise ChannelError(f"{server.host} did not accept the mail: {reason}") from None
 
 
 def _mail_text(document: Mapping[str, Any]) -> str:

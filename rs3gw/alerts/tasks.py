@@ -8,7 +8,7 @@ from celery import shared_task
 
 from cluster import selectors as cluster
 from replication.log.publishing import put_register
-from rs3gw.alerts import measuring, replicated, selectors, sending
+from rs3gw.alerts import mail, measuring, replicated, selectors, sending
 from rs3gw.alerts.core.decisions import Key, Known, Step, decide
 from rs3gw.alerts.core.episodes import CALM_SECONDS, GAP_SECONDS
 from rs3gw.common import clock, identity
@@ -25,6 +25,7 @@ def watch(**_: object) -> None:
     measuring.keep(values, now)
     steps = decide(_known(values, now), now)
     _act(steps, now)
+    mail.offer_own_server()
 
 
 @shared_task(name="rs3gw.alerts.tasks.send", ignore_result=True, time_limit=600)

@@ -2,6 +2,7 @@
 
 from django.db import models
 
+from rs3gw.audit.core import words
 from rs3gw.audit.core.chain import BEGINNING
 
 
@@ -42,4 +43,4 @@ class AuditEntry(models.Model):
         ordering = ["-number"]
 
     def __str__(self) -> str:
-        return f"{self.number}: {self.action}"
+        return words.summary(self.action, self.changes)

@@ -13,6 +13,7 @@ from cluster.services import disk_space
 from replication.log import backlog, failures, rpo_targets
 from replication.log import selectors as replication
 from replication.repair.healing import report
+from rs3gw.alerts.measuring import failing_channels
 from rs3gw.console import process_metrics
 from rs3gw.console.states import link_facts
 from rs3gw.storage import quota_usage
@@ -205,6 +206,9 @@ def _links(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
 def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_cluster_evicted", "Members that have to join again.", len(failures.evicted())
+    )
+    yield _gauge(
+        "rs3gw_alert_channels_failing", "Channels that take no alerts.", len(failing_channels())
     )
     yield _gauge(
         "rs3gw_quarantined_objects",

@@ -147,11 +147,12 @@ INNER_LISTS = {
 
 SECTIONS = {
     "": (
-        Entry("Overview", "admin:index", "overview"),
+        Entry("Overview", "admin:index", "overview", ("admin:pause",)),
         Entry("Trace an object", "admin:trace", "trace"),
     ),
     "Replication": (
         Entry("Rules", "admin:replication_bucketreplicationconfig_changelist", "rule"),
+        Entry("Bandwidth", "admin:replication_bandwidthlimit_changelist", "settings"),
         Entry("Events", "admin:events", "event"),
         Entry("Conflicts", DECISIONS["conflictrecord"], "conflict"),
         Entry("Held deletes", DECISIONS["deletehold"], "held", is_quiet=True),
@@ -213,7 +214,7 @@ SECTIONS = {
             "Settings",
             "admin:settings",
             "settings",
-            ("admin:replication_bandwidthlimit_changelist",),
+            (),
         ),
         Entry("API", "api-docs", "api"),
         Entry(

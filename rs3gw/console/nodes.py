@@ -67,6 +67,7 @@ DONE = {
     Step.REMOVE: "Removed {} from the cluster.",
 }
 MORE = (
+    Act(label="Replace a disk, back up, upgrade", page="admin:maintenance"),
     Act(label="What if a node fails?", page="admin:outage"),
     listed("Node details and cluster secret", "cluster_node"),
     listed("Join tokens", "cluster_jointoken"),
@@ -145,6 +146,17 @@ def show(request: HttpRequest) -> HttpResponse:
         "more": MORE,
     }
     return respond(request, "console/nodes.html", context, live=("fleet", "newcomers", "nodes"))
+
+
+@page("nodes/maintenance/", "maintenance")
+def maintenance(request: HttpRequest) -> HttpResponse:
+    """Show the steps that are done on a node's own machine."""
+    context = {
+        "title": "Replace a disk, back up, upgrade",
+        "nodes": node_facts(selectors.members()),
+        "data_dir": settings.RS3GW_DATA_DIR,
+    }
+    return respond(request, "console/maintenance.html", context)
 
 
 def _rows() -> list[Row]:

@@ -3,8 +3,14 @@
 from celery import shared_task
 
 from replication.regions import pauses
+from rs3gw.console import shared_people
 
 
 @shared_task(name="rs3gw.console.tasks.end_pauses", ignore_result=True, time_limit=60)
 def end_pauses(**_: object) -> None:
     pauses.end_expired()
+
+
+@shared_task(name="rs3gw.console.tasks.share_people", ignore_result=True, time_limit=60)
+def share_people(**_: object) -> None:
+    shared_people.share()

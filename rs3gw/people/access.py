@@ -80,6 +80,7 @@ def _person(request: Request, name: str, password: str) -> User:
         known is not None
         and cache.get(_recent(name, password, known.password))
         and not services.has_second_factor(known)
+        and not services.is_second_factor_due(known)
     ):
         return known
     found = services.check_login(request._request, name, password)

@@ -12,11 +12,8 @@ from django.contrib import messages
 from django.http import HttpRequest, HttpResponseRedirect
 from django.urls import reverse
 
-from rs3gw.common import secretbox
 from rs3gw.people import services
 from rs3gw.people.core.roles import role_from
-
-PURPOSE = "second-factor"
 
 
 class AccountAdapter(DefaultAccountAdapter):  # type: ignore[misc]
@@ -51,11 +48,8 @@ class AccountAdapter(DefaultAccountAdapter):  # type: ignore[misc]
 class SecondFactorAdapter(DefaultMFAAdapter):  # type: ignore[misc]
     """Encrypts the secrets of second factors in the database."""
 
-    def encrypt(self, text: str) -> str:
-        return secretbox.seal(text.encode(), purpose=PURPOSE)
-
-    def decrypt(self, encrypted_text: str) -> str:
-        return secretbox.unseal(encrypted_text, purpose=PURPOSE).decode()
+    encrypt = staticmethod(services.seal_factor)
+    decrypt = staticmethod(services.unseal_factor)
 
 
 class SignOnAdapter(DefaultSocialAccountAdapter):  # type: ignore[misc]

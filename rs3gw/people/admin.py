@@ -41,20 +41,24 @@ ROLE_TONES = {Role.ADMIN: "info", Role.OPERATOR: "ok", Role.VIEWER: "off"}
 CHOICES = [(role.value, f"{role.capitalize()}: {MEANINGS[role]}") for role in Role]
 
 
-def _role_field() -> forms.ChoiceField:
-    return forms.ChoiceField(choices=CHOICES, widget=forms.RadioSelect, initial=Role.VIEWER.value)
+class RightsForm(forms.ModelForm):  # type: ignore[type-arg]
+    role = forms.ChoiceField(choices=CHOICES, widget=forms.RadioSelect, initial=Role.VIEWER.value)
+    needs_second_factor = forms.BooleanField(
+        label="Require a second factor",
+        required=False,
+        help_text="The person has to set one up before doing anything else.",
+    )
 
 
-class NewPersonForm(_CreationForm):
-    role = _role_field()
+class NewPersonForm(_CreationForm, RightsForm):
+    pass
 
 
-class PersonForm(_ChangeForm):
-    role = _role_field()
-
+class PersonForm(_ChangeForm, RightsForm):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.initial.setdefault("role", services.role_of(self.instance))
+        self.initial["needs_second_factor"] = services.person_of(self.instance).needs_second_factor
 
     def clean(self) -> dict[str, Any]:
         cleaned: dict[str, Any] = super().clean() or self.cleaned_data
@@ -72,26 +76,28 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
     list_title = "people"
     add_form = NewPersonForm
     form = PersonForm
-    list_display = ["username", "role", "email", "second_factor", "last_login", "status"]
+    list_display = ["username", "role", "email", "second_factor", "nodes", "last_login", "status"]
     list_filter = ["is_active"]
     search_fields = ["username", "email", "first_name", "last_name"]
     ordering = ["username"]
-    actions = ["take_second_factor"]
+    actions = ["take_second_factor", "share"]
     filter_horizontal = ()
     readonly_fields = ["second_factor", "last_login", "date_joined"]
     fieldsets = (
         (None, {"fields": ["username", "password", "is_active"]}),
-        ("Role", {"fields": ["role"]}),
+        ("Role", {"fields": ["role", "needs_second_factor"]}),
         ("Person", {"fields": ["first_name", "last_name", "email"]}),
         ("Logins", {"fields": ["second_factor", "last_login", "date_joined"]}),
     )
     add_fieldsets = (
         (None, {"fields": ["username", "usable_password", "password1", "password2"]}),
-        ("Role", {"fields": ["role"]}),
+        ("Role", {"fields": ["role", "needs_second_factor"]}),
     )
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[User]:
-        return super().get_queryset(request).prefetch_related("groups", "authenticator_set")
+        return (
+            super().get_queryset(request).prefetch_related("groups", "authenticator_set", "person")
+        )
 
     @admin.display(description="Role")
     def role(self, user: User) -> SafeString:
@@ -100,6 +106,8 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
 
     @admin.display(description="Second factor")
     def second_factor(self, user: User) -> SafeString:
+        if services.is_second_factor_due(user):
+            return badge("Required, not set up", "warn")
         return badge("On", "ok") if services.has_second_factor(user) else badge("Off", "off")
 
     @admin.display(description="State", ordering="is_active")
@@ -114,8 +122,24 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
             request, "Removed. They log in with their password alone, and can set up a new one."
         )
 
+    @admin.display(description="Logs in on")
+    def nodes(self, user: User) -> str:
+        return "all nodes" if services.person_of(user).shared_name else "this node only"
+
+    @admin.action(
+        description="Use on all nodes, in place of people of the same name", permissions=["change"]
+    )
+    def share(self, request: HttpRequest, queryset: QuerySet[User]) -> None:
+        for user in queryset:
+            try:
+                services.use_on_all_nodes(user)
+                self.message_user(request, f"{user} logs in on every node as on this one.")
+            except services.NotSharedError as error:
+                self.message_user(request, error.message, "error")
+
     def save_model(self, request: HttpRequest, obj: User, form: Any, change: bool) -> None:  # noqa: FBT001
         obj.save()
+        services.demand_second_factor(obj, is_needed=form.cleaned_data["needs_second_factor"])
         services.set_role(obj, Role(form.cleaned_data["role"]))
 
     def delete_model(self, request: HttpRequest, obj: User) -> None:

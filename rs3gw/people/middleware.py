@@ -1,14 +1,14 @@
-"""Middleware that makes people set up a second factor if RS3GW_SECOND_FACTOR asks for it."""
+"""Middleware that makes people set up a second factor if one is demanded of them."""
 
 from collections.abc import Callable
 
-from django.conf import settings
+from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
 from django.urls import reverse
 
 from rs3gw.people import services
 
-DUE = "This node requires a second factor. Set one up in the admin first."
+DUE = "You need a second factor. Set one up in the admin first."
 OPEN_PREFIXES = ("/admin/account/", "/admin/logout/", "/admin/login/", "/admin/jsi18n/")
 
 
@@ -17,8 +17,7 @@ def second_factor(
 ) -> Callable[[HttpRequest], HttpResponse]:
     def respond(request: HttpRequest) -> HttpResponse:
         is_asked = (
-            settings.RS3GW_SECOND_FACTOR != "optional"
-            and request.path.startswith(("/admin/", "/api/"))
+            request.path.startswith(("/admin/", "/api/"))
             and not request.path.startswith(OPEN_PREFIXES)
             and request.user.is_authenticated
         )
@@ -26,6 +25,7 @@ def second_factor(
             return get_response(request)
         if request.path.startswith("/api/"):
             return JsonResponse({"code": "SecondFactorDue", "message": DUE}, status=403)
+        messages.info(request, "You need a second factor to use this admin. Set one up now.")
         return HttpResponseRedirect(reverse("mfa_activate_totp"))
 
     return respond

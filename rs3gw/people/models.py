@@ -1,7 +1,30 @@
-"""The table of API tokens."""
+"""Tables of API tokens, and of what Django's users lack."""
 
 from django.conf import settings
 from django.db import models
+
+
+class Person(models.Model):
+    """More about a user. The row outlives its user until other nodes know of the removal.
+
+    Attributes:
+        shared_name: The name under which all nodes know the person; "" for one of this node only.
+        origin: Tells apart people of the same name who were created on different nodes.
+        digest: Of what was last shared, to notice changes.
+        is_copy: Whether the person came from another node.
+        replaces: Whether an admin has just chosen this one to replace others of the name.
+    """
+
+    user = models.OneToOneField(settings.AUTH_USER_MODEL, null=True, on_delete=models.SET_NULL)
+    needs_second_factor = models.BooleanField(default=False)
+    shared_name = models.CharField(max_length=150, default="")
+    origin = models.CharField(max_length=64, default="")
+    digest = models.CharField(max_length=64, default="")
+    is_copy = models.BooleanField(default=False)
+    replaces = models.BooleanField(default=False)
+
+    def __str__(self) -> str:
+        return str(self.user or self.shared_name)
 
 
 class ApiToken(models.Model):

@@ -14,10 +14,10 @@ from django.contrib.auth.models import Group, Permission, User
 from django.core.exceptions import ValidationError
 from django.http import HttpRequest
 
-from rs3gw.common import clock, trail
+from rs3gw.common import clock, secretbox, trail
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people.core.roles import Role, rights_of
-from rs3gw.people.models import ApiToken
+from rs3gw.people.models import ApiToken, Person
 
 TOKEN_BYTES = 32
 TOKENS_MAX = 100
@@ -44,6 +44,10 @@ class TooManyTokensError(Rs3gwError):
     default_message = f"A person may have {TOKENS_MAX} tokens; delete those that are not used."
 
 
+class NotSharedError(Rs3gwError):
+    code = "InvalidRequest"
+
+
 class LastAdminError(Rs3gwError):
     code = "LastAdmin"
     default_message = "This is the last admin of this node. Create another one first."
@@ -65,9 +69,7 @@ def check_login(request: HttpRequest, username: str, password: str, code: str = 
         if not code or not AuthenticateForm(user=found, data={"code": code}).is_valid():
             raise CodeNeededError
     elif is_second_factor_due(found):
-        raise LoginRefusedError(
-            "This node requires a second factor. Log in to the admin and set one up."
-        )
+        raise LoginRefusedError("You need a second factor. Log in to the admin and set one up.")
     return found
 
 
@@ -75,8 +77,36 @@ def is_second_factor_due(user: User) -> bool:
     """Return whether a person must set up a second factor first."""
     wanted = settings.RS3GW_SECOND_FACTOR
     is_asked = wanted == "all" or (wanted == "admins" and user.is_superuser)
+    is_asked = is_asked or person_of(user).needs_second_factor
     # Who comes by single sign-on has no password here; the provider asks for what it wants.
     return is_asked and user.has_usable_password() and not has_second_factor(user)
+
+
+def person_of(user: User) -> Person:
+    """Return a user's row, or a new one that is not saved yet."""
+    return getattr(user, "person", None) or Person(user_id=user.pk)
+
+
+def demand_second_factor(user: User, *, is_needed: bool) -> None:
+    if person_of(user).needs_second_factor != is_needed:
+        wanted = {"needs_second_factor": is_needed}
+        trail.note("person", user.username, {"needs_second_factor": not is_needed}, wanted)
+        user.person, _ = Person.objects.update_or_create(user=user, defaults=wanted)
+
+
+def can_be_shared(user: Any) -> bool:
+    """Return False for single sign-on and individual permissions, which each node keeps itself."""
+    return bool(user.has_usable_password() and role_of(user) and not user.socialaccount_set.all())
+
+
+def use_on_all_nodes(user: User) -> None:
+    """Let a person replace those of the same name on the other nodes of the region."""
+    if not settings.RS3GW_CLUSTER_ENABLED:
+        raise NotSharedError("This node works alone. Add a node first.")
+    if not can_be_shared(user):
+        raise NotSharedError(f"{user} must be active, and have a role and a password, first.")
+    trail.note("person", user.username, {"logs in on": "this node"}, {"logs in on": "all nodes"})
+    Person.objects.update_or_create(user=user, defaults={"replaces": True})
 
 
 def role_of(user: Any) -> Role | None:
@@ -168,6 +198,7 @@ def change_person(
     email: str | None = None,
     is_active: bool | None = None,
     password: str | None = None,
+    needs_second_factor: bool | None = None,
 ) -> User:
     if (role is not None and role != Role.ADMIN) or is_active is False:
         check_not_last_admin(user)
@@ -179,6 +210,8 @@ def change_person(
         trail.note("person", user.get_username(), {"password": "old"}, {"password": "new"})
         user.set_password(password)
     user.save()
+    if needs_second_factor is not None:
+        demand_second_factor(user, is_needed=needs_second_factor)
     if role is not None:
         set_role(user, Role(role))
     return user
@@ -203,6 +236,14 @@ def has_second_factor(user: User) -> bool:
 def drop_second_factor(user: User) -> None:
     trail.note("person", user.get_username(), {"second factor": "on"}, {"second factor": "off"})
     _authenticators(user).delete()
+
+
+def seal_factor(text: str) -> str:
+    return secretbox.seal(text.encode(), purpose="second-factor")
+
+
+def unseal_factor(sealed: str) -> str:
+    return secretbox.unseal(sealed, purpose="second-factor").decode()
 
 
 def _authenticators(user: User) -> Any:

@@ -7,12 +7,13 @@ from dataclasses import dataclass, replace
 
 from django.conf import settings
 from django.contrib.auth import get_user_model
+from django.contrib.auth.hashers import make_password
 
 from cluster import conf as cluster_conf
 from cluster.models import Node
 from cluster.services import joining
 from replication.log import backfill, lanes
-from rs3gw.common import env, grant, identity, keyring
+from rs3gw.common import env, grant, identity, keyring, secretbox
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts import users as accounts_users
@@ -107,7 +108,9 @@ def _ensure_admin() -> tuple[str, str]:
     name, password = settings.RS3GW_INIT_ADMIN_USER, settings.RS3GW_INIT_ADMIN_PASSWORD
     users = get_user_model().objects
     made = ""
-    if not name and settings.RS3GW_HAS_OWN_KEY and not users.exists():
+    # A node that has joined by a token gets the people of its region.
+    has_people = users.exists() or grant.is_kept(settings.RS3GW_DATA_DIR)
+    if not name and settings.RS3GW_HAS_OWN_KEY and not has_people:
         name, password = ADMIN_USER, (made := secrets.token_urlsafe(12))
     if not name or not password:
         return "", ""
@@ -120,7 +123,11 @@ def _ensure_admin() -> tuple[str, str]:
                 name,
             )
         return "", ""
-    users.create_superuser(username=name, password=password)
+    # Nodes with the same settings make the same hash, by which they know that it is one person.
+    secret = settings.RS3GW_CLUSTER_SECRET
+    salt = secretbox.derive_key(secret, f"first-admin/{name}").hex()[:32] if secret else None
+    hashed = make_password(password, salt)
+    users.create(username=name, password=hashed, is_staff=True, is_superuser=True)
     return str(name), made
 
 

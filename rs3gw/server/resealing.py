@@ -44,6 +44,7 @@ SHARED: Purposes = {
     "next_key": "pairing",
     "credentials": "s3-credentials",
     "sealed": "alert-channel",
+    "login": "person",
 }
 INDEX = "storage.objectversion.headers"
 # Where those are, and the wrapped keys of encrypted objects.

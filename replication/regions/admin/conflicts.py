@@ -16,14 +16,16 @@ from django.utils.safestring import SafeString
 from django.views.decorators.http import require_POST
 
 from replication.log.errors import ControlError
+from replication.log.quorum_reads import entries_of
 from replication.regions import conflicts
 from replication.regions.conflicts import MANY_MAX
 from replication.regions.core.trace_summary import told
 from replication.regions.tracing import Question, trace
-from rs3gw.common.admin import ReadOnlyModelAdmin, long_text, state_badge
+from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import respond
 from rs3gw.common.units import format_bytes, format_duration, parse_count
+from rs3gw.storage.conflicts import read_entry
 from rs3gw.storage.models import Bucket, ConflictRecord, ConflictState
 
 TONES = {
@@ -129,6 +131,21 @@ def heading(record: ConflictRecord, found: Sequence[Side]) -> str:
     return f"{who} wrote this object {when}"
 
 
+def undoing_write(record: ConflictRecord) -> str:
+    """Return the name of the write that brought back what a decision had replaced; else ""."""
+    if record.state != ConflictState.RESOLVED or conflicts.can_undo(record):
+        return ""
+    former = record.values.filter(actor=record.winner_actor, seq=record.winner_seq).first()
+    before = read_entry(former) if former else None
+    now = next((e for e in entries_of(record.bucket, record.key) if e.is_latest), None)
+    is_back = (
+        before
+        and now
+        and (before.etag, before.headers.metadata) == (now.etag, now.headers.metadata)
+    )
+    return f"{now.actor}.{now.seq}" if now and is_back else ""
+
+
 def places(record: ConflictRecord) -> list[dict[str, str]]:
     """Return what each node and region serves now, by the names of the writes."""
     try:
@@ -139,6 +156,10 @@ def places(record: ConflictRecord) -> list[dict[str, str]]:
     if record.settled_order:
         _, actor, seq = record.settled_order
         labels[f"{actor}.{seq}"] = "What was decided" if record.settled_by else "The later write"
+    if undoing := undoing_write(record):
+        labels[undoing] = (
+            f"{labels[f'{record.winner_actor}.{record.winner_seq}']} (decision undone)"
+        )
     found = []
     for place in (*story.nodes, *story.regions):
         text, tone = place.state, place.tone
@@ -191,6 +212,8 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="State", ordering="state")
     def status(self, record: ConflictRecord) -> SafeString:
+        if undoing_write(record):
+            return badge("Decision undone", "off")
         return state_badge(record, "state", TONES)
 
     @admin.display(description="Readers see", ordering="strategy")
@@ -215,6 +238,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
             "sides": found,
             "may_decide": self.has_decide_permission(request),
             "can_undo": conflicts.can_undo(record),
+            "is_undone": bool(undoing_write(record)),
             "both": BOTH,
         }
         if context["may_decide"] and record.is_standing:

@@ -10,8 +10,8 @@ from django.shortcuts import redirect
 from django.urls import reverse
 from django.views.decorators.http import require_POST
 
-from rs3gw.alerts import selectors, services
-from rs3gw.alerts.admin.forms import MailForm, WebhookForm, refuse
+from rs3gw.alerts import mail, selectors, services
+from rs3gw.alerts.admin.forms import MailForm, MailServerForm, WebhookForm, refuse
 from rs3gw.alerts.errors import AlertError, NoSuchAlert
 from rs3gw.alerts.models import AlertChannel, ChannelKind
 from rs3gw.common.admin import secret_page
@@ -40,6 +40,9 @@ def edit(request: HttpRequest) -> HttpResponse:
         except AlertError as error:
             refuse(form, error)
         else:
+            if kind == ChannelKind.MAIL and not mail.is_set_up():
+                messages.info(request, f"Saved {name}. Now enter the server that sends the mail.")
+                return redirect("admin:mail-server")
             return _saved(request, name, secret)
     title = channel.name if channel else TITLES[ChannelKind(kind)]
     context = {"title": title, "form": form, "channel": channel}
@@ -104,3 +107,28 @@ def act(request: HttpRequest, action: str) -> HttpResponse:
     except Rs3gwError as error:
         messages.error(request, error.message)
     return back(request, "admin:alerts")
+
+
+@page("alerts/mail/", "mail-server")
+@permission_required(CHANGE, raise_exception=True)
+def mail_server(request: HttpRequest) -> HttpResponse:
+    author, saved = request.user.get_username(), mail.saved()
+    here = request.build_absolute_uri(reverse("admin:index"))
+    form = MailServerForm(request.POST or None, initial=saved or {"admin_url": here})
+    try:
+        if "remove" in request.POST:
+            mail.remove(author=author)
+            messages.success(request, "Removed the mail server.")
+            return redirect("admin:alerts")
+        if form.is_valid():
+            mail.save(form.cleaned_data, author=author)
+            tested = " It accepted the test." if form.cleaned_data["test_to"] else ""
+            messages.success(request, f"Saved the mail server for all nodes.{tested}")
+            return redirect("admin:alerts")
+    except Rs3gwError as error:
+        form.add_error(getattr(error, "field", None), error.message)
+    intro = "Every node of this region sends its alerts through this server."
+    if not saved and mail.is_set_up():
+        intro += " Until you save one, they use the server in RS3GW_SMTP_URL."
+    context = {"title": "Mail server", "intro": intro, "form": form, "is_removable": bool(saved)}
+    return respond(request, "console/form.html", context)

@@ -4,12 +4,12 @@ from typing import Any
 
 from django import forms
 
-from rs3gw.alerts import selectors
+from rs3gw.alerts import mail, selectors
 from rs3gw.alerts.core.measures import MEASURES, Unit
 from rs3gw.alerts.core.rules import Rule, Severity
 from rs3gw.alerts.errors import AlertError
 from rs3gw.common import typed_values
-from rs3gw.common.form_fields import DurationField, NumberField
+from rs3gw.common.form_fields import CountField, DurationField, NumberField
 from rs3gw.common.units import exact_duration
 
 MUTES = ((3600, "1 hour"), (8 * 3600, "8 hours"), (86_400, "1 day"), (7 * 86_400, "7 days"))
@@ -117,6 +117,42 @@ class MailForm(forms.Form):
     def clean_recipients(self) -> list[str]:
         given = self.cleaned_data["recipients"].replace(";", ",").split(",")
         return [address.strip() for address in given if address.strip()]
+
+
+class MailServerForm(forms.Form):
+    host = forms.RegexField(
+        r"^([\w.-]+|[\da-fA-F]*:[\da-fA-F]*:[\da-fA-F:]*)$",
+        label="Server",
+        max_length=253,
+        strip=True,
+        error_messages={"invalid": "Write only its name, such as smtp.example.com."},
+    )
+    security = forms.ChoiceField(label="Encryption", choices=list(mail.SECURITY.items()))
+    port = CountField(
+        required=False, min_value=1, max_value=65_535, help_text="Empty: the usual one."
+    )
+    user = forms.CharField(required=False, max_length=200)
+    password = forms.CharField(
+        required=False,
+        strip=False,
+        max_length=500,
+        # Only what was just typed is in the form, never the stored password.
+        widget=forms.PasswordInput({"autocomplete": "new-password"}, render_value=True),
+        help_text="Leave it empty to keep the stored one.",
+    )
+    sender = forms.EmailField(label="Sender address")
+    admin_url = forms.RegexField(
+        r"^https?://[^\s?#]+$",
+        label="Links in alerts lead to",
+        required=False,
+        max_length=500,
+        strip=True,
+        help_text="An address of this admin that readers can open. Empty: the sending node's.",
+        error_messages={"invalid": "Write an address such as https://s3.example.com/admin/."},
+    )
+    test_to = forms.EmailField(
+        label="Send a test to", required=False, help_text="Nothing is saved if the test fails."
+    )
 
 
 def refuse(form: forms.Form, error: AlertError) -> None:

@@ -53,7 +53,7 @@ def edit(request: HttpRequest) -> HttpResponse:
             raise PermissionDenied
         if form.is_valid() and _save(request, form):
             return redirect("admin:alerts")
-    state = rule and next(s for s in selectors.states([rule], []) if s.rule == rule)
+    state = rule and selectors.states([rule], [])[0]
     context = {
         "title": rule.title if rule else "New rule",
         "form": form,

@@ -4,6 +4,7 @@ from typing import Any
 
 from rest_framework import serializers
 
+from rs3gw.alerts import mail
 from rs3gw.alerts.core.measures import MEASURES
 from rs3gw.alerts.core.rules import Rule, Severity
 from rs3gw.alerts.models import ChannelKind
@@ -175,3 +176,20 @@ class SavedAlertChannelSerializer(AlertChannelStateSerializer):
 
 def moment(at: float | None) -> Any:
     return None if at is None else clock.from_ms(int(at * 1000))
+
+
+class MailServerSerializer(serializers.Serializer[Any]):
+    """The mail server of the region."""
+
+    host = serializers.RegexField(r"^[\w.:-]+$", max_length=253)
+    security = serializers.ChoiceField(list(mail.SECURITY), default="starttls")
+    port = serializers.IntegerField(min_value=1, max_value=65_535, default=None, allow_null=True)
+    user = serializers.CharField(max_length=200, default="", allow_blank=True)
+    password = serializers.CharField(
+        max_length=500, default="", write_only=True, trim_whitespace=False
+    )
+    sender = serializers.EmailField()
+    admin_url = serializers.RegexField(
+        r"^https?://[^\s?#]+$", max_length=500, default="", allow_blank=True
+    )
+    test_to = serializers.EmailField(default="", write_only=True)

@@ -6,7 +6,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from rs3gw.alerts import selectors, services
+from rs3gw.alerts import mail, selectors, services
 from rs3gw.alerts.api.serializers import (
     AlertChannelSerializer,
     AlertChannelStateSerializer,
@@ -15,9 +15,11 @@ from rs3gw.alerts.api.serializers import (
     AlertRuleSerializer,
     AlertRuleStateSerializer,
     AlertsSerializer,
+    MailServerSerializer,
     SavedAlertChannelSerializer,
     moment,
 )
+from rs3gw.alerts.errors import NoSuchAlert
 
 
 def _state_of(name: str) -> Response:
@@ -133,4 +135,26 @@ class ChannelTestView(APIView):
     def post(self, request: Request, name: str) -> Response:
         """Send a test to a channel and wait until it is accepted."""
         services.test_channel(name)
+        return Response(status=status.HTTP_204_NO_CONTENT)
+
+
+class MailServerView(APIView):
+    serializer_class = MailServerSerializer
+
+    def get(self, request: Request) -> Response:
+        """Return the mail server that was saved for the region, without its password."""
+        if not (saved := mail.saved()):
+            raise NoSuchAlert("No mail server was saved for this region.")
+        return Response(saved)
+
+    def put(self, request: Request) -> Response:
+        """Save the mail server for all nodes; with `test_to`, only if it accepts a mail."""
+        form = MailServerSerializer(data=request.data)
+        form.is_valid(raise_exception=True)
+        mail.save(form.validated_data, author=request.user.get_username())
+        return Response(mail.saved())
+
+    def delete(self, request: Request) -> Response:
+        """Remove it; RS3GW_SMTP_URL counts again."""
+        mail.remove(author=request.user.get_username())
         return Response(status=status.HTTP_204_NO_CONTENT)

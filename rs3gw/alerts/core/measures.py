@@ -163,6 +163,12 @@ _ALL = (
         sentence="{about} uses {value} of its quota",
         is_of_region=True,
     ),
+    Measure(
+        name="channel_fails",
+        title="Channels that do not accept alerts",
+        unit=Unit.STATE,
+        sentence="{node} cannot send alerts to the channel {about}",
+    ),
 )
 MEASURES = {measure.name: measure for measure in _ALL}
 _TWO_DIGITS = 100.0

@@ -212,6 +212,12 @@ DEFAULTS = (
         repeat_seconds=4 * _HOUR,
     ),
     Rule(
+        name="Rs3gwChannelFails",
+        title="Alerts cannot be sent",
+        measure="channel_fails",
+        for_seconds=_MINUTE,
+    ),
+    Rule(
         name="Rs3gwQuotaLow",
         title="A quota is nearly used up",
         measure="quota_used",

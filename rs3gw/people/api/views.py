@@ -9,6 +9,7 @@ from django.db.models import QuerySet
 from drf_spectacular.extensions import OpenApiAuthenticationExtension
 from drf_spectacular.utils import extend_schema
 from rest_framework import exceptions, mixins, serializers, status, viewsets
+from rest_framework.decorators import action
 from rest_framework.permissions import AllowAny
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -130,15 +131,32 @@ class PersonSerializer(serializers.ModelSerializer[User]):
     """A person who may log in to this node."""
 
     role = serializers.SerializerMethodField(help_text="Empty for individual permissions.")
+    needs_second_factor = serializers.SerializerMethodField()
+    is_shared = serializers.SerializerMethodField(help_text="Whether all nodes know the person.")
     has_second_factor = serializers.SerializerMethodField()
 
     class Meta:
         model = User
-        fields = ["username", "email", "role", "is_active", "has_second_factor", "last_login"]
+        fields = [
+            "username",
+            "email",
+            "role",
+            "is_active",
+            "has_second_factor",
+            "needs_second_factor",
+            "is_shared",
+            "last_login",
+        ]
         read_only_fields = fields
 
     def get_role(self, user: User) -> str:
         return services.role_of(user) or ""
+
+    def get_needs_second_factor(self, user: User) -> bool:
+        return services.person_of(user).needs_second_factor
+
+    def get_is_shared(self, user: User) -> bool:
+        return bool(services.person_of(user).shared_name)
 
     def get_has_second_factor(self, user: User) -> bool:
         return services.has_second_factor(user)
@@ -149,6 +167,7 @@ class ChangePersonSerializer(serializers.Serializer[Any]):
 
     role = serializers.ChoiceField(list(Role), required=False)
     email = serializers.EmailField(required=False, allow_blank=True)
+    needs_second_factor = serializers.BooleanField(required=False)
     is_active = serializers.BooleanField(required=False)
     password = serializers.CharField(max_length=4096, required=False, write_only=True)
 
@@ -175,7 +194,9 @@ class PersonViewSet(
 ):
     """People who may log in to the admin and the API of this node."""
 
-    queryset = User.objects.prefetch_related("groups", "authenticator_set").order_by("username")
+    queryset = User.objects.prefetch_related("groups", "authenticator_set", "person").order_by(
+        "username"
+    )
     serializer_class = PersonSerializer
     lookup_field = "username"
     lookup_value_regex = "[^/]+"
@@ -194,6 +215,7 @@ class PersonViewSet(
             password=given.get("password", ""),
             email=given.get("email", ""),
         )
+        services.demand_second_factor(user, is_needed=given.get("needs_second_factor", False))
         return Response(PersonSerializer(user).data, status=status.HTTP_201_CREATED)
 
     @extend_schema(request=ChangePersonSerializer, responses=PersonSerializer)
@@ -203,6 +225,13 @@ class PersonViewSet(
         form.is_valid(raise_exception=True)
         user = services.change_person(self.get_object(), **form.validated_data)
         return Response(PersonSerializer(user).data)
+
+    @extend_schema(request=None, responses={204: None})
+    @action(detail=True, methods=["post"])
+    def share(self, request: Request, username: str) -> Response:
+        """Let this person replace those of the same name on the other nodes of the region."""
+        services.use_on_all_nodes(self.get_object())
+        return Response(status=status.HTTP_204_NO_CONTENT)
 
     def perform_destroy(self, instance: User) -> None:
         services.remove_person(instance)

@@ -64,7 +64,7 @@ _CHANGES = tuple(
         (r"tokens(/|$)", ""),
         (r"alerts/preview/?$", "alerts.view_alertrule"),
         (r"alerts(/|$)", "alerts.change_alertrule"),
-        (r"alert-channels(/|$)", "alerts.change_alertchannel"),
+        (r"(alert-channels|mail-server)(/|$)", "alerts.change_alertchannel"),
         (r"access-keys(/|$)", "s3.change_accesskey"),
         (r"s3-users(/|$)", "s3.change_s3user"),
         (r"buckets/[^/]+/(object|presign)(/|$)", "storage.change_objectversion"),

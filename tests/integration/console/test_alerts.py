@@ -13,6 +13,7 @@ from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
 
+from cluster import selectors as cluster
 from rs3gw.alerts import measuring, selectors, services, tasks
 from rs3gw.alerts.core.messages import signature
 from rs3gw.alerts.models import AlertMessage, AlertStanding, Reading
@@ -88,7 +89,6 @@ def test_a_full_disk_is_told_once_reminded_of_and_over(later, receiver):
     assert message["text"] == "The disk of node-1 is 93 % full"
     assert message["alert"]["rule"] == "Rs3gwDiskFull"
     # What a restart forgets is in no row, and nothing is said again.
-    selectors.forget()
     later(3600, disk=87.0, every=150)
     assert told(receiver) == ["fires"]
     later(4 * 3600, every=150)
@@ -199,7 +199,6 @@ def test_what_fires_stands_on_the_overview_and_costs_the_same_for_many(console, 
     assert "The disk of node-1 is 95 % full" in console.get("/admin/").content.decode()
 
     def queries():
-        selectors.forget()
         with CaptureQueriesContext(
             connection,
         ) as captured:
@@ -249,3 +248,41 @@ def test_operators_change_rules_and_only_admins_say_where_messages_go(node):
     assert client.get("/admin/alerts/channel/").status_code == 403
     assert client.post("/api/alert-channels/ops/test/").status_code == 403
     assert client.post("/api/alerts/Rs3gwDiskFull/mute/").status_code == 200
+
+
+def test_the_mail_server_of_the_region_keeps_its_password_to_itself(console, later, settings):
+    def save(**more):
+        server = {"host": "127.0.0.1", "port": 9, "user": "rs3gw", "sender": "s3@example.com"}
+        return console.put("/api/mail-server/", server | more, "application/json")
+
+    settings.RS3GW_LOCAL_TARGETS = []
+    assert "RS3GW_LOCAL_TARGETS" in save(password=SECRET, test_to="ops@example.com").text
+    assert console.get("/api/mail-server/").status_code == 404
+    settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+    assert "only sent with STARTTLS" in save(password=SECRET, security="none").text
+    assert save(password=SECRET).status_code == 200
+    assert "Enter the password" in save(host="127.0.0.2").text
+    assert save(admin_url="https://s3.example.com").status_code == 200
+    for path in ("/api/mail-server/", "/api/audit/", "/admin/alerts/mail/"):
+        assert SECRET not in console.get(path).text
+    services.save_mail("people", recipients=["ops@example.com"], author="olga")
+    later(600, disk=95.0)
+    assert "https://s3.example.com/admin/alerts/" in mail.outbox[0].body
+    console.force_login(people.make_person(username="otto", role="operator"))
+    assert save().status_code == console.get("/admin/alerts/mail/").status_code == 403
+
+
+def test_a_node_uses_the_mail_server_of_another_or_says_that_it_has_none(
+    node, settings, monkeypatch
+):
+    monkeypatch.setattr(cluster, "quorum_size", lambda: 2)
+    services.save_mail("people", recipients=["ops@example.com"], author="olga")
+    assert ("channel_fails", "people") in measuring.take()
+    none = settings.RS3GW_MAIL
+    settings.RS3GW_MAIL = mail_server("smtp://127.0.0.1:9", password="", sender="s3@example.com")
+    tasks.watch()
+    settings.RS3GW_MAIL = none
+    services.test_channel("people")
+    assert mail.outbox[0].from_email == "s3@example.com"
+    tasks.watch()
+    assert ("channel_fails", "people") in measuring.take(), "a node withdraws what it no longer has"

@@ -103,6 +103,8 @@ def test_the_page_shows_what_differs_and_takes_the_decision(console, conflict, b
     assert b"Undo the decision" in said.content
     said = console.post(f"{PAGE}{record.pk}/undo/", follow=True)
     assert b"Undo the decision" not in said.content
+    assert "Decision undone" in said.text and "Resolved by a person" not in said.text
+    assert "(decision undone)" in console.get(f"{PAGE}{record.pk}/served/").text
     assert selectors.find_entry(bucket, "k").headers.metadata == {"colour": "red"}
 
 

@@ -7,6 +7,9 @@ from datetime import timedelta
 from types import SimpleNamespace
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric import ed25519
+from cryptography.hazmat.primitives.serialization import Encoding
 from django.contrib.auth import get_user_model
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
@@ -40,6 +43,7 @@ from replication.regions.insight import topology
 from rs3gw.common import clock
 from rs3gw.console import overview
 from rs3gw.storage.models import Bucket
+from rs3gw.storage.tasks import measure_buckets
 
 BACK = {"HTTP_REFERER": "http://testserver/admin/?links=all"}
 
@@ -221,7 +225,7 @@ def test_many_links_cost_as_many_queries_as_few(console, region, make_events, pa
     many, page = cost()
     assert 'class="matrix"' in page
     assert "more links, none in a worse state" in page
-    assert many <= few <= 55
+    assert many <= few <= 56
 
 
 def test_what_waits_on_another_node_or_comes_from_another_region_is_shown(
@@ -302,3 +306,27 @@ def test_a_paused_region_is_shown_as_paused_and_resumed_from_there(console, regi
     assert ">Pause<" not in fragments["links"]
     console.post(resume, {"regions": "eu-west-1"})
     assert "paused" not in live(console)["verdict"]
+
+
+def test_the_overview_warns_of_a_full_quota_and_disk_like_other_pages(
+    console, bucket, put_object, monkeypatch
+):
+    put_object(bucket, "a")
+    console.patch("/api/buckets/photos/", {"quota_objects": 1}, "application/json")
+    measure_buckets()
+    disk = SimpleNamespace(total=200 << 30, used=95 << 30, free=5 << 30)
+    monkeypatch.setattr("shutil.disk_usage", lambda _: disk)
+    page = console.get("/admin/").text
+    assert "The bucket photos uses 100 % of its quota" in page
+    assert "The disk of node-1 is 95 % full" in page
+    assert console.get("/admin/nodes/").context["tiles"][-1].value == "95 %"
+    assert "rs3gw_disk_used_ratio 0.95" in console.get("/metrics").text
+
+
+def test_the_overview_warns_of_a_certificate_that_ends(console, settings, tmp_path):
+    settings.RS3GW_TLS_CERT = str(tmp_path / "tls.crt")
+    key, name, now = ed25519.Ed25519PrivateKey.generate(), x509.Name([]), clock.utcnow()
+    made = x509.CertificateBuilder(name, name, key.public_key(), 1).not_valid_before(now)
+    signed = made.not_valid_after(now + timedelta(days=3)).sign(key, None)
+    (tmp_path / "tls.crt").write_bytes(signed.public_bytes(Encoding.PEM))
+    assert "HTTPS certificate must be renewed" in live(console)["verdict"]

@@ -244,3 +244,22 @@ def test_a_lost_password_and_telephone_are_replaced_on_the_node(client, node, ca
     assert client.post("/admin/login/", form).url == "/admin/"
     with pytest.raises(CommandError, match="There is no user vera. Users: olga"):
         call_command("reset_login", "vera")
+
+
+def test_a_second_factor_is_demanded_of_one_person(api, client):
+    client.force_login(services.make_person(username="vera", role=Role.VIEWER, password=PASSWORD))
+    basic = {"Authorization": f"Basic {base64.b64encode(f'vera:{PASSWORD}'.encode()).decode()}"}
+    assert Client(headers=basic).get("/api/buckets/").status_code == 200
+    changed = api.patch("/api/people/vera/", {"needs_second_factor": True}, "application/json")
+    assert changed.json()["needs_second_factor"]
+    assert "/2fa/" in client.get("/admin/")["Location"]
+    assert Client(headers=basic).get("/api/buckets/").status_code == 401
+    assert log_in()[0].get("/admin/").status_code == 200
+
+
+def test_forbidden_and_missing_pages_say_what_to_do(node, client):
+    client.force_login(services.make_person(username="vera", role=Role.VIEWER))
+    forbidden, missing = client.get("/admin/auth/user/"), client.get("/admin/nothing/")
+    assert (forbidden.status_code, missing.status_code) == (403, 404)
+    assert "Your role is viewer" in forbidden.text and "Open the overview" in missing.text
+    assert client.get("/api/nothing/").json()["code"] == "NotFound"

@@ -35,7 +35,8 @@ document.addEventListener("DOMContentLoaded", () => {
     });
     if (!answer.ok) throw new Error(String(answer.status));
     if (new URL(answer.url).pathname !== location.pathname) {
-      location.assign(answer.url);
+      // After a login, come back to this page and not to the address of the button.
+      location.assign(answer.url.includes("/admin/login/") ? location.pathname + location.search : answer.url);
       return;
     }
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");

@@ -93,9 +93,11 @@ document.addEventListener("DOMContentLoaded", () => {
     const answer = await fetch(source, {
       credentials: "same-origin",
       headers: { Accept: "application/json" },
-      redirect: "error",
+      redirect: "manual",
       signal: AbortSignal.timeout(TIMEOUT_MS),
     });
+    // The session has ended: the login page leads back here.
+    if (answer.type === "opaqueredirect") return location.assign(status.dataset.source);
     if (!answer.ok) throw new Error(String(answer.status));
     const { fragments } = await answer.json();
     if (isFrozen) return;

@@ -14,7 +14,7 @@ PASSWORD_BYTES = 12
 
 
 class Command(ReportCommand):
-    help = "Give somebody a new password for the admin of this node, and remove the second factor."
+    help = "Give somebody a new password for the admin, and remove the second factor."
 
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("username")

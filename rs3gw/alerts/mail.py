@@ -1,0 +1,159 @@
+"""The mail server of the region, and sending through it.
+
+The one that an admin saved counts first, then this node's RS3GW_SMTP_URL, then another node's.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, replace
+from smtplib import SMTPAuthenticationError, SMTPException
+from typing import Any
+
+from django.conf import settings
+from django.core.mail import EmailMessage, get_connection
+
+from cluster import conf
+from cluster import selectors as cluster
+from replication.log import registers
+from replication.log.publishing import delete_register, put_register
+from replication.regions import addresses
+from rs3gw.alerts.errors import AlertError, ChannelError
+from rs3gw.alerts.replicated import MAIL_SCOPE, PURPOSE
+from rs3gw.common import identity, secretbox
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.mail_server import MailServer
+
+# No node can have this name.
+REGION = "of the region"
+SECURITY = {"starttls": "STARTTLS (port 587)", "tls": "TLS (port 465)", "none": "None (port 25)"}
+PORTS = {"starttls": 587, "tls": 465, "none": 25}
+SUBJECT_CHARS_MAX = 150
+TIMEOUT_SECONDS = 10
+MISSING = "There is no mail server. Set one up under Alerts, or with RS3GW_SMTP_URL."
+
+
+def saved() -> dict[str, Any]:
+    """Return what an admin saved, without the password; empty if nothing."""
+    value = registers.read(MAIL_SCOPE, REGION)
+    if value is None:
+        return {}
+    security = "tls" if value["is_secure"] else "starttls" if value["becomes_secure"] else "none"
+    shown = {name: value[name] for name in ("host", "port", "user", "sender", "admin_url")}
+    return {**shown, "security": security}
+
+
+def is_set_up() -> bool:
+    return bool(settings.RS3GW_MAIL.host or registers.read_all([MAIL_SCOPE]))
+
+
+def admin_url() -> str:
+    """Return where the readers of an alert reach the admin."""
+    return str(saved().get("admin_url") or f"{conf.s3_url()}/admin/")
+
+
+def save(given: Mapping[str, Any], *, author: str) -> None:
+    """Save the mail server for all nodes; with `test_to`, only if it accepts a mail."""
+    server = MailServer(
+        **{name: given[name] for name in ("sender", "host", "user", "password")},
+        port=given["port"] or PORTS[given["security"]],
+        is_secure=given["security"] == "tls",
+        becomes_secure=given["security"] == "starttls",
+    )
+    if server.user and not server.password:
+        former = registers.read(MAIL_SCOPE, REGION) or {}
+        # The stored password goes to no other server than the one it was entered for.
+        if any(former.get(name) != getattr(server, name) for name in ("host", "port", "user")):
+            raise AlertError("Enter the password of this user.", "password")
+        server = replace(server, password=_server_of(former).password)
+    if server.password and not server.user:
+        raise AlertError("Enter the user that the password belongs to.", "user")
+    if server.password and given["security"] == "none":
+        raise AlertError("A password is only sent with STARTTLS or TLS.", "security")
+    url = given["admin_url"] and f"{given['admin_url'].rstrip('/').removesuffix('/admin')}/admin/"
+    if given["test_to"]:
+        text = f"Test: {identity.load().node_id} can send mail"
+        _send(_allowed(server), [given["test_to"]], text, f"{text}.\n{url or admin_url()}\n", {})
+    value = {**_value_of(server), "admin_url": url}
+    put_register(scope=MAIL_SCOPE, name=REGION, value=value, author=author)
+
+
+def remove(*, author: str) -> None:
+    delete_register(scope=MAIL_SCOPE, name=REGION, author=author)
+
+
+def offer_own_server() -> None:
+    """Let nodes without RS3GW_SMTP_URL use this node's."""
+    if cluster.quorum_size() < 2 or cluster.nodes_without("mail") or cluster.closed_because():
+        return
+    name, own = identity.load().node_id, settings.RS3GW_MAIL
+    offered = registers.read(MAIL_SCOPE, name)
+    if own.host and (offered is None or _server_of(offered) != own):
+        put_register(scope=MAIL_SCOPE, name=name, value=_value_of(own))
+    elif offered and not own.host:
+        delete_register(scope=MAIL_SCOPE, name=name)
+
+
+def send(to: Sequence[str], subject: str, body: str, headers: dict[str, str]) -> None:
+    """Send a mail now; raises `ChannelError` when it was not accepted."""
+    known, server = registers.read_all([MAIL_SCOPE]), settings.RS3GW_MAIL
+    if REGION in known:
+        server = _allowed(_server_of(known[REGION]))
+    elif not server.host:
+        if not known:
+            raise ChannelError(MISSING)
+        server = _server_of([*known.values()][-1])
+    _send(server, to, subject, body, headers)
+
+
+def _send(
+    server: MailServer, to: Sequence[str], subject: str, body: str, headers: dict[str, str]
+) -> None:
+    connection = get_connection(
+        host=server.host,
+        port=server.port,
+        username=server.user,
+        password=server.password,
+        use_ssl=server.is_secure,
+        use_tls=server.becomes_secure,
+        timeout=TIMEOUT_SECONDS,
+    )
+    subject = " ".join(f"[{settings.RS3GW_REGION}] {subject}".split())[:SUBJECT_CHARS_MAX]
+    headers = {**headers, "Auto-Submitted": "auto-generated"}
+    try:
+        EmailMessage(
+            subject, body, server.sender, to, headers=headers, connection=connection
+        ).send()
+    except SMTPAuthenticationError:
+        raise ChannelError(f"{server.host} refuses the user or the password.") from None
+    except UnicodeError:
+        raise ChannelError("The user and the password for mail must be ASCII text.") from None
+    except (SMTPException, OSError) as error:
+        reason = (error.strerror or str(error) or type(error).__name__).rstrip(".")
+        raise ChannelError(
+            f"{server.host}:{server.port} did not accept the mail: {reason}. Check the server, "
+            "its port and the encryption."
+        ) from None
+    finally:
+        connection.fail_silently = True
+        connection.close()
+
+
+def _allowed(server: MailServer) -> MailServer:
+    try:
+        addresses.allowed(server.host, server.port, called=server.host)
+    except Rs3gwError as error:
+        raise ChannelError(error.message) from None
+    return server
+
+
+def _value_of(server: MailServer) -> dict[str, Any]:
+    value = asdict(server)
+    value["sealed"] = secretbox.seal_for_cluster(value.pop("password").encode(), purpose=PURPOSE)
+    return value
+
+
+def _server_of(value: Mapping[str, Any]) -> MailServer:
+    # This node may have saved it before it had a cluster secret.
+    keys = [key for key in (settings.RS3GW_CLUSTER_SECRET, *secretbox.node_secrets()) if key]
+    password = secretbox.unseal_with_any(keys, value["sealed"], purpose=PURPOSE).decode()
+    fields = {name: value[name] for name in MailServer.__dataclass_fields__.keys() & value.keys()}
+    return MailServer(**fields, password=password)

@@ -1,0 +1,84 @@
+"""Entries of the audit log in words: `Created rule “photos”`, not `POST /admin/…/add/`."""
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from rs3gw.common.units import exact_duration, exact_rate, exact_size
+
+Change = Mapping[str, Any]
+SHOWN_MAX = 3
+_STEPS = {"login": "Login", "logout": "Logout", "token": "Login for a token"}
+_NAMES = {
+    "bucketreplicationconfig": "rule",
+    "replicationregion": "region",
+    "bandwidthlimit": "bandwidth limit",
+    "conflictrecord": "conflict",
+    "jointoken": "join token",
+    "accesskey": "access key",
+    "2fa": "second factor",
+    "rpo": "RPO target",
+    "sealed": "secret",
+    "bytes_per_second": "limit",
+}
+_FOLDERS = {"", "admin", "api", "auth", "replication", "storage", "cluster", "s3", "steer", "totp"}
+_BOOKKEEPING = ("revision", "_since_ms", "since_hlc", "created_ms", "saved_in", "changed_by")
+_UNITS = {"bytes_per_second": exact_rate, "_bytes": exact_size, "_seconds": exact_duration}
+
+
+def summary(action: str, changes: Sequence[Change]) -> str:
+    said = list(dict.fromkeys(f"{_verb(one)} {thing(one)}" for one in changes if one["fields"]))
+    if said:
+        more = f" and {len(said) - SHOWN_MAX} more" if len(said) > SHOWN_MAX else ""
+        return "; ".join(said[:SHOWN_MAX]) + more
+    method, _, path = action.partition(" ")
+    if not path:
+        return f"Ran the command {action}"
+    parts = [_NAMES.get(part, part) for part in path.split("/") if part not in _FOLDERS]
+    parts += {"GET": ["open"], "DELETE": ["delete"]}.get(method, [])
+    text = " › ".join(parts)
+    return _STEPS.get(text, text[:1].upper() + text[1:]) or action
+
+
+def thing(change: Change) -> str:
+    kind, _, inside = change["what"].partition(":")
+    return f"{kind}{' setting' if inside else ''} “{change['name'].rstrip('/')}”"
+
+
+def _verb(change: Change) -> str:
+    before, after = zip(*change["fields"].values(), strict=True)
+    if all(value is None for value in before):
+        return "Created"
+    return "Deleted" if all(value is None for value in after) else "Changed"
+
+
+def rows(changes: Sequence[Change]) -> list[tuple[str, ...]]:
+    """Return thing, field, old and new value of all that changed."""
+    return [
+        (thing(change), _label(field), *(_text(field, value) for value in values))
+        for change in changes
+        for field, values in change["fields"].items()
+        if not field.endswith(_BOOKKEEPING)
+    ]
+
+
+def _label(field: str) -> str:
+    for unit in ("_bytes_per_second", "_bytes", "_seconds"):
+        field = field.removesuffix(unit)
+    text = _NAMES.get(field, field).removeprefix("is_").replace("_", " ")
+    return text[:1].upper() + text[1:]
+
+
+def _text(field: str, value: Any) -> str:
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if isinstance(value, dict):
+        return ", ".join(
+            f"{_label(name)}: {_text(name, item) or '–'}" for name, item in value.items()
+        )
+    if isinstance(value, list):
+        return "; ".join(_text(field, item) for item in value)
+    if value is None or isinstance(value, str):
+        return value or ""
+    write: Any = next((f for unit, f in _UNITS.items() if field.endswith(unit)), json.dumps)
+    return str(write(value))

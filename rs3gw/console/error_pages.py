@@ -1,0 +1,25 @@
+"""What people and programs get for an address that is forbidden or does not exist."""
+
+from django.contrib import admin
+from django.http import HttpRequest, HttpResponse, JsonResponse
+from django.shortcuts import render
+
+from rs3gw.people.services import role_of
+
+
+def forbidden(request: HttpRequest, exception: Exception) -> HttpResponse:
+    advice = f"Your role is {role_of(request.user) or 'none'}. An admin can change it under People."
+    return _page(request, 403, "You may not do this", f"Nothing was changed. {advice}")
+
+
+def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
+    if not request.path.startswith("/admin/"):
+        message = "There is nothing at this address. /api/docs/ lists the REST API."
+        return JsonResponse({"code": "NotFound", "message": message}, status=404)
+    advice = "The address is wrong, or what it showed was deleted. Search finds things by name."
+    return _page(request, 404, "This page does not exist", advice)
+
+
+def _page(request: HttpRequest, status: int, title: str, advice: str) -> HttpResponse:
+    context = {**admin.site.each_context(request), "title": title, "advice": advice}
+    return render(request, "console/error.html", context, status=status)

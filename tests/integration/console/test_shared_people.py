@@ -1,0 +1,149 @@
+"""The nodes of a region share their people, and nobody loses a login by it."""
+
+import itertools
+
+import pytest
+from allauth.mfa.models import Authenticator
+from allauth.mfa.totp.internal.auth import TOTP
+from django.contrib.auth import authenticate
+from django.contrib.auth.models import User
+from django.db import connection
+
+from cluster import selectors as cluster
+from replication.log import registers
+from replication.models import Register, RegisterRevision, ReplicationEventRecord
+from rs3gw.console import shared_people
+from rs3gw.people import services
+from rs3gw.people.models import ApiToken, Person
+from rs3gw.server import first_start
+from rs3gw.storage.core.siblings import Stamp
+
+TABLES = (User, User.groups.through, Person, Authenticator, ApiToken, Register, RegisterRevision)
+
+
+@pytest.fixture
+def at(node, settings, monkeypatch):
+    """Go to a node: its people are in the tables then, and it hears what the others wrote."""
+    settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_CLUSTER_SECRET = True, "s" * 32
+    monkeypatch.setattr(cluster, "quorum_size", lambda: 3)
+    monkeypatch.setattr(cluster, "closed_because", str)
+    kept, visited = {}, ["a"]
+
+    def go(name, *, hears=True, order="pk"):
+        shared_people.share()
+        with connection.cursor() as cursor:
+            for model in TABLES:
+                kept[visited[-1], model] = list(model.objects.all())
+                cursor.execute(f"DELETE FROM {model._meta.db_table}")
+                model.objects.bulk_create(kept.get((name, model), []))
+        visited.append(name)
+        settings.SECRET_KEY = name * 32
+        for event in events().order_by(order) if hears else ():
+            stamp, sent = Stamp(event.actor, event.seq, event.hlc), event.payload
+            registers.write("person", sent["name"], sent["value"], stamp=stamp, author="")
+
+    go("a")
+    return go
+
+
+def events():
+    return ReplicationEventRecord.objects.filter(key__startswith="person/")
+
+
+def make(name="admin", password="first", role="admin"):
+    return services.make_person(username=name, role=role, password=password)
+
+
+def logs_in(name, password):
+    return authenticate(username=name, password=password)
+
+
+def test_a_person_arrives_whole_and_encrypted(at):
+    vera = make("vera", role="viewer")
+    services.demand_second_factor(vera, is_needed=True)
+    TOTP.activate(vera, "JBSWY3DPEHPK3PXP")
+    make("by-sign-on", password="")
+    at("b")
+    copy = logs_in("vera", "first")
+    assert services.role_of(copy) == "viewer" and copy.person.needs_second_factor
+    assert services.unseal_factor(copy.authenticator_set.get().data["secret"]) == "JBSWY3DPEHPK3PXP"
+    at("a")
+    assert vera.password not in str(events().get().payload)
+
+
+def test_nodes_keep_their_own_admin_until_somebody_chooses(at):
+    make()
+    at("b", hears=False)
+    _, token = services.make_token(make(password="second"))
+    at("b")
+    assert not logs_in("admin", "second").person.shared_name
+    at("c")
+    assert logs_in("admin", "first"), "a new node gets the oldest one"
+    at("a")
+    services.use_on_all_nodes(logs_in("admin", "first"))
+    at("b")
+    assert logs_in("admin", "first").person.shared_name and services.token_for(token)
+
+
+def test_a_namesake_gains_no_rights_and_removes_nobody(at):
+    make("sam")
+    for name in "bc":
+        at(name, hears=False)
+        _, token = services.make_token(make("sam", "other", "viewer"))
+    at("b")
+    logs_in("sam", "other").delete()
+    at("b")
+    services.use_on_all_nodes(logs_in("sam", "first"))
+    at("c")
+    assert logs_in("sam", "first") and services.token_for(token) is None
+
+
+@pytest.mark.parametrize(
+    "end", [User.delete, lambda user: services.change_person(user, is_active=False)]
+)
+def test_a_later_password_does_not_undo_a_block_or_removal(at, end):
+    make("vera", role="viewer")
+    at("b")
+    end(User.objects.get())
+    at("a", hears=False)
+    services.change_person(User.objects.get(), password="later")
+    for name, order in zip("abcd", itertools.cycle(["pk", "-pk"])):
+        at(name, order=order)
+        assert not User.objects.filter(is_active=True).exists()
+
+
+def test_a_name_is_changed_and_given_to_somebody_else(at):
+    _, token = services.make_token(make("sam"))
+    at("b")
+    User.objects.update(username="samuel")
+    at("b")
+    make("sam", "other")
+    at("a", order="-pk")
+    assert logs_in("samuel", "first") and logs_in("sam", "other")
+    assert services.token_for(token) is None
+
+
+def test_first_admins_of_the_same_settings_are_one_person(at, settings):
+    settings.RS3GW_INIT_ADMIN_USER, settings.RS3GW_INIT_ADMIN_PASSWORD = "admin", "first"
+    first_start.prepare()
+    at("a")
+    services.change_person(User.objects.get(), password="changed")
+    at("b", hears=False)
+    first_start.prepare()
+    at("b")
+    logs_in("admin", "changed").delete()
+    at("a")
+    first_start.prepare()
+    at("b")
+    assert not User.objects.exists(), "a restart elsewhere does not bring the first admin back"
+
+
+def test_sharing_waits_for_the_last_older_node(at, monkeypatch):
+    older = ["b"]
+    monkeypatch.setattr(cluster, "nodes_without", lambda _: older)
+    make()
+    at("a")
+    assert not events().exists()
+    older.clear()
+    at("b")
+    assert logs_in("admin", "first")
