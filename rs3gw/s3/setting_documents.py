@@ -5,7 +5,6 @@ They go through the S3 operations, in the name of the bucket's owner, so the sam
 
 import io
 import json
-from dataclasses import replace
 
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core.errors import S3Error
@@ -57,6 +56,6 @@ def _call(method: str, bucket: Bucket, name: str, body: bytes = b"", author: str
     environ = {"wsgi.input": io.BytesIO(body)}
     request = S3Request(method, f"/{bucket.name}", PARAMETERS[name], headers, environ)
     owner = bucket.owner
-    request.caller = replace(ANONYMOUS, access_key_id=author, user_id=owner, owner=owner)
+    request.caller = ANONYMOUS._replace(access_key_id=author, user_id=owner, owner=owner)
     answer = OPERATIONS[request.operation](request)
     return getattr(answer, "content", b"").decode()
