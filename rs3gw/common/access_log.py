@@ -11,12 +11,12 @@ from rs3gw.common.log_lines import fields
 NAME = "rs3gw.access"
 logger = logging.getLogger(NAME)
 READS = frozenset({"GET", "HEAD", "OPTIONS"})
-# A node that turns away thousands of requests a second must not fill its disk with saying so.
+# An overloaded node must not fill its disk with log lines.
 FAILURES_PER_SECOND = 100
 
 
 class _Failures:
-    """How many failures were written in the present second."""
+    """Counts the failures that were logged in the current second."""
 
     def __init__(self) -> None:
         self._second = self._count = 0
@@ -47,20 +47,12 @@ def is_wanted(status: int, *, is_change: bool) -> bool:
 
 
 def write(message: str, *, method: str, status: int, started: float, **known: Any) -> None:
-    """Write the line of a request.
-
-    Args:
-        message: What kind of request it is.
-        method: Its HTTP method.
-        status: The HTTP status of its answer.
-        started: When it began, by `clock.monotonic`.
-        known: What else is known of it.
-    """
+    """Log a request that began at `started`, by `clock.monotonic`."""
     level = logging.WARNING if status >= 500 else logging.INFO
     if not logger.isEnabledFor(level):
         return
     took_ms = round((clock.monotonic() - started) * 1000, 2)
-    # As `logger.log` would make it, without looking for the line that calls.
+    # Faster than `logger.log`, which looks up its caller.
     record = logging.LogRecord(NAME, level, "", 0, message, None, None)
     record.__dict__ |= fields(method=method, status=status, **known, duration_ms=took_ms)
     logger.handle(record)

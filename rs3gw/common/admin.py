@@ -120,7 +120,6 @@ class CappedPaginator(_Paginator):
 
     @cached_property
     def count(self) -> int:
-        """Return how many rows there are, at most `COUNT_MAX`."""
         return min(self._counted, COUNT_MAX)
 
     @cached_property
@@ -179,7 +178,7 @@ class Rs3gwModelAdmin(_ModelAdmin):
 
 
 class ReadOnlyModelAdmin(Rs3gwModelAdmin):
-    """Rows that record what happened: to be looked at, never written by hand."""
+    """Rows that nobody may add, change or delete in the admin."""
 
     paginator = CappedPaginator
 
@@ -194,15 +193,12 @@ class ReadOnlyModelAdmin(Rs3gwModelAdmin):
         return super()._changeform_view(request, object_id, form_url, extra)
 
     def has_add_permission(self, request: HttpRequest) -> bool:
-        """Return False: history is written by what happens."""
         return False
 
     def has_change_permission(self, request: HttpRequest, obj: Model | None = None) -> bool:
-        """Return False: what happened stays as it was."""
         return False
 
     def has_delete_permission(self, request: HttpRequest, obj: Model | None = None) -> bool:
-        """Return False: nothing is forgotten by hand."""
         return False
 
 
@@ -259,15 +255,14 @@ class ServiceModelAdmin(Rs3gwModelAdmin):
         return [str(row) for row in objs], {}, set(), []
 
     def log_deletions(self, request: HttpRequest, queryset: Any) -> "list[LogEntry]":
-        """Record nothing yet: Django would call this before the service had its say."""
+        """Log nothing: Django calls this before the service can refuse the delete."""
         return []
 
     def log_deleted(self, request: HttpRequest, row: Model) -> None:
-        """Record a deletion that was done."""
         super().log_deletions(request, [row])  # type: ignore[arg-type]
 
     def get_actions(self, request: HttpRequest) -> dict[str, Any]:
-        """Leave out the bulk delete, which knows no services."""
+        """Leave out Django's bulk delete, which would bypass the services."""
         actions = super().get_actions(request)
         actions.pop("delete_selected", None)
         return actions

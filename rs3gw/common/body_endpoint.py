@@ -1,4 +1,4 @@
-"""The S3 endpoint where a node keeps large bodies, from the settings that name it."""
+"""Parses the settings of the S3 endpoint that stores a node's large bodies."""
 
 import re
 from dataclasses import dataclass, field
@@ -11,15 +11,13 @@ _URL = re.compile(r"s3://([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])((?:/[A-Za-z0-9_-][A-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BodyEndpoint:
-    """A place for bodies at an S3 endpoint, and who may use it.
+    """Address and credentials of the bucket for bodies.
 
     Attributes:
         bucket: Name of the bucket, which exists.
         prefix: What the names of all objects there begin with: "", or a path that ends in a slash.
         url: `http(s)://host:port` of the endpoint; "" for that of AWS in its region.
         signing_region: Region name that goes into signatures.
-        access_key: Names the credentials.
-        secret_key: Signs.
     """
 
     bucket: str
@@ -33,15 +31,7 @@ class BodyEndpoint:
 def body_endpoint(
     place: str, *, url: str, signing_region: str, access_key: str, secret_key: str, is_needed: bool
 ) -> BodyEndpoint | None:
-    """Return the place that the settings name, None when they name none.
-
-    Args:
-        place: `s3://bucket` or `s3://bucket/prefix`.
-        url: Of the endpoint; "" for AWS.
-        signing_region: Region name that goes into signatures.
-        access_key: Names the credentials.
-        secret_key: Signs.
-        is_needed: Whether new bodies go there.
+    """Parse `s3://bucket/prefix`; None for "", unless the endpoint `is_needed`.
 
     Raises:
         SettingError: It cannot be used, or something is missing.

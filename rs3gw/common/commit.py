@@ -1,4 +1,4 @@
-"""From which commit this code was built: what tells two builds of one release apart."""
+"""The git commit that this code was built from."""
 
 import subprocess
 from functools import lru_cache
@@ -12,7 +12,7 @@ GIT = ("git", "-c", f"safe.directory={HOME}", "-C", str(HOME), "rev-parse", "--s
 
 @lru_cache(maxsize=1)
 def commit() -> str:
-    """Return the commit in short, "" when it is not known."""
+    """Return the short hash of the commit; "" if it is unknown."""
     try:
         return (HOME / FILE_NAME).read_text(encoding="ascii").strip()
     except OSError:

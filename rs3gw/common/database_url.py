@@ -1,4 +1,4 @@
-"""The database of a node, from the URL that names it."""
+"""Turns a database URL into Django's settings."""
 
 import re
 from urllib.parse import parse_qsl, unquote, urlsplit

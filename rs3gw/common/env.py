@@ -1,9 +1,7 @@
-"""Typed reading of the environment; a bad value stops the start.
+"""Reads typed settings from the environment; a bad value stops the start.
 
-Each helper takes the variable's name and default. `NAME_FILE` may name a file that holds the
-value instead, as container secrets do; giving both is an error, because one would be ignored.
-What was read is kept, for people who ask what holds on this node; of a secret only whether there is
-one.
+`NAME_FILE` may name a file with the value of `NAME`, as for container secrets; setting both is an
+error. The values are recorded so that operators can see them, except those of secrets.
 """
 
 import codecs
@@ -23,7 +21,7 @@ from rs3gw.common.units import parse_size
 TRUE_WORDS = frozenset({"1", "true", "yes", "on"})
 FALSE_WORDS = frozenset({"0", "false", "no", "off"})
 DURATION_UNITS_SECONDS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
-# Of `rs3gw` as the client of a node elsewhere.
+# Variables of the remote command line.
 _OF_CLIENTS = ("RS3GW_URL", "RS3GW_TOKEN")
 _OF_A_SERVICE = re.compile(r"_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP)")
 _DURATION = re.compile(r"^(\d+(?:\.\d+)?)\s*(ms|s|m|h|d)?$")
@@ -40,7 +38,7 @@ class Reading:
         name: Its name.
         kind: Which helper read it: `str`, `secret`, `bool`, `int`, `float`, `duration`, `size`,
             `list` or `choice`.
-        value: What came of it; of a secret only whether there is one.
+        value: The parsed value; for a secret only whether it is set.
         origin: `environment`, `file`, `region` or `default`.
     """
 
@@ -55,7 +53,7 @@ _of_region: dict[str, str] = {}
 
 
 def take_over(values: Mapping[str, str]) -> None:
-    """Let variables that are not set here have the values of this node's region."""
+    """Use the region's values for variables that are not set on this node."""
     _of_region.clear()
     _of_region.update(values)
 
@@ -66,12 +64,12 @@ def is_set(name: str) -> bool:
 
 
 def readings() -> tuple[Reading, ...]:
-    """Return every variable that was read, in the order in which that was first done."""
+    """Return all variables that were read, in that order."""
     return tuple(_readings.values())
 
 
 def unknown() -> dict[str, str]:
-    """Return variables of this name that nobody reads, each with the likely one; "" for none."""
+    """Return variables that no setting reads, each with the likely name or ""."""
     known = {name + end for name in (*_readings, *_OF_CLIENTS) for end in ("", "_FILE")}
     found = {
         name: get_close_matches(name, known, n=1, cutoff=0.8)
@@ -82,14 +80,14 @@ def unknown() -> dict[str, str]:
 
 
 def _is_of_kubernetes(name: str, value: str) -> bool:
-    """Return whether Kubernetes tells containers by a variable where a service is."""
+    """Return whether Kubernetes has set a variable to announce a service."""
     return bool(_OF_A_SERVICE.search(name)) or value.startswith(("tcp://", "udp://"))
 
 
 def _kept(
     read: Callable[Concatenate[str, Asked], Read],
 ) -> Callable[Concatenate[str, Asked], Read]:
-    """Let a helper note what it read."""
+    """Make a helper record the value that it reads."""
     kind = read.__name__.removeprefix("env")
 
     @functools.wraps(read)
@@ -111,10 +109,7 @@ def _origin_of(name: str) -> str:
 
 
 def with_marks(*names: str) -> list[str]:
-    """Return what releases before 0.2 took for secrets whose files begin with a byte order mark.
-
-    They took the mark for a part of the secret, and sealed with it.
-    """
+    """Return secrets with the byte order marks of their files, as releases before 0.2 used them."""
     files = [Path(os.environ.get(f"{name}_FILE") or os.devnull) for name in names]
     marked = [file for file in files if file.read_bytes()[:3] == codecs.BOM_UTF8]
     return [MARK + text_of(file.read_bytes()).strip() for file in marked]
@@ -250,10 +245,7 @@ def envchoice(name: str, default: str, choices: Collection[str]) -> str:
 
 
 def require_both(**values: str) -> None:
-    """Check that two settings that belong together are both given, or neither.
-
-    Args:
-        **values: Two settings by their names.
+    """Check that two settings are both set, or neither.
 
     Raises:
         SettingError: One is missing.

@@ -1,8 +1,8 @@
-"""Settings in a file, `RS3GW_ENV_FILE`: lines of `NAME=value`, which no shell reads.
+"""Reads `RS3GW_ENV_FILE`: lines of `NAME=value`.
 
-What is typed counts: `$`, `#`, backslashes, quotes and blanks inside a value are part of it.
-Releases before 0.2 gave the file to a shell. What a shell would have changed is refused until it
-stands in single quotes, so that no value of such a file changes unseen.
+Values are literal, including `$`, `#`, backslashes, quotes and spaces. Releases before 0.2 ran the
+file through a shell. So a value that a shell would change needs single quotes, and no value changes
+unnoticed in an upgrade.
 """
 
 import os
@@ -21,12 +21,7 @@ _OF_A_SHELL = re.compile(r"""\s#|\$\(|\$\{|`|\\[\\$"'`#&;()<>| ]""")
 
 
 def load(name: str) -> None:
-    """Take what the file says into the environment of this process, but for what is set there.
-
-    Processes that this one starts have it from there, so they need not read the file again.
-
-    Args:
-        name: Path of the file, "" for none.
+    """Add a file's variables to the environment, unless they are set; "" names no file.
 
     Raises:
         SettingError: The file cannot be read, or a line of it.

@@ -1,8 +1,4 @@
-"""The base of every failure that rs3gw anticipates.
-
-A subclass says what happened in words for the person who reads it; the protocol at hand
-(S3 XML, DRF problem, admin form, peer JSON) decides how it is written down.
-"""
+"""The base of all expected errors; each protocol (S3, REST, admin, peers) formats them itself."""
 
 
 class Rs3gwError(Exception):

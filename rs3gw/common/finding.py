@@ -1,7 +1,6 @@
-"""What the search in the top bar finds; each app names its own finders by `@finder`.
+"""The admin's search; each app registers its finders with `@finder`.
 
-A finder gets what was typed and returns the best few hits. It reads by index or few rows: it is
-called with every letter.
+A finder runs for every keystroke, so it must use an index or read few rows.
 """
 
 from collections.abc import Callable, Iterable
@@ -22,12 +21,12 @@ class Reader(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Hit:
-    """Something that was found.
+    """One search result.
 
     Attributes:
         title: Its name, which may be anything.
         url: Its page.
-        note: What else to know it by.
+        note: A short description.
         more: Another page about it, by label and address.
         right: What a reader needs to open its page, "" when everybody may.
     """
@@ -74,7 +73,7 @@ _finders: dict[str, Finder] = {}
 
 
 def finder(title: str, *, icon: str, right: str = "", rank: int) -> Callable[[Find], Find]:
-    """Let the search find things called `title` by a function; `right` is who may, as in Django."""
+    """Register a search function under a title, for users with the Django permission `right`."""
 
     def keep(find: Find) -> Find:
         _finders[title] = Finder(title, icon, right, rank, find)
@@ -84,7 +83,7 @@ def finder(title: str, *, icon: str, right: str = "", rank: int) -> Callable[[Fi
 
 
 def search(text: str, reader: Reader) -> list[Found]:
-    """Return what somebody may find by a text, kind by kind; nothing for an empty one."""
+    """Return the results that a user may see, grouped by kind."""
     wanted = text.strip()[:TEXT_CHARS_MAX]
     if not wanted or "\0" in wanted:
         return []

@@ -1,7 +1,7 @@
-"""Who a client is when proxies stand between it and this node.
+"""Finds the address, scheme and host of a client behind proxies.
 
-Anybody can write any header, so only what a trusted proxy says counts. Each proxy adds its word at
-the end: lists are read from there, and no further than to the first address that is no proxy's.
+Anybody can send these headers, so only those of trusted proxies count. Each proxy appends to the
+list, so it is read from the end up to the first address that is not a trusted proxy.
 """
 
 import ipaddress
@@ -24,7 +24,7 @@ class Client:
     """What is known of a client.
 
     Attributes:
-        address: Its address; "" when a proxy keeps it to itself.
+        address: Its address; "" when a proxy hides it.
         scheme: `https` when it speaks TLS to whoever it is connected to.
         host: The Host header that it sent.
     """
@@ -51,12 +51,7 @@ def networks(name: str, texts: Iterable[str]) -> tuple[Network, ...]:
 
 
 def client_of(environ: Mapping[str, Any], trusted: Sequence[Network]) -> Client:
-    """Return who sent a request.
-
-    Args:
-        environ: The WSGI environment.
-        trusted: Networks of the proxies that are believed.
-    """
+    """Return the client of a request; `trusted` are the networks of trusted proxies."""
     peer, direct = _direct(
         environ.get("REMOTE_ADDR", ""),
         environ.get("wsgi.url_scheme", "http"),
@@ -80,22 +75,22 @@ def _direct(address: str, scheme: str, host: str) -> tuple[Address | None, Clien
 
 
 def _hops(environ: Mapping[str, Any]) -> list[dict[str, str]]:
-    """Return what each proxy said of whoever it got the request from, the last proxy's word last.
+    """Return what each proxy reports about its client, the nearest proxy last.
 
-    Most proxies write X-Forwarded-For and its like, and pass on what a client says in `Forwarded`:
-    that counts only without the others.
+    Most proxies write X-Forwarded-* and pass on a client's `Forwarded` unchanged, so `Forwarded`
+    counts only without the others.
     """
     found = {name: environ.get(f"HTTP_X_FORWARDED_{name.upper()}") for name in _NAMES}
     given = {name: _items(text) for name, text in found.items() if text is not None}
     if not given:
         return [_pairs(text) for text in _items(environ.get("HTTP_FORWARDED", ""))]
-    # Scheme and host are the last proxy's word, wherever the client is in the list of addresses.
+    # Scheme and host always come from the nearest proxy.
     last = {name: items[-1] for name, items in given.items() if name != "for"}
     return [last | {"for": address} for address in given.get("for", [])] or [last]
 
 
 def _first_hop(hops: list[dict[str, str]], trusted: Sequence[Network]) -> dict[str, str]:
-    """Return the word of the first proxy: the one that got the request from no other."""
+    """Return the report of the outermost trusted proxy."""
     hop: dict[str, str] = {}
     for hop in reversed(hops):
         address = _address(hop.get("for", ""))

@@ -1,7 +1,7 @@
-"""What a region gave this node when it joined by a token: kept in the data directory.
+"""The secret and settings that a node receives when it joins with a token.
 
-The cluster secret in it is sealed with RS3GW_SECRET_KEY, like the other secrets at rest. The
-settings read it at every start, so a node that was let in once needs nothing else to come back.
+They are stored in the data directory, with secrets sealed by RS3GW_SECRET_KEY, and read at every
+start.
 """
 
 import json
@@ -19,7 +19,7 @@ PURPOSE = "cluster-secret"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Grant:
-    """A place in a region.
+    """All that a node needs to be a member of a region.
 
     Attributes:
         region: Name of the region.
@@ -73,7 +73,7 @@ def seal(secret: str, secret_key: str) -> str:
 
 
 def renew(data_dir: Path) -> None:
-    """Seal what this node was given with RS3GW_SECRET_KEY, where a former value sealed it.
+    """Seal the grant again after RS3GW_SECRET_KEY has changed.
 
     Raises:
         SealError: No secret of this node opens it.
@@ -88,7 +88,7 @@ def renew(data_dir: Path) -> None:
 
 
 def load(data_dir: Path) -> Grant | None:
-    """Return what this node was given, None when it has not joined by a token.
+    """Return the stored grant; None if this node has not joined with a token.
 
     Raises:
         SettingError: The file is there and cannot be read.
@@ -105,7 +105,7 @@ def load(data_dir: Path) -> Grant | None:
 
 
 def keep(data_dir: Path, grant: Grant) -> None:
-    """Write down what this node was given, for its owner's eyes only."""
+    """Store the grant in a file that only the node's user can read."""
     write_durably(data_dir / FILE_NAME, json.dumps(asdict(grant)))
 
 

@@ -40,7 +40,6 @@ class Identity:
 
 
 def path() -> Path:
-    """Return where the identity is kept."""
     return Path(settings.RS3GW_DATA_DIR) / FILE_NAME
 
 
@@ -73,7 +72,7 @@ _loaded_from: tuple[int, int] = (0, 0)
 
 
 def refresh() -> None:
-    """Read the identity again at the next question if another process has changed it."""
+    """Reload the identity at its next use if another process has changed it."""
     global _loaded_from
     try:
         found = path().stat()
@@ -114,7 +113,6 @@ def ensure() -> Identity:
 
 
 def write(identity: Identity) -> None:
-    """Write the identity durably."""
     _write_durably(path(), identity)
     load.cache_clear()
 

@@ -1,4 +1,4 @@
-"""Identifiers that this node mints."""
+"""Generates ids, access keys and secrets."""
 
 import base64
 import secrets
@@ -13,8 +13,8 @@ _SECRET_ALPHABET = string.ascii_letters + string.digits
 def new_actor() -> int:
     """Return a random 63-bit writer id whose low 8 bits, the shard, are zero.
 
-    It is minted once for a data directory: a disk that was lost must never write under the old
-    id again, because its peers would take its new events for ones they have already seen.
+    Each data directory gets its own. With the id of a lost disk, peers would ignore new events as
+    duplicates.
     """
     return (secrets.randbits(ACTOR_BITS - SHARD_BITS) or 1) << SHARD_BITS
 

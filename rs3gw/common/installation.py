@@ -1,6 +1,6 @@
-"""Where the files that come with rs3gw lie, and how to start another process of it.
+"""Finds the files that come with rs3gw, and the command that starts another process.
 
-In a checkout, templates and documents lie beside the packages; installed, they lie inside `rs3gw/`.
+Templates and documents are beside the packages in a checkout, and inside `rs3gw/` when installed.
 """
 
 import sys

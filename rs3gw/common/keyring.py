@@ -1,9 +1,9 @@
-"""The keys that wrap the keys of encrypted objects. They are never in the database.
+"""The keys that encrypt the data keys of objects. They are never in the database.
 
-`RS3GW_KEYRING`, or the file that `RS3GW_KEYRING_FILE` names, holds them, one a line: `name = base64
-of 32 bytes`. The first one wraps what is new; the others still open what is old. Without it, one
-key is derived from the cluster's secret, which all nodes of a region share, or from the secret key
-of a node that is alone. What a derived key wrapped stays open when a keyring or a cluster comes.
+`RS3GW_KEYRING` or `RS3GW_KEYRING_FILE` has one on each line: `name = base64 of 32 bytes`. The first
+encrypts new data keys; the others still decrypt old ones. Without a keyring, the node derives a key
+from the cluster secret, or from its secret key if it is alone. Those objects stay readable after a
+keyring or a cluster is set up.
 """
 
 import base64
@@ -95,7 +95,7 @@ def check() -> None:
     """
     _given()
     path = os.environ.get(FILE_SETTING, "")
-    # Not refused: containers mount secrets so, and keep others out in other ways.
+    # Only a warning, because containers mount their secrets this way.
     if path and Path(path).stat().st_mode & stat.S_IROTH:
         logger.warning(
             "%s=%s can be read by every user of this host: chmod o-r", FILE_SETTING, path
@@ -107,7 +107,7 @@ def _given() -> Mapping[str, bytes]:
 
 
 def _derived() -> list[bytes]:
-    """Return the keys of this node's secrets, the one for what is new first."""
+    """Return the keys derived from this node's secrets, the current one first."""
     masters = filter(None, (settings.RS3GW_CLUSTER_SECRET, *secretbox.node_secrets()))
     return [secretbox.derive_key(master, "keyring") for master in masters]
 

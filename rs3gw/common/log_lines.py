@@ -1,7 +1,6 @@
-"""Lines of the log: a record begins a line, and nothing that a client sent can.
+"""Formats log records as text or JSON, without secrets, so that clients cannot forge a line.
 
-Both forms say which node, request or task a record is about, and leave secrets out. What a program
-should find in a record stands in its `fields`: `logger.info("...", extra=fields(bucket="b"))`.
+Add structured data with `logger.info("...", extra=fields(bucket="b"))`.
 """
 
 import json
@@ -18,8 +17,7 @@ from rs3gw.common.errors import Rs3gwError
 INDENT = "\n    "
 # Collectors split or drop what is longer than some 16 KiB.
 TEXT_MAX_CHARS = 6000
-# Control characters but tabs and line ends: terminals obey some of them, and of the others that
-# follow, some turn the direction of writing.
+# Control characters except tab and newline, marks of text direction, and surrogates.
 _CONTROLS = re.compile(
     "[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029\u200e\u200f\u202a-\u202e\u2066-\u2069\ud800-\udfff]"
 )
@@ -35,12 +33,12 @@ _encode = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=st
 
 
 def fields(**known: Any) -> dict[str, Any]:
-    """Return what `extra` of a logging call takes; what is None, empty or 0 is left out."""
+    """Return the `extra` of a logging call, without values that are None, empty or 0."""
     return {"fields": {name: value for name, value in known.items() if value}}
 
 
 def without_secrets(text: str) -> str:
-    """Return a text with signatures, tokens and passwords in it blotted out."""
+    """Mask the signatures, tokens and passwords in a text."""
     if "=" not in text and ":" not in text:
         return text
     return _SECRETS.sub(lambda found: f"{found[1] or found[2] or found[3]}***", text)
@@ -57,12 +55,12 @@ def _utc(unix_seconds: float) -> str:
 
 
 def _visible(text: str) -> str:
-    """Return a text with the name of each character that is not to be seen in its place."""
+    """Escape the control characters in a text."""
     return text if text.isprintable() else _CONTROLS.sub(_escaped, text)
 
 
 def _escaped(found: re.Match[str]) -> str:
-    # Half a character is no text, and some readers of JSON refuse its name too.
+    # Some JSON parsers refuse a lone surrogate, even an escaped one.
     return "\\ufffd" if "\ud800" <= found[0] <= "\udfff" else f"\\u{ord(found[0]):04x}"
 
 
@@ -78,19 +76,15 @@ class LineFormatter(logging.Formatter):
     """For people: writes control characters out and indents what follows a record's first line."""
 
     def format(self, record: logging.LogRecord) -> str:
-        """Return a record as text; its further lines, such as a traceback's, are indented."""
         return _visible(super().format(record)).replace("\n", INDENT)
 
     def formatTime(self, record: logging.LogRecord, datefmt: str | None = None) -> str:  # noqa: N802
-        """Return when a record was made, in UTC."""
         return _utc(record.created)
 
     def formatException(self, ei: Any) -> str:  # noqa: N802
-        """Return a traceback."""
         return without_secrets(super().formatException(ei))
 
     def formatMessage(self, record: logging.LogRecord) -> str:  # noqa: N802
-        """Return a record's first line: its message, and what else is known."""
         record.message = without_secrets(record.message)
         ids = request_ids.current()
         known = dict(getattr(record, "fields", {}))
@@ -108,19 +102,13 @@ def _pairs(known: Mapping[str, Any]) -> list[str]:
 
 
 class JsonFormatter(logging.Formatter):
-    """For programs: one JSON object a line.
-
-    Args:
-        region: Region of this node.
-        process: `web`, `worker`, or the command that runs.
-    """
+    """Writes one JSON object a line; `process` is `web`, `worker` or the name of a command."""
 
     def __init__(self, *, region: str, process: str) -> None:
         super().__init__()
         self._place = {"node": "", "region": region, "process": process}
 
     def format(self, record: logging.LogRecord) -> str:
-        """Return a record as a line."""
         if not self._place["node"]:
             # A node has no name before its first start.
             with suppress(Rs3gwError):

@@ -1,7 +1,6 @@
-"""The node that systemd runs on this machine.
+"""Lets `rs3gw COMMAND` without settings act on the node that systemd runs on this machine.
 
-`rs3gw COMMAND` is about that node when it is given no settings: whoever may read those of the node
-uses them. Root goes on as the node's user, who could not read what root writes for it.
+Root switches to the node's user, so that the node can read the files that the command writes.
 """
 
 import os
@@ -13,12 +12,12 @@ from rs3gw.common.installation import IS_INSTALLED
 SETTINGS = Path("/etc/rs3gw/rs3gw.env")
 DATA_DIR = Path("/var/lib/rs3gw")
 USER = "rs3gw"
-# They are about no node that is there.
+# These commands do not act on an existing node.
 OTHER_COMMANDS = frozenset({"systemd", "demo"})
 
 
 def adopt(command: str) -> None:
-    """Take over settings and user of this machine's node, where a command is about it."""
+    """Use the settings and the user of this machine's node, if the command acts on a node."""
     has_settings = any(name.startswith("RS3GW_") for name in os.environ)
     if not IS_INSTALLED or has_settings or command in OTHER_COMMANDS:
         return

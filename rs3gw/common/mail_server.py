@@ -1,4 +1,4 @@
-"""The mail server of a node, from the URL that names it."""
+"""Parses the URL of the mail server."""
 
 import re
 from dataclasses import dataclass, field
@@ -12,7 +12,7 @@ _PORTS = {"smtp": 25, "smtp+tls": 587, "smtps": 465}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MailServer:
-    """Where mail is handed over, and by whom.
+    """Address and login of an SMTP server.
 
     Attributes:
         sender: The address that mail comes from.
@@ -21,7 +21,7 @@ class MailServer:
         user: Whom the password belongs to; "" for nobody.
         password: "" for none.
         is_secure: Whether it speaks TLS from the first byte.
-        becomes_secure: Whether it changes to TLS before anything is said.
+        becomes_secure: Whether it uses STARTTLS.
     """
 
     sender: str
@@ -34,12 +34,7 @@ class MailServer:
 
 
 def mail_server(url: str, *, password: str, sender: str) -> MailServer:
-    """Return the mail server that a URL names; "" names none.
-
-    Args:
-        url: `smtp+tls://user@host:587`, `smtps://user@host` or `smtp://host`.
-        password: Of that user.
-        sender: The address that mail comes from.
+    """Parse `smtp+tls://user@host:587`, `smtps://user@host`, `smtp://host`, or "" for none.
 
     Raises:
         SettingError: The URL cannot be used, or a password would be sent in clear.

@@ -1,8 +1,4 @@
-"""Sends spans to a collector by OTLP. Only `rs3gw.common.spans` imports this, where it is wanted.
-
-What is sampled, how much is sent at once and how long it may take is set by the variables of
-OpenTelemetry's own SDK.
-"""
+"""Sends spans to a collector by OTLP; the variables of OpenTelemetry's SDK configure it."""
 
 import secrets
 import threading
@@ -18,7 +14,7 @@ from opentelemetry.sdk.trace.id_generator import IdGenerator
 from rs3gw.common import clock, identity
 from rs3gw.common.spans import Work
 
-# Behind a large batch are more requests than anybody looks at.
+# A large batch links to only some of its requests.
 LINKS_MAX = 32
 SPAN_BYTES = 8
 
@@ -44,8 +40,6 @@ class _GivenIds(IdGenerator):
 
 
 class OtlpExporter:
-    """The spans of this process, on their way to a collector."""
-
     def __init__(self) -> None:
         self._ids = _GivenIds()
         node = {
@@ -60,7 +54,7 @@ class OtlpExporter:
         self._tracer = self.provider.get_tracer("rs3gw")
 
     def export(self, work: Work) -> None:
-        """Take the span of some work; a thread of the SDK sends it."""
+        """Queue a span; a thread of the SDK sends it."""
         self._ids.give(work.trace_id, work.span_id)
         end_ns = int(clock.now() * 1e9)
         parent = trace.NonRecordingSpan(_context(work.trace_id, work.parent_id or "0"))

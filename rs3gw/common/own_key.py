@@ -1,4 +1,4 @@
-"""The secret key of a node that was given none: made once, and kept in its data directory."""
+"""The secret key that a node generates in its data directory if none is configured."""
 
 import os
 import secrets
@@ -8,7 +8,7 @@ FILE_NAME = "secret-key"
 
 
 def read(data_dir: Path) -> str:
-    """Return the key that a node made for itself, "" when it made none."""
+    """Return the generated key; "" if there is none."""
     try:
         return (data_dir / FILE_NAME).read_text(encoding="ascii").strip()
     except FileNotFoundError:
@@ -16,10 +16,9 @@ def read(data_dir: Path) -> str:
 
 
 def make(data_dir: Path) -> str:
-    """Make the key of a new node, which only its user may read.
+    """Generate the key of a new node, in a file that only its user can read.
 
-    A data directory that was used before gets none, but "": what lies there was sealed with a key
-    that somebody has to give.
+    Return "" for a data directory that is in use: its secrets need the key that sealed them.
     """
     if (data_dir / "rs3gw.sqlite3").exists():
         return ""

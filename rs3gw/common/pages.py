@@ -1,9 +1,6 @@
-"""Pages of the admin that belong to no model.
+"""Admin pages without a model; `@page` registers them with the admin site.
 
-A page is a view with an address below the admin's. It is written beside what it shows and named by
-`@page`; the admin site serves all that are named, to people who may log in there. What a page shows
-may change while it is looked at: parts that are named as `live` are sent again to its own address
-with `?live`, and the script `live.js` puts in what changed.
+`live.js` refreshes the `live` parts of a page by fetching its address with `?live`.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -43,7 +40,6 @@ def page(path: str, name: str) -> Callable[[View], View]:
 
 
 def pages() -> tuple[Page, ...]:
-    """Return all pages that are named."""
     return tuple(_pages.values())
 
 

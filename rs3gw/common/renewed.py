@@ -1,7 +1,7 @@
-"""Values made from files, and made again when somebody has renewed the files.
+"""Values that are loaded from files, and reloaded when the files change.
 
-The files are looked at when the value is asked for, at most once in `LOOK_SECONDS`. While they
-cannot be used, perhaps because only one of two has been replaced yet, the last value stays.
+`get` checks the files at most once in `LOOK_SECONDS`. While they are unusable, for example when
+only one of two has been replaced, the last value stays.
 """
 
 import logging
@@ -20,12 +20,7 @@ _Stamp = tuple[tuple[int, int, int], ...]
 
 
 class Renewed(Generic[T]):
-    """A value made from files.
-
-    Args:
-        paths: The files.
-        make: Makes the value; raises an `Rs3gwError` when the files cannot be used.
-    """
+    """A value that `make` loads from files; `make` raises an `Rs3gwError` for unusable ones."""
 
     def __init__(self, paths: Sequence[Path], make: Callable[[], T]) -> None:
         self._paths = tuple(paths)

@@ -1,8 +1,8 @@
-"""Which request the running code serves: the ids by which the logs of all nodes are joined.
+"""The ids of the current request, which connect the logs of all nodes.
 
-A request has an id of 16 digits, which its client is told, and belongs to a trace, whose id a
-client may choose (https://www.w3.org/TR/trace-context/). Nodes name both to each other. An event
-keeps the id of its request as the end of its own, so neither rows nor the wire need another field.
+A request has an id of 16 digits and belongs to a trace, whose id the client may choose
+(https://www.w3.org/TR/trace-context/). Nodes pass both on. The id of an event ends with the id of
+its request, so rows and the wire format need no further field.
 """
 
 import random
@@ -22,13 +22,13 @@ _TRACE = re.compile(r"[0-9a-f]{12}7[0-9a-f]{19}")
 
 @dataclass(slots=True)
 class RequestIds:
-    """What names the work that is being done.
+    """The ids of a request or task.
 
     Attributes:
         request_id: 16 upper-case hexadecimal digits, chosen by a node.
         trace_id: 32 lower-case ones, perhaps chosen by a client: several requests may share it.
         task: Name of the background task, "" for a request.
-        parent_id: What the client calls its own part of the trace; "" when it says nothing.
+        parent_id: The client's span id; "" if it sent none.
         written: The newest sequence number that the request has written, by writer id. The client
             gets it as a session token.
     """
@@ -44,12 +44,7 @@ _current: ContextVar[RequestIds | None] = ContextVar("request_ids", default=None
 
 
 def begin(trace_parent: str = "", *, task: str = "") -> RequestIds:
-    """Give what this thread does from now on new ids.
-
-    Args:
-        trace_parent: What a stranger sent as `traceparent`; its trace goes on when it is sound.
-        task: Name of a background task.
-    """
+    """Start a request or a background `task`; a valid `traceparent` header continues its trace."""
     own = _uuid7()
     given = _TRACE_PARENT.fullmatch(trace_parent) if trace_parent else None
     request_id = own[-REQUEST_DIGITS:].upper()
@@ -61,14 +56,14 @@ def begin(trace_parent: str = "", *, task: str = "") -> RequestIds:
 
 
 def go_on(trace_parent: str) -> None:
-    """Go on with the request that another node names; it must have proven that it is one."""
+    """Continue the request of another node; the caller has authenticated that node."""
     given = _TRACE_PARENT.fullmatch(trace_parent)
     if given:
         _current.set(RequestIds(given[2].upper(), given[1]))
 
 
 def begin_batch() -> None:
-    """Give what this thread sends next an id of its own, which its receiver goes on with."""
+    """Give the next batch its own request id within the current trace."""
     found = _current.get()
     made = begin()
     if found is not None:
@@ -76,17 +71,16 @@ def begin_batch() -> None:
 
 
 def end() -> None:
-    """Forget the ids: what the thread does from now on belongs to no request."""
     _current.set(None)
 
 
 def current() -> RequestIds | None:
-    """Return the ids of what is being done, None outside of requests and tasks."""
+    """Return the current ids; None outside of requests and tasks."""
     return _current.get()
 
 
 def trace_parent() -> str:
-    """Return how another node is told for which request it is asked; "" outside of requests."""
+    """Return the `traceparent` header for a call to another node; "" outside of requests."""
     found = _current.get()
     return f"00-{found.trace_id}-{found.request_id.lower()}-01" if found else ""
 
@@ -119,5 +113,5 @@ def request_of(event_id: str) -> str:
 
 
 def end_of_event_id(text: str) -> str:
-    """Return how ids of events of a request end; "" for a text that is no id of a request."""
+    """Return how the event ids of a request end; "" for an invalid request id."""
     return f"{text[:4]}-{text[4:]}".lower() if _REQUEST.fullmatch(text) else ""

@@ -44,14 +44,12 @@ def unseal(token: str, *, purpose: str) -> bytes:
 
 
 def node_secrets() -> Sequence[str]:
-    """Return what this node may have sealed with: RS3GW_SECRET_KEY, then its former values."""
+    """Return RS3GW_SECRET_KEY and its former values."""
     return (settings.SECRET_KEY, *settings.SECRET_KEY_FALLBACKS)
 
 
 def renew(token: str, *, purpose: str) -> str:
-    """Return a text that any secret of this node opens, sealed under RS3GW_SECRET_KEY.
-
-    One that was sealed under it stays the same text.
+    """Seal a text again with the current RS3GW_SECRET_KEY, if a former one sealed it.
 
     Raises:
         SealError: No secret of this node opens it.

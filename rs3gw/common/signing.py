@@ -136,10 +136,9 @@ def verify(
 
 
 def _with_writer(request: PeerRequest, headers: Mapping[str, str], secret: str) -> PeerRequest:
-    """Return the request with the writer id and epoch that a sender of today adds.
+    """Add the sender's writer id and epoch to a request.
 
-    They have a proof of their own, so that a receiver of an earlier version still verifies the
-    rest.
+    They have their own signature, so that older nodes can still verify the rest.
     """
     if not headers.get(HEADER_ACTOR):
         return request
@@ -155,7 +154,6 @@ def _with_writer(request: PeerRequest, headers: Mapping[str, str], secret: str) 
 
 
 def body_sha256(body: bytes) -> str:
-    """Return the lower-case hex SHA-256 of a body."""
     return hashlib.sha256(body).hexdigest()
 
 

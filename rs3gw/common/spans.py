@@ -22,18 +22,16 @@ ENDPOINTS = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Work:
-    """Something that was done.
+    """The data of one span.
 
     Attributes:
-        name: What it is called.
-        kind: `server` for what was asked for, `client` for what another node was asked.
+        kind: `server` for an incoming request, `client` for a call to another node.
         started: When it began, by `clock.monotonic`.
         trace_id: 32 hexadecimal digits.
         span_id: 16 of them; "" for new ones.
         parent_id: 16 of them, of the work that it is a part of; "" for none.
         links: Trace and span ids of other work that it is about.
-        has_failed: Whether it did not do what it should.
-        attributes: What else is known; what is None, empty or 0 is left out.
+        attributes: Values that are None, empty or 0 are left out.
     """
 
     name: str
@@ -48,15 +46,13 @@ class Work:
 
 
 class Exporter(Protocol):
-    """Whoever takes spans."""
-
     def export(self, work: Work) -> None:
-        """Take the span of some work, without waiting for anybody."""
+        """Queue a span without waiting."""
 
 
 @lru_cache(maxsize=1)
 def exporter() -> Exporter | None:
-    """Return who takes spans in this process, None when nobody wants any."""
+    """Return the exporter of this process; None if tracing is off."""
     if not any(os.environ.get(name) for name in ENDPOINTS):
         return None
     try:
@@ -73,18 +69,11 @@ def exporter() -> Exporter | None:
 
 
 def of_request(name: str, status: int, started: float, known: Mapping[str, Any]) -> None:
-    """Send the span of a client's request that this thread has answered.
-
-    Args:
-        name: What was asked for.
-        status: The HTTP status of the answer.
-        started: When the request began, by `clock.monotonic`.
-        known: What the log tells of it.
-    """
-    taker, ids = exporter(), request_ids.current()
-    if taker is None or ids is None:
+    """Send the span of the current request, which began at `started` by `clock.monotonic`."""
+    sink, ids = exporter(), request_ids.current()
+    if sink is None or ids is None:
         return
-    taker.export(
+    sink.export(
         Work(
             name=name,
             kind="server",
@@ -99,27 +88,23 @@ def of_request(name: str, status: int, started: float, known: Mapping[str, Any])
 
 
 def of_batch(name: str, event_ids: Sequence[str], started: float, known: Mapping[str, Any]) -> None:
-    """Send the span of a batch of changes, at one of its ends.
+    """Send the span of a batch, with links to the requests that wrote its events.
 
-    Args:
-        name: What was done.
-        event_ids: Ids of the changes; the batch is linked to the requests that wrote them.
-        started: When it began, by `clock.monotonic`.
-        known: What the log tells of it; of what came here, also its `sender`.
+    `known` has the fields of its log line; for a received batch these include `sender`.
     """
-    taker, ids = exporter(), request_ids.current()
-    if taker is None or ids is None:
+    sink, ids = exporter(), request_ids.current()
+    if sink is None or ids is None:
         return
-    has_come = "sender" in known
+    is_received = "sender" in known
     traces = {request_ids.request_of(one): request_ids.trace_of(one) for one in event_ids}
-    taker.export(
+    sink.export(
         Work(
             name=name,
-            kind="server" if has_come else "client",
+            kind="server" if is_received else "client",
             started=started,
             trace_id=ids.trace_id,
-            span_id="" if has_come else ids.request_id,
-            parent_id=ids.request_id if has_come else "",
+            span_id="" if is_received else ids.request_id,
+            parent_id=ids.request_id if is_received else "",
             links=[(trace_id, request) for request, trace_id in traces.items() if trace_id],
             attributes=_ours({"count": len(event_ids), **known}),
         )

@@ -1,4 +1,4 @@
-"""Whether this process was asked to stop: what takes long looks here between two steps."""
+"""Whether this process was asked to stop; long jobs check it between two steps."""
 
 import signal
 import threading
@@ -11,12 +11,11 @@ _asked = threading.Event()
 
 
 def begin() -> None:
-    """Let everything that asks `is_stopping` come to its end."""
+    """Ask all long jobs of this process to stop."""
     _asked.set()
 
 
 def is_stopping() -> bool:
-    """Return whether this process was asked to stop."""
     return _asked.is_set()
 
 
@@ -43,7 +42,6 @@ class StopSignals:
             signal.signal(number, self.receive)
 
     def receive(self, number: int = signal.SIGTERM, frame: FrameType | None = None) -> None:
-        """Note one signal."""
         (self.insisted if self.asked.is_set() else self.asked).set()
 
     def wait(self) -> None:

@@ -1,8 +1,7 @@
-"""Which addresses a region or a webhook may have.
+"""Which addresses a region or a webhook may have, against server-side request forgery.
 
-Whoever may add a region chooses where this node sends signed requests and reads the answers to.
-So an address that means this machine, or the services that a cloud gives each machine on its
-own link, needs the consent of whoever runs the node.
+Loopback and link-local addresses, such as a cloud's metadata service, need the consent of the
+node's operator.
 """
 
 import ipaddress
@@ -10,7 +9,7 @@ from collections.abc import Collection
 
 LOOPBACK = "loopback"
 LINK_LOCAL = "link-local"
-# Services that tell a machine its own credentials and stand outside the link-local ranges.
+# Metadata services outside the link-local ranges.
 _METADATA = frozenset(
     map(ipaddress.ip_address, ("fd00:ec2::254", "100.100.100.200", "192.0.0.192"))
 )
@@ -19,7 +18,7 @@ _TRANSLATED = ipaddress.IPv6Network("64:ff9b::/96")
 
 
 def refusal_of(address: str, allowed: Collection[str]) -> str:
-    """Return why nothing is sent to an address, "" when it may be sent to.
+    """Return why an address is refused; "" if it is allowed.
 
     Args:
         address: A resolved IP address; an IPv6 zone is left out of account.
@@ -41,7 +40,7 @@ def refusal_of(address: str, allowed: Collection[str]) -> str:
 
 
 def _ipv4_in(ip: ipaddress.IPv4Address | ipaddress.IPv6Address) -> ipaddress.IPv4Address | None:
-    """Return the IPv4 address that an IPv6 one leads to, by itself or by a translator."""
+    """Return the IPv4 address inside a mapped or translated IPv6 address."""
     if isinstance(ip, ipaddress.IPv4Address):
         return None
     if ip in _TRANSLATED:

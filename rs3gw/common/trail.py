@@ -1,7 +1,4 @@
-"""What a request or command has changed, gathered for whoever keeps the log of it.
-
-Code that changes a value notes it here. Without a gatherer above it that does nothing.
-"""
+"""Collects the changes of a request or command for the audit log."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -39,14 +36,7 @@ def gathering() -> Iterator[list[Change]]:
 
 
 def note(what: str, name: str, before: Value, after: Value) -> None:
-    """Note a change.
-
-    Args:
-        what: What kind of thing it is, such as `rule`.
-        name: Which one.
-        before: The value until now.
-        after: The value from now on.
-    """
+    """Record a change of a `what`, such as a `rule`; outside of `gathering` this does nothing."""
     changes = _gathered.get()
     if changes is not None and len(changes) < CHANGES_MAX:
         changes.append(Change(what, name, before, after))

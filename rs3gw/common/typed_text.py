@@ -1,4 +1,4 @@
-"""Text files that people save: editors put a mark in front, and end lines in their own way."""
+"""Decodes text files from any editor: with byte order marks, and with any line ends."""
 
 import codecs
 

@@ -1,7 +1,7 @@
-"""Messages about harmless actions, which are done at once and can be undone where that is said.
+"""Success messages with an Undo button.
 
-Undoing is the reverse call, not a delay. The button works on every page of the admin, with and
-without scripts: it belongs to the form `acts`, which stands at the end of each.
+The button posts the reverse action. It belongs to the form `acts` at the end of every admin page,
+so it also works without scripts.
 """
 
 from dataclasses import dataclass
@@ -21,13 +21,7 @@ class Undo:
 
 
 def say_done(request: HttpRequest, text: str, undo: Undo | None = None) -> None:
-    """Tell on the next page that something was done, with a button that takes it back.
-
-    Args:
-        request: Whose page it is.
-        text: A sentence; shown as text, whatever is in it.
-        undo: How it is undone; None when it cannot be.
-    """
+    """Show a message as plain text on the next page, with an Undo button if there is an `undo`."""
     if undo is None:
         messages.success(request, text)
         return

@@ -1,7 +1,6 @@
-"""Text from outside as a person should see it: what is invisible in it has a mark.
+"""Shows keys and tags with marks for their invisible characters.
 
-Keys and tags are anyone's. Control characters, spaces at an end and signs that turn the direction
-of writing would make two names look alike, or one look like another.
+Control characters, outer spaces and marks of text direction could make two names look alike.
 """
 
 import unicodedata
@@ -17,7 +16,7 @@ _HIDDEN_KINDS = frozenset({"Cc", "Cs", "Zl", "Zp"})
 
 
 def shown(text: str) -> SafeString:
-    """Return text as HTML that cannot be taken for other text, nor turn what stands beside it."""
+    """Return HTML that shows a text unambiguously, and isolates its direction."""
     last = len(text) - 1
     hidden = [
         _is_hidden(character)

@@ -1,7 +1,4 @@
-"""Objects and uploads in the admin: to look at.
-
-Buckets are in replication's admin, since making one must reach the other nodes.
-"""
+"""Read-only admin pages for objects and uploads."""
 
 import json
 from typing import Any
@@ -36,7 +33,6 @@ class KeyPrefixSearch(ReadOnlyModelAdmin):
     def get_search_results(
         self, request: HttpRequest, queryset: QuerySet[Any], search_term: str
     ) -> tuple[QuerySet[Any], bool]:
-        """Return the rows whose key begins with the term."""
         if not search_term:
             return queryset, False
         found = queryset.filter(key__gte=search_term)

@@ -4,14 +4,11 @@ from django.apps import AppConfig
 
 
 class StorageConfig(AppConfig):
-    """Buckets, index entries and bodies."""
-
     name = "rs3gw.storage"
     label = "storage"
     verbose_name = "Storage"
 
     def ready(self) -> None:
-        """Register the checks."""
         from rs3gw.storage import checks
 
         assert checks.check_body_endpoint

@@ -1,8 +1,7 @@
-"""What can be changed of a version after it was written: tags, access list, retention, hold.
+"""The attributes of a version that can change: tags, access list, retention and legal hold.
 
-Each is a register of its own, named by the dot of the version, so it converges whatever order
-changes and versions arrive in. The values are also written into the version's row, where readers
-find them without a second query.
+Each is a register that the version's dot names, so all nodes agree whatever arrives first. The
+version's row has a copy of the values, which saves readers a query.
 """
 
 import json
@@ -37,7 +36,7 @@ class VersionDot:
 
 
 def read(version: VersionDot) -> list[Attribute]:
-    """Return what was changed of a version since it was written."""
+    """Return the attributes that were set after a version was written."""
     return [
         Attribute(name, json.loads(value), Stamp(actor, seq, hlc))
         for name, value, actor, seq, hlc in rows.fetch_all(_READ, (version.actor, version.seq))
@@ -45,7 +44,7 @@ def read(version: VersionDot) -> list[Attribute]:
 
 
 def changed(dots: Iterable[Dot]) -> set[Dot]:
-    """Return which of these versions, at most a few hundred, something was changed of."""
+    """Return which of these versions, at most a few hundred, have changed attributes."""
     by_actor: dict[int, list[int]] = {}
     for actor, seq in dots:
         by_actor.setdefault(actor, []).append(seq)
@@ -57,7 +56,7 @@ def changed(dots: Iterable[Dot]) -> set[Dot]:
 
 
 def write(version: VersionDot, attribute: Attribute) -> bool:
-    """Join an attribute into what is known of a version, inside the caller's transaction.
+    """Merge an attribute into a version, in the caller's transaction.
 
     Returns:
         Whether it is the value that counts now.
@@ -91,6 +90,6 @@ def newest_hlc(version: VersionDot) -> int:
 
 
 def complete(entry: Entry) -> Entry:
-    """Return a version that arrives, with the changes that overtook it."""
+    """Return an arriving version with the attributes that arrived before it."""
     early = read(VersionDot(entry.actor, entry.seq))
     return replace(entry, headers=applied(entry.headers, early)) if early else entry

@@ -1,13 +1,12 @@
-"""Bodies on disk: immutable files named by their SHA-256.
+"""Bodies on disk: immutable files that are named by their SHA-256.
 
-A body is written to a temporary file, synced, and renamed to its hash, and the directory is
-synced, all before any row names it: a crash leaves at worst a file that nobody needs, which the
-collector finds. A body is always written anew, even when one of that hash exists: the rename
-renews the file's age, so the collector cannot take it between the check and the commit.
+The node writes a body to a temporary file, syncs it, renames it and syncs the directory, all before
+a row refers to it. So a crash leaves at most an unused file, which the collector deletes. A body is
+written again even if it exists: that renews the file's age, so the collector cannot delete it
+before the commit.
 
-A partial body is a file among those that are being received, named by the hash that it is to have.
-It is locked while somebody writes it, and the collector deletes it when nothing has come for the
-grace period. Its hash is checked over all of it, so it does not matter what a crash left of it.
+Transfers between nodes can resume. Their partial files are locked while they are written, and
+checked against the whole hash at the end.
 """
 
 import contextlib
@@ -36,16 +35,15 @@ READ_BYTES = 1024 * 1024
 
 @dataclass(slots=True)
 class StagedBody:
-    """A body that was received whole and that no row names yet.
+    """A body that has arrived completely, and that no row refers to yet.
 
-    Either `inline` holds its bytes or `temporary` names its synced file; `install` makes the
-    file permanent, `discard` throws it away.
+    Either `inline` holds its bytes, or `temporary` is its synced file.
 
     Attributes:
-        size_bytes: Of what was received; an encrypted body takes more.
-        md5_hex: Of what was received.
+        size_bytes: Size before encryption.
+        md5_hex: MD5 before encryption.
         sha256_hex: Name of the body: the hash of what is stored.
-        checksums: Of what was received, in base64, by algorithm.
+        checksums: Checksums before encryption, in base64, by algorithm.
         plain_sha256_hex: Hash of what was received, if the body is stored encrypted.
     """
 
@@ -58,10 +56,10 @@ class StagedBody:
     plain_sha256_hex: str = ""
 
     def install(self) -> None:
-        """Give the body its permanent name; must precede the row that names it.
+        """Move the body into place; call this before a row refers to it.
 
         Raises:
-            StorageFull: The disk does not take it. The body is thrown away.
+            StorageFull: The disk is full or fails. The body is thrown away.
             BodyStoreAway: It belongs to an S3 endpoint that has not confirmed it; it is discarded.
         """
         if self.temporary is None:
@@ -95,7 +93,7 @@ def stage(
 
     Raises:
         EntityTooLarge: The body exceeds RS3GW_OBJECT_SIZE_MAX.
-        StorageFull: The disk does not take it.
+        StorageFull: The disk is full or fails.
     """
     digests = Digests(algorithms)
     if key is None:
@@ -111,7 +109,7 @@ def stage_stored(chunks: Iterable[bytes]) -> StagedBody:
 
     Raises:
         EntityTooLarge: No body of RS3GW_OBJECT_SIZE_MAX is so large, even when it is encrypted.
-        StorageFull: The disk does not take it.
+        StorageFull: The disk is full or fails.
     """
     size_max_bytes = sealed.sealed_size(settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
     return _stage(chunks, Digests(also=["sha256"]), size_max_bytes)
@@ -170,7 +168,7 @@ def _stage_file(
 
 
 def _remove(temporary: Path) -> None:
-    """Delete a temporary file; the collector finds what a failing disk does not let go."""
+    """Delete a temporary file; if the disk fails, the collector does it later."""
     with contextlib.suppress(OSError):
         temporary.unlink()
 
@@ -183,7 +181,7 @@ def _write_all(file: IO[bytes], chunk: bytes | bytearray) -> int:
 
 
 def install_file(temporary: Path, sha256: str) -> None:
-    """Make a synced file the body of this name; its old name is gone then.
+    """Move a synced file to where the body with this hash belongs.
 
     Raises:
         BodyStoreAway: It belongs to an S3 endpoint that has not confirmed it; the file stays.
@@ -199,7 +197,6 @@ def install_file(temporary: Path, sha256: str) -> None:
 
 
 def file_path(sha256: str) -> Path:
-    """Return where the file of a body is, or would be."""
     return Path(settings.RS3GW_DATA_DIR) / "blobs" / sha256[:2] / sha256
 
 
@@ -233,7 +230,7 @@ def open_whole(sha256: str, size_bytes: int, start: int = 0) -> tuple[IO[bytes] 
     """Open the file of a body that must have this size, and be readable from `start`.
 
     Returns:
-        The file, and why there is none although something lies there; "" when nothing does.
+        The file or None, and the problem if the file exists but is damaged.
     """
     file = None
     try:
@@ -243,7 +240,7 @@ def open_whole(sha256: str, size_bytes: int, start: int = 0) -> tuple[IO[bytes] 
         found_bytes = os.fstat(file.fileno()).st_size
         problem = f"its file has {found_bytes} bytes instead of {size_bytes}"
         if found_bytes == size_bytes:
-            # A disk that fails says so now, while another copy can still be looked for.
+            # Find a failing disk now, while the caller can still use another copy.
             os.pread(file.fileno(), 1, start)
             return file, ""
     except OSError as error:
@@ -264,7 +261,6 @@ def stored_bytes(sha256: str) -> int | None:
 
 
 def has_file(sha256: str) -> bool:
-    """Return whether this node has the file of a body."""
     return file_path(sha256).exists() or trash_path(sha256).exists()
 
 
@@ -274,7 +270,7 @@ def is_installed(sha256: str) -> bool:
 
 
 def renew(sha256: str) -> None:
-    """Let a body that nothing names yet count as one that has just arrived, if it is here."""
+    """Reset the age of a body, so that the collector keeps it for another grace period."""
     with contextlib.suppress(FileNotFoundError):
         os.utime(file_path(sha256))
     s3_bodies.renew(sha256)
@@ -291,11 +287,7 @@ def _ensure_directory(directory: Path) -> None:
 class HeldBody:
     """A body that can be read from here; `read` it or `close` it.
 
-    Attributes:
-        sha256: Its name.
-        size_bytes: Its size as it lies there.
-        file: Its open file, if it is one.
-        inline: Its bytes, if it is a row.
+    With neither `file` nor `inline`, it is at the node's S3 endpoint.
     """
 
     sha256: str
@@ -308,7 +300,7 @@ class HeldBody:
 
         Raises:
             BodyStoreAway: The endpoint does not answer.
-            OSError: While it is read: the disk does not give what it was given.
+            OSError: The file turns out to be damaged.
         """
         if self.file is not None:
             return file_sums.read_range(self.file, self.sha256, start, length)
@@ -317,7 +309,6 @@ class HeldBody:
         return s3_bodies.open_range(self.sha256, self.size_bytes, start, length)[0]
 
     def close(self) -> None:
-        """Give up a body that is not read."""
         if self.file is not None:
             self.file.close()
 
@@ -347,12 +338,9 @@ def received_bytes(sha256: str) -> int:
 
 
 def receive_rest(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
-    """Add the rest of a body to what is here, and give it its name.
+    """Replace all after byte `start` of a partial body by `chunks`, and move it into place.
 
-    Args:
-        sha256: Its hash in hexadecimal digits.
-        start: How much of it is here; what follows that is replaced.
-        chunks: All that comes after. An error that they raise leaves what has come until then.
+    If `chunks` raises an error, the bytes so far are kept for the next attempt.
 
     Returns:
         The size of the body in bytes.
@@ -361,7 +349,7 @@ def receive_rest(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
         BodyBusy: Someone else is sending it.
         BodyMismatch: Less than `start` is here, or the bytes are not those of the hash; in that
             case nothing of it is kept.
-        StorageFull: The disk does not take it.
+        StorageFull: The disk is full or fails.
         BodyStoreAway: It belongs to an S3 endpoint that does not take it; what has come is kept.
     """
     path = _path(sha256)
@@ -378,7 +366,7 @@ def receive_rest(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
                 raise BodyMismatch
             os.fsync(file.fileno())
             size_bytes = file.tell()
-            # Named while it is locked: nobody may write into a body that has its name.
+            # Rename it under the lock, so that nobody writes into a finished body.
             install_file(path, sha256)
             return size_bytes
     except OSError as error:

@@ -1,7 +1,4 @@
-"""What is done to bodies besides reading and writing them: drop, set aside, walk over.
-
-Nothing here decides whether a body may go; `replication.repair.healing` does.
-"""
+"""Checks, quarantines, deletes and lists bodies, as `replication.repair.healing` decides."""
 
 import hashlib
 import os
@@ -22,14 +19,14 @@ _IN_UPLOAD = "SELECT 1 FROM storage_uploadpart WHERE sha256 = %s LIMIT 1"
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """What was found when a body was read from its beginning to its end.
+    """The result of checking a whole body against its hash.
 
     Attributes:
         size_bytes: How many bytes were read.
-        problem: Why it is not the body of its name; "" when it is.
+        problem: How it is damaged; "" if it is intact.
         inode: Of the file that was read; 0 for a small body in the database, `AT_ENDPOINT` for one
             at the S3 endpoint.
-        is_certain: False when the disk failed to read it: what lies there may be sound.
+        is_certain: False after a read error, because the stored bytes may be intact.
     """
 
     size_bytes: int
@@ -39,15 +36,14 @@ class Reading:
 
 
 def is_in_upload(sha256: str) -> bool:
-    """Return whether a part of an upload that has not ended needs a body; only this node has it."""
+    """Return whether an unfinished upload needs a body; only this node has such a body."""
     return rows.fetch_one(_IN_UPLOAD, (sha256,)) is not None
 
 
 def drop(sha256: str, *, older_than: float) -> bool:
-    """Delete a body that others hold, as a file and at the endpoint; return whether it is gone.
+    """Delete this node's copy of a body; return whether it is gone.
 
-    What arrived after `older_than` (wall-clock seconds) stays: a write may be about to
-    name it.
+    A copy that arrived after `older_than` (Unix seconds) stays: a write may be about to use it.
     """
     is_gone = _drop_file(sha256, older_than=older_than)
     if settings.RS3GW_BODY_ENDPOINT is None:
@@ -60,7 +56,7 @@ def drop(sha256: str, *, older_than: float) -> bool:
 def _drop_file(sha256: str, *, older_than: float) -> bool:
     """Delete the file of a body; return whether it is gone.
 
-    It is moved first and looked at then, so that the same body, arriving now, keeps its file.
+    It moves the file before it checks its age, so a copy that arrives just now is kept.
     """
     trash = blobs.trash_path(sha256)
     trash.parent.mkdir(exist_ok=True)
@@ -89,7 +85,7 @@ def _put_back(sha256: str) -> None:
 
 
 def read_file(sha256: str) -> Reading | None:
-    """Read a large body and compare it with its name; None when this node does not have it."""
+    """Check a large body against its hash; None if this node does not have it."""
     try:
         file = blobs.file_path(sha256).open("rb", buffering=0)
     except FileNotFoundError:
@@ -124,7 +120,7 @@ def _read_at_endpoint(sha256: str) -> Reading | None:
 
 
 def read_inline(sha256: str) -> Reading | None:
-    """Read a small body in the database and compare it with its name; None when there is none."""
+    """Check a small body against its hash; None if the database does not have it."""
     data = rows.read_inline_unchecked(sha256)
     if data is None:
         return None
@@ -148,7 +144,7 @@ def set_file_aside(sha256: str, *, inode: int, now_ms: int) -> Path | None:
     """Move a damaged body to the quarantine; return its new place.
 
     Returns:
-        None when what was read is not there any more; what took its place stays.
+        None if the file was deleted or replaced since it was checked.
     """
     if inode == AT_ENDPOINT:
         target = _new_place(sha256, now_ms)
@@ -201,7 +197,7 @@ def files_after(name: str) -> Iterator[str]:
 
 
 def count_files() -> tuple[int, int]:
-    """Return how many bodies lie on disk, and their bytes."""
+    """Return the number of bodies on disk, and their size in bytes."""
     bodies = size_bytes = 0
     root = Path(settings.RS3GW_DATA_DIR) / "blobs"
     for directory in DIRECTORIES:

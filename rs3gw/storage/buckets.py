@@ -1,4 +1,4 @@
-"""Rows of buckets, and what becomes of their contents when two lives of a name meet."""
+"""Inserts buckets, and moves or purges their contents when two buckets have the same name."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -34,7 +34,7 @@ def insert_bucket(
     stamp: Stamp,
     state: BucketState = BucketState.LIVE,
 ) -> Bucket:
-    """Insert a bucket; the caller has settled whether the name is free."""
+    """Insert a bucket; the caller has checked that the name is free."""
     return Bucket.objects.create(
         name=name,
         incarnation=incarnation,
@@ -56,9 +56,9 @@ def bucket_histories(bucket: Bucket) -> Iterator[VectorClock]:
 
 
 def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
-    """Join the contents of one bucket into another, key by key; those that `but` covers stay.
+    """Merge one bucket's contents into another, except the versions that `but` covers.
 
-    Used when two lives of a name turned out to be one bucket.
+    Needed when two nodes have created the same bucket at the same time.
     """
     MultipartUpload.objects.filter(bucket=source).update(bucket=target)
     moving = ObjectVersion.objects.filter(bucket=source).exclude(_covered(but))
@@ -69,7 +69,7 @@ def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
         moving.update(**rows.moved(source.pk, target.pk))
         ConflictRecord.objects.filter(bucket=source).update(bucket=target)
         return
-    # Those that stand come up again where the values meet.
+    # Merging the values finds the unsettled conflicts again.
     conflicts.drop_of(source, is_standing=True)
     ConflictRecord.objects.filter(bucket=source).update(bucket=target)
     while True:
@@ -96,7 +96,7 @@ def _covered(seen: VectorClock) -> Q:
 
 
 def purge_versions(bucket: Bucket, seen: VectorClock) -> None:
-    """Remove from a bucket what its deletes had seen, and show what is left of each key."""
+    """Remove the versions that the deletes of a bucket had seen."""
     covered = ObjectVersion.objects.filter(_covered(seen), bucket=bucket)
     going: dict[str, set[int]] = {}
     for row_id, key in covered.values_list("pk", "key"):

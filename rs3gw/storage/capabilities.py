@@ -1,4 +1,4 @@
-"""What this node knows of the S3 endpoints that it speaks to."""
+"""Stores which features the S3 endpoints support that this node uses."""
 
 from dataclasses import replace
 from typing import Any
@@ -13,13 +13,12 @@ OPAQUE_BUCKETS_MAX = 1000
 
 
 def read(endpoint: str) -> Capabilities:
-    """Return what an endpoint can do, as far as it was found out."""
     row = EndpointCapabilities.objects.filter(endpoint=endpoint).first()
     return Capabilities() if row is None else row.capabilities()
 
 
 def note_opaque_tags(endpoint: str, bucket: str) -> Capabilities:
-    """Keep that entity tags in a bucket say nothing about the bytes; return all that is known."""
+    """Record that a bucket's entity tags are not MD5 hashes; return all capabilities."""
     known = read(endpoint)
     if bucket in known.opaque_tag_buckets:
         return known
@@ -28,7 +27,7 @@ def note_opaque_tags(endpoint: str, bucket: str) -> Capabilities:
 
 
 def learn(endpoint: str, **found: Any) -> Capabilities:
-    """Keep some of what an endpoint can do, and return all that is known of it now."""
+    """Record some capabilities of an endpoint, and return all of them."""
     now = clock.utcnow()
     with transaction.atomic():
         rows = EndpointCapabilities.objects.select_for_update()

@@ -1,4 +1,4 @@
-"""System checks: whether the place that the settings name for bodies can be used."""
+"""System check of the S3 endpoint that stores this node's bodies."""
 
 import sys
 from typing import Any
@@ -11,7 +11,7 @@ from rs3gw.storage.errors import BodyStoreAway
 
 @register("storage")
 def check_body_endpoint(app_configs: Any, **_: Any) -> list[CheckMessage]:
-    """Try the S3 endpoint for bodies; only `manage.py check` does, others would wait for it."""
+    """Try the endpoint, but only in `rs3gw check`: other commands must not wait for it."""
     place = settings.RS3GW_BODY_ENDPOINT
     if place is None or sys.argv[1:2] != ["check"]:
         return []
@@ -25,7 +25,7 @@ def check_body_endpoint(app_configs: Any, **_: Any) -> list[CheckMessage]:
         return [
             Error(
                 f"The bucket {place.bucket} of RS3GW_BODY_STORE_URL cannot be used: {error.reason}",
-                hint="The other settings RS3GW_BODY_STORE_* say where it is and who asks.",
+                hint="Check the address and credentials in the settings RS3GW_BODY_STORE_*.",
                 id="storage.E001",
             )
         ]
@@ -33,7 +33,7 @@ def check_body_endpoint(app_configs: Any, **_: Any) -> list[CheckMessage]:
         return []
     return [
         Warning(
-            f"The bucket {place.bucket} keeps versions, so what is deleted goes on taking room.",
+            f"The bucket {place.bucket} keeps versions, so deleted bodies still take space.",
             hint="Use a bucket without versions: bodies never change.",
             id="storage.W001",
         )

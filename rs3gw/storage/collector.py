@@ -1,10 +1,9 @@
-"""Deletion of bodies that nothing refers to any more.
+"""Deletes bodies that nothing refers to.
 
-A body may be named by a version, a part of a version, a part of an upload, or be kept for
-something else. One that none of them names, and that is older than the grace period, is moved to
-the trash; what is still unnamed there a grace period later is deleted. If it was named in between,
-it is put back. The grace period covers the time between a body's arrival and the commit of the row
-that names it.
+Versions, their parts, parts of uploads and `KeptBody` rows refer to bodies. The collector moves an
+unused body to the trash once it is older than the grace period. One grace period later it deletes
+the body, or restores it if it is in use again. The grace period covers the time between a body's
+arrival and the commit of its row.
 """
 
 import fcntl
@@ -57,7 +56,7 @@ def collect(*, now: float, grace_seconds: float) -> int:
 
     Args:
         now: Wall-clock seconds.
-        grace_seconds: Least age of a body that may go.
+        grace_seconds: Younger bodies are kept.
     """
     with _locked(fcntl.LOCK_EX | fcntl.LOCK_NB) as is_ours:
         return _collect(now=now, grace_seconds=grace_seconds) if is_ours else 0
@@ -78,14 +77,14 @@ def make_room(*, now: float) -> int:
 
 @contextmanager
 def held() -> Iterator[None]:
-    """Keep all bodies of this node, also those that nothing needs any more, while this lasts."""
+    """Keep the collector from deleting any body meanwhile."""
     with _locked(fcntl.LOCK_SH):
         yield
 
 
 @contextmanager
 def _locked(how: int) -> Iterator[bool]:
-    """Hold the lock between sweeps and those who read bodies without naming them."""
+    """Take the lock that keeps sweeps and users of `held` apart."""
     path = Path(settings.RS3GW_DATA_DIR) / LOCK_NAME
     with path.open("w") as file:
         try:
@@ -111,7 +110,7 @@ def _collect(*, now: float, grace_seconds: float) -> int:
         if _is_older(path, cutoff):
             path.unlink(missing_ok=True)
     deleted += _collect_inline(now=now, grace_seconds=grace_seconds)
-    # What cannot be asked now is asked at the next sweep; the log says that it does not answer.
+    # If the endpoint is down, that is logged, and the next sweep tries again.
     with suppress(BodyStoreAway):
         deleted += s3_bodies.sweep(
             now=now, grace_seconds=grace_seconds, is_needed=_is_needed_at_endpoint
@@ -126,7 +125,7 @@ def _is_needed_at_endpoint(sha256: str) -> bool:
 
 
 def is_on_node(sha256: str) -> bool:
-    """Return whether a body lies on the disk or in the database, and not only at the endpoint."""
+    """Return whether a body is on the disk or in the database, not only at the endpoint."""
     return blobs.file_path(sha256).exists() or rows.read_inline(sha256) is not None
 
 
@@ -137,7 +136,7 @@ def _move_to_trash(path: Path, cutoff: float) -> None:
         path.replace(target)
     except FileNotFoundError:
         return
-    # The same bytes may have arrived again between the look and the move.
+    # The same bytes may have arrived again between the check and the move.
     if not _is_older(target, cutoff) or is_named(target.name):
         _put_back(target)
 

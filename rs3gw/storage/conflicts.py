@@ -1,11 +1,10 @@
-"""The record of each conflict, and the values that lost, kept for a while.
+"""Records conflicts, and keeps the losing values for a while.
 
-Which conflicts there are follows from what was written, not from the order in which a node heard of
-it: one stands while the index holds its values side by side, and one is settled because the write
-that had seen all its values says so. So every node ends with the same records. A node may see a
-set that is gone when more arrives; that record gives way to the next one.
+A conflict is standing while the index holds its concurrent values. A write that has seen them all
+settles it, and says so in its event. So all nodes get the same records, in whatever order the
+writes arrive. A further concurrent value replaces the record by a new one.
 
-All functions run inside the caller's transaction.
+All functions run in the caller's transaction.
 """
 
 from collections.abc import Iterable, Sequence
@@ -54,7 +53,7 @@ class Move:
 
 
 def follow(move: Move) -> None:
-    """Make the records of a key what its values say."""
+    """Update the conflict records of a key after its values have changed."""
     stamps = [[s.stamp for s in values] for values in (move.before, move.after)]
     names = [identity_of(move.key, found) if found else "" for found in stamps]
     if move.write is not None and move.write.settles is not None:
@@ -81,7 +80,7 @@ def _open(identity: str, move: Move, former: ConflictRecord | None) -> None:
     _judge(record, resolution.strategy_text(move.bucket_id), move.after)
     record.save()
     _add_values(record, [s.stamp for s in move.after], _entries(move.after))
-    # One that grew is the same conflict still.
+    # A conflict that gains a value is not counted again.
     was_waiting = former is None or former.state == ConflictState.OPEN
     _count(
         record.strategy,
@@ -92,7 +91,7 @@ def _open(identity: str, move: Move, former: ConflictRecord | None) -> None:
 
 
 def _judge(record: ConflictRecord, rule: str, siblings: Sequence[Sibling]) -> None:
-    """Note what the strategy of the bucket says of the values."""
+    """Record which value the bucket's strategy chooses."""
     decision = resolution.decision(rule, siblings)
     stamp = decision.winner.stamp
     record.rule, record.strategy = rule, _label(rule)
@@ -139,9 +138,9 @@ def _holder(record: ConflictRecord) -> str:
 
 
 def settle(write: Entry, settlement: Settlement, gone: Sequence[Entry] = ()) -> None:
-    """Note that a write settled a conflict, whether or not that was known here.
+    """Record that a write settled a conflict, even one that this node did not know.
 
-    Of two such writes the later one tells who decided.
+    If two writes settle it, the record names the author of the later one.
     """
     identity = identity_of(write.key, settlement.writes)
     written_at = clock.from_ms(hlc.physical_ms(write.hlc))
@@ -176,7 +175,7 @@ def _settled_before_seen(
 
 
 def _known_of(stamps: Iterable[Stamp]) -> Iterable[Entry]:
-    """Yield what is known of these writes because other sets of them were in conflict here."""
+    """Yield the entries of these writes that other conflict records have."""
     for stamp in stamps:
         values = ConflictValue.objects.filter(actor=stamp.actor, seq=stamp.seq)
         value = values.exclude(entry__isnull=True).select_related("record").first()
@@ -223,20 +222,20 @@ def _oldest_kept() -> datetime:
 
 
 def expire() -> int:
-    """Forget conflicts that were settled long ago, with what lost; return how many."""
+    """Delete old settled conflicts and their losing values; return how many."""
     old = ConflictRecord.objects.filter(is_standing=False, settled_at__lt=_oldest_kept())
     return drop(list(old.order_by("settled_at")[:BATCH_ROWS]))
 
 
 def drop(records: Sequence[ConflictRecord]) -> int:
-    """Remove records, and let go of the bodies that they keep."""
+    """Delete records, and release the bodies that they keep."""
     KeptBody.objects.filter(holder__in=[_holder(record) for record in records]).delete()
     ConflictRecord.objects.filter(pk__in=[record.pk for record in records]).delete()
     return len(records)
 
 
 def drop_of(bucket: Bucket, *, is_standing: bool | None = None) -> None:
-    """Remove the records of a bucket: all, or those that stand, or those that do not."""
+    """Delete the records of a bucket: all, the standing ones, or the settled ones."""
     records = ConflictRecord.objects.filter(bucket=bucket)
     if is_standing is not None:
         records = records.filter(is_standing=is_standing)

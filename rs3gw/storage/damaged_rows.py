@@ -1,7 +1,6 @@
-"""Rows of the index that are not what was written: who meets one says so here.
+"""Collects the damaged index rows that this process finds.
 
-`replication.repair.index_repair` takes them again from a member that has them. What is noted is
-known to this process alone; the scrub finds every row.
+`replication.repair.index_repair` copies them from another member. The scrub finds all others.
 """
 
 import logging
@@ -15,24 +14,24 @@ NOTED_MAX = 1000
 OVERLAP_SECONDS = 3600.0
 _FIRST, _OWN = "0001_initial", "0010_rows_know_themselves"
 _noted: set[int] = set()
-_told: set[int] = set()
+_logged: set[int] = set()
 _lock = threading.Lock()
 
 
 def note(row_id: int) -> None:
-    """Note a row that was met; the log tells of it once."""
+    """Remember a damaged row, and log it once."""
     with _lock:
         if len(_noted) < NOTED_MAX:
             _noted.add(row_id)
-        is_new = row_id not in _told and len(_told) < NOTED_MAX
+        is_new = row_id not in _logged and len(_logged) < NOTED_MAX
         if is_new:
-            _told.add(row_id)
+            _logged.add(row_id)
     if is_new:
-        logger.error("row %s of the index is damaged: it does not have its sums", row_id)
+        logger.error("row %s of the index is damaged: its checksums do not match", row_id)
 
 
 def take_noted() -> set[int]:
-    """Return the rows that were noted since this was asked last."""
+    """Return the rows that were noted since the last call."""
     with _lock:
         found = set(_noted)
         _noted.clear()

@@ -12,7 +12,6 @@ class KeyField(models.TextField):  # type: ignore[type-arg]
     """
 
     def db_parameters(self, connection: Any) -> dict[str, Any]:
-        """Return the column's type and its collation on this database."""
         parameters = super().db_parameters(connection)
         if connection.vendor == "postgresql":
             parameters["collation"] = "C"

@@ -1,9 +1,7 @@
-"""Whether what is read of a body's file is what was written.
+"""Detects silent corruption of body files before a client gets their bytes.
 
-A disk may give other bytes than it was given, and say nothing. So the sums of a file's blocks lie
-beside it, as an attribute that lives and dies with the file, and blocks are compared before anybody
-gets their bytes. A file without sums, such as one that was copied by hand, is compared with its
-name: once, and whole.
+Each file has the checksums of its blocks in an extended attribute. A file without them, such as one
+that was copied by hand, is checked once against its SHA-256.
 """
 
 import contextlib
@@ -20,7 +18,7 @@ from rs3gw.storage.core.block_sums import BlockSums, Summing, crc, unpack
 ATTRIBUTE = "user.rs3gw.sums"
 READ_BYTES = 512 * 1024
 STEP_BYTES = 4 * 2**20
-# What was compared a moment ago lies in memory, and comes from there as long as nobody writes.
+# Blocks that were just checked come from the page cache, so they need no second check.
 FRESH_SECONDS = 60.0
 REMEMBERED_MAX = 4096
 T = TypeVar("T")
@@ -33,27 +31,21 @@ class _Buffer(threading.local):
 
 _buffer = _Buffer()
 _compared: dict[tuple[object, ...], float] = {}
-# Of files on disks that keep no attributes.
+# For file systems without extended attributes.
 _kept: dict[tuple[object, ...], BlockSums] = {}
 
 
 def keep_sums(file: IO[bytes], sums: BlockSums) -> None:
-    """Keep the sums of a file beside it, where its disk can."""
+    """Store the block checksums of a file, if its file system has extended attributes."""
     with contextlib.suppress(OSError):
         os.setxattr(file.fileno(), ATTRIBUTE, sums.pack())
 
 
 def check(file: IO[bytes], sha256: str, start: int, length: int) -> None:
-    """Compare the blocks that hold a part of a body.
-
-    Args:
-        file: Its open file.
-        sha256: Its name.
-        start: First byte of the part.
-        length: Number of bytes, more than 0.
+    """Check the blocks that hold `length` bytes, at least one, from `start` of a body.
 
     Raises:
-        OSError: The disk gives other bytes than it was given, or none.
+        OSError: The file is damaged or cannot be read.
     """
     state = _state_of(file, sha256)
     sums = _sums_of(file, state)
@@ -65,10 +57,10 @@ def check(file: IO[bytes], sha256: str, start: int, length: int) -> None:
         if _are_same(file, sums, wanted):
             _remember(_compared, (*state, wanted), clock.monotonic())
             return
-    # There are none, or perhaps it is they that have rotted.
+    # The checksums are missing, or may be damaged themselves.
     sums = _sum_up(file, sha256)
     keep_sums(file, sums)
-    # What is kept beside a file changes its state.
+    # Writing the attribute changes the file's state.
     state = _state_of(file, sha256)
     _remember(_kept, state, sums)
     _remember(_compared, (*state, sums.blocks(start, length)), clock.monotonic())
@@ -78,11 +70,11 @@ def read_range(file: IO[bytes], sha256: str, start: int, length: int) -> Iterato
     """Yield `length` bytes from `start` of a body's file, and close it at the end.
 
     Raises:
-        OSError: As for `check`; what was yielded before is sound.
+        OSError: As for `check`; all earlier chunks were intact.
     """
     with file:
         while length > 0:
-            # The first bytes do not wait until the last were compared.
+            # Send the first blocks before the last ones are checked.
             step = min(length, STEP_BYTES - start % STEP_BYTES)
             check(file, sha256, start, step)
             length -= step
@@ -95,7 +87,7 @@ def read_range(file: IO[bytes], sha256: str, start: int, length: int) -> Iterato
 
 
 class _State(NamedTuple):
-    """A file as it is: another one after each change."""
+    """Identifies a file and its last change."""
 
     sha256: str
     device: int
@@ -118,7 +110,7 @@ def _sums_of(file: IO[bytes], state: _State) -> BlockSums | None:
 
 
 def _pieces(file: IO[bytes], start: int, end: int) -> Iterator[memoryview]:
-    """Yield what lies between two places of a file; each piece only until the next."""
+    """Yield a range of a file; each piece is valid until the next one is read."""
     while start < end:
         view = _buffer.view[: end - start]
         size_bytes = os.preadv(file.fileno(), [view], start)
@@ -140,10 +132,10 @@ def _are_same(file: IO[bytes], sums: BlockSums, blocks: range) -> bool:
 
 
 def _sum_up(file: IO[bytes], sha256: str) -> BlockSums:
-    """Return the sums of a file whose bytes have the hash that it is named by.
+    """Check a file against its SHA-256, and return its block checksums.
 
     Raises:
-        OSError: They have not.
+        OSError: The hash does not match.
     """
     digest, summing = hashlib.sha256(), Summing()
     for piece in _pieces(file, 0, os.fstat(file.fileno()).st_size):

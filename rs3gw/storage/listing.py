@@ -51,12 +51,12 @@ ListPage = listing.Page[Entry]
 
 
 class Listed(NamedTuple):
-    """What a listing tells of an object, as the index has it: a page has a thousand of them.
+    """The columns that a listing needs; cheaper than an `Entry`.
 
     Attributes:
         headers: JSON of what differs from its default, as `ObjectHeaders.to_json` wrote it.
         checksums: JSON, by algorithm.
-        listed_sum: By which the row knows all this; see `rs3gw.storage.core.row_sums`.
+        listed_sum: Checksum of these columns; see `rs3gw.storage.core.row_sums`.
     """
 
     key: str
@@ -70,7 +70,6 @@ class Listed(NamedTuple):
 
     @classmethod
     def of(cls, entry: Entry) -> "Listed":
-        """Return what a listing tells of an entry."""
         return cls(
             entry.key,
             entry.etag,
@@ -83,7 +82,7 @@ class Listed(NamedTuple):
         )
 
 
-# Without the detour through a function in Python that `Listed._make` is.
+# Faster than `Listed._make`, which is written in Python.
 _listed = cast(Callable[[rows.Row], Listed], partial(tuple.__new__, Listed))
 E = TypeVar("E", Entry, Listed)
 
@@ -106,7 +105,7 @@ class VersionPage(listing.Page[Entry]):
 
 @dataclass(frozen=True, slots=True)
 class _Range(Generic[E]):
-    """Which keys are walked, from `position` on and before `end`, and what is made of the rows."""
+    """A range of keys from `position` to before `end`, and how to convert its rows."""
 
     bucket_id: int
     columns: str
@@ -132,7 +131,7 @@ class _Range(Generic[E]):
         return True
 
     def rest_of_key(self, last: E, limit: int) -> list[E]:
-        """Return what a batch left of its last key, up to `limit`."""
+        """Return up to `limit` further rows of the last key of a batch."""
         return []
 
 
@@ -157,15 +156,7 @@ def list_keys(
     start_after: str = "",
     max_keys: int = 1000,
 ) -> ListPage:
-    """Return one page of the objects that readers see, in key order.
-
-    Args:
-        bucket: The bucket to list.
-        prefix: Only keys that start with it.
-        delimiter: Groups keys up to its first occurrence after the prefix; "" for no groups.
-        start_after: Only keys and groups after it.
-        max_keys: Most items and groups together; >= 0.
-    """
+    """Return one page of the current objects in key order, as in ListObjects."""
     make = (rows.ENTRY_COLUMNS, _entries)
     return _list(bucket, make, prefix, delimiter, start_after, max_keys)
 
@@ -173,7 +164,7 @@ def list_keys(
 def list_lines(
     *, bucket: Bucket, prefix: str, delimiter: str, start_after: str, max_keys: int
 ) -> listing.Page[Listed]:
-    """Return the same page as `list_keys` with no more of each object than a listing tells."""
+    """Return the same page as `list_keys`, with only the columns that ListObjects needs."""
     make = (", ".join(Listed._fields), _lines)
     return _list(bucket, make, prefix, delimiter, start_after, max_keys)
 
@@ -217,16 +208,7 @@ def list_versions(
     version_marker: str = "",
     max_keys: int = 1000,
 ) -> VersionPage:
-    """Return one page of all versions and delete markers, newest first within a key.
-
-    Args:
-        bucket: The bucket to list.
-        prefix: Only keys that start with it.
-        delimiter: Groups keys up to its first occurrence after the prefix; "" for no groups.
-        key_marker: Only keys and groups after it.
-        version_marker: With `key_marker`, also the versions of that key older than this one.
-        max_keys: Most items and groups together; >= 0.
-    """
+    """Return one page of all versions and delete markers, as in ListObjectVersions."""
     page = VersionPage(keys_max=max_keys)
     if max_keys == 0:
         return page
@@ -271,7 +253,7 @@ def _older_than(bucket_id: int, key: str, dot: Sequence[int], limit: int) -> lis
 
 
 def _is_shown(entry: Entry) -> bool:
-    """Return whether a row is what its version is; concurrent writes of `null` may hide it."""
+    """Return False for a `null` version that lost against a concurrent write."""
     if entry.version_id != NULL_VERSION or entry.is_latest:
         return True
     return resolution.winning_row(entry.bucket_id, entry.key, entry.version_id) == entry.row_id
@@ -296,8 +278,7 @@ def _fill(page: listing.Page[E], walked: _Range[E], prefix: str, delimiter: str)
         if len(found) < batch:
             return
         last = found[-1]
-        # What is read of a group behind its first key is read in vain: few at a time where groups
-        # are large, and more again where they are not.
+        # Only the first key of a group is needed, so read small batches while groups are large.
         new_items = page.item_count() - items_before
         batch = min(batch_max, ROWS_PER_ITEM * (new_items or batch))
         if skip_to is not None and last.key < skip_to:

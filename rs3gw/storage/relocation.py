@@ -1,7 +1,6 @@
-"""Moving bodies to where the settings say that they lie: from files to the endpoint, or back.
+"""Moves bodies from files to the S3 endpoint or back, as `RS3GW_BODY_STORE` says.
 
-Reads find a body in either place, so this may take as long as it likes, stop, and begin again:
-what has moved is not there to be moved once more.
+Reads find a body in either place, so a move can stop and start again at any time.
 """
 
 import logging
@@ -19,10 +18,9 @@ logger = logging.getLogger(__name__)
 
 
 def move_all() -> Iterator[int]:
-    """Move what this node needs and has in the other place; yield the bytes moved at each step.
+    """Move the bodies that are in the wrong place; yield the size of each, 0 if it stays.
 
-    It begins anywhere, so that runs which are cut short get through all of it together. A body
-    that does not move, such as one that nothing needs, is a step of 0 bytes.
+    It starts at a random hash, so that many short runs cover all bodies.
 
     Raises:
         BodyStoreAway: The endpoint does not answer.
@@ -64,7 +62,7 @@ def _send(sha256: str) -> int:
     except BodyStoreAway:
         reading = body_upkeep.read_file(sha256)
         if reading is not None and reading.problem:
-            # No endpoint takes it. The scrub sees to it.
+            # The file is damaged; the scrub repairs it.
             return 0
         raise
     return size_bytes

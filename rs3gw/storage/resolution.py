@@ -1,8 +1,7 @@
-"""The strategy of a bucket at work: which of the values in the index readers see.
+"""Applies a bucket's conflict strategy, and loads the functions of `RS3GW_CONFLICT_RESOLVERS`.
 
-`RS3GW_CONFLICT_RESOLVERS` names them by dotted path. Each is tried before it may decide, and each
-call may take so many steps: counted in lines of Python and not in seconds, so that a slow node
-comes to the same end as a fast one.
+The node tests each function before it uses it. It limits each call by lines of Python, not by
+seconds, so that slow and fast nodes get the same result.
 """
 
 import logging
@@ -38,7 +37,7 @@ class UnknownResolver(Rs3gwError):
 
 
 class TooManySteps(BaseException):
-    """A function took too long; no `except Exception` of its own can hold it up."""
+    """A resolver ran too long; its own `except Exception` does not catch this."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,15 +143,12 @@ def strategy_text(bucket_id: int) -> str:
 
 
 def picker(bucket_id: int) -> Pick:
-    """Return what chooses among concurrent values of a bucket.
-
-    Nothing is read before there is something to choose, which is rare.
-    """
+    """Return the function that chooses among concurrent values; it reads only when called."""
     return lambda siblings: decision(strategy_text(bucket_id), siblings).winner
 
 
 def decision(text: str, siblings: Sequence[Sibling]) -> Decision:
-    """Return what a strategy says of values that are in the index, or about to be."""
+    """Apply a strategy to values that are in the index, or about to be stored."""
     return decide(text, siblings, _describe, find)
 
 
@@ -168,10 +164,10 @@ def _describe(siblings: Sequence[Sibling]) -> list[Candidate]:
 
 
 def candidate_of(entry: Entry) -> Candidate:
-    """Return what a resolver may know of an entry.
+    """Return the facts about an entry that a resolver gets.
 
-    Of a copy whose bytes were changed on their way from another region, it is what they were
-    there, so that both regions choose the same.
+    A copy that a rule has transformed reports its original size and entity tag, so that both
+    regions choose the same winner.
     """
     source = entry.headers.source
     return Candidate(
@@ -189,7 +185,7 @@ def candidate_of(entry: Entry) -> Candidate:
 
 
 def winning_row(bucket_id: int, key: str, version_id: str) -> int | None:
-    """Return the row of one version that counts; None when there is no such version."""
+    """Return the id of the winning row of a version; None if there is no such version."""
     same = [s for s in rows.read_siblings(bucket_id, key) if s.version_id == version_id]
     best = winner(same, picker(bucket_id))
     return None if best is None else best.row_id

@@ -1,4 +1,4 @@
-"""Rows of the index get their sums, and keep them when something else than an object changes."""
+"""Checks the checksums of index rows, adds missing ones, and updates them with the headers."""
 
 import json
 
@@ -22,10 +22,7 @@ _COMPLETE = (
 
 
 def look_through(after: int) -> tuple[int, list[int]]:
-    """Check the next rows of the index, and give sums to those from before there were any.
-
-    Args:
-        after: Only rows with a greater id.
+    """Check the next rows after the id `after`, and add checksums to rows without them.
 
     Returns:
         The id of the last of them, 0 when there are no more, and those that are damaged.
@@ -34,8 +31,8 @@ def look_through(after: int) -> tuple[int, list[int]]:
     lacking = [int(row[0]) for row in found if None in row[24:]]
     if lacking and clock.now() >= damaged_rows.sums_begin_at():
         commit.run(lambda: _complete(lacking))
-    rotten = [int(row[0]) for row in found if not row_sums.is_sound(row)]
-    return (int(found[-1][0]) if found else 0), rotten
+    damaged = [int(row[0]) for row in found if not row_sums.is_sound(row)]
+    return (int(found[-1][0]) if found else 0), damaged
 
 
 def _complete(row_ids: list[int]) -> None:
@@ -56,18 +53,13 @@ def _locked(row_ids: list[int]) -> list[rows.Row]:
 
 
 def exchange_headers(row_id: int, text: str, renewed: str) -> bool:
-    """Give a version other headers, inside the caller's transaction.
-
-    Args:
-        row_id: Its row.
-        text: Its headers as the database writes them.
-        renewed: The new ones as JSON.
+    """Replace the JSON `text` of a version's headers by `renewed`, in the caller's transaction.
 
     Returns:
         Whether it still had the old ones.
 
     Raises:
-        EntryDamaged: The row is not what was written.
+        EntryDamaged: The row does not match its checksums.
     """
     found = _locked([row_id])
     if not found or found[0][13] != text:

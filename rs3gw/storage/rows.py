@@ -1,7 +1,7 @@
-"""The hand-written statements of the data path, and rows as values.
+"""Hand-written SQL for index entries, small bodies and the clock; for both databases.
 
-An object's row by the ORM costs several times its SQL; these few statements are run for each
-request, so they are written out. All else uses the ORM. Both databases read the same text.
+Every request runs some of it, and the ORM would cost several times as much. Functions that read
+entries raise `EntryDamaged` if a row does not match its checksums.
 """
 
 import hashlib
@@ -75,7 +75,7 @@ _CHANGE = (
     "UPDATE storage_objectversion SET headers = %s, tags = %s, listed_sum = %s, entry_sum = %s "
     "WHERE id = %s"
 )
-# The last bit of the sum is a copy of the mark.
+# The last bit of the sum is a copy of `is_latest`.
 _SET_LATEST = (
     "UPDATE storage_objectversion SET is_latest = %s, "
     "listed_sum = listed_sum - listed_sum %% 2 + %s WHERE id = %s"
@@ -99,7 +99,7 @@ _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
 
 
 def dump(value: object) -> str:
-    """Return compact JSON, as all JSON columns hold it but those of the index."""
+    """Return compact JSON for columns outside the index."""
     return "{}" if value == {} else _encode(value)
 
 
@@ -128,20 +128,12 @@ def observe_clock(shard: int, remote_hlc: int) -> None:
 
 
 def read_siblings(bucket_id: int, key: str) -> list[Sibling]:
-    """Return all values of a key.
-
-    Raises:
-        EntryDamaged: A row is not what was written.
-    """
+    """Return all values of a key."""
     return _siblings(bucket_id, key, fetch_all(_SIBLINGS, (bucket_id, key)))
 
 
 def read_siblings_if_unchanged(bucket: Bucket, key: str) -> list[Sibling] | None:
-    """Return all values of a key; None unless the bucket is live and still as the caller read it.
-
-    Raises:
-        EntryDamaged: A row is not what was written.
-    """
+    """Return all values of a key; None unless the bucket is live and unchanged."""
     known = (bucket.id, bucket.name, bucket.owner, bucket.versioning, bucket.settings_revision)
     found = fetch_all(_SIBLINGS_IF_UNCHANGED, (key, *known))
     if not found:
@@ -150,14 +142,10 @@ def read_siblings_if_unchanged(bucket: Bucket, key: str) -> list[Sibling] | None
 
 
 def check_absence(bucket_id: int, key: str) -> None:
-    """Make sure that it is no damage by which a version, or what readers see, was not found.
-
-    Raises:
-        EntryDamaged: It may be.
-    """
+    """Make sure that no damaged row hides a version that was not found."""
     for sibling in read_siblings(bucket_id, key):
         if sibling.is_latest is None:
-            _deny(sibling.row_id)
+            _raise_damaged(sibling.row_id)
 
 
 def _siblings(bucket_id: int, key: str, found: Iterable[Row]) -> list[Sibling]:
@@ -199,19 +187,12 @@ def read_rows(row_ids: Sequence[int]) -> list[Row]:
 
 
 def read_entries(row_ids: Sequence[int]) -> list[Entry]:
-    """Return the entries with these row ids, at most a few hundred.
-
-    Raises:
-        EntryDamaged: One is not what was written.
-    """
+    """Return the entries with these row ids, at most a few hundred."""
     return list(map(to_entry, read_rows(row_ids)))
 
 
 def sound_entries(found: Iterable[Row]) -> list[Entry]:
-    """Return the entries of rows selected by `ENTRY_COLUMNS`; damaged ones are noted and left out.
-
-    For those who walk over the index: one bad row must not stop them.
-    """
+    """Convert rows of `ENTRY_COLUMNS`; note and skip damaged ones, so that scans go on."""
     entries = []
     for row in found:
         with suppress(EntryDamaged):
@@ -230,7 +211,7 @@ def insert_entry(entry: Entry, *, is_latest: bool) -> int:
 
 
 def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
-    """Return what `INSERT_ENTRY` takes."""
+    """Return the parameters of `INSERT_ENTRY`."""
     headers = entry.headers
     # Most of these are empty; all texts are as `row_sums.dump` writes them.
     values = (
@@ -279,13 +260,9 @@ def delete_versions(row_ids: Sequence[int], *, keeps_attributes: bool = False) -
 
 
 def check_lines(bucket_id: int, lines: Sequence[Row]) -> None:
-    """Make sure that what a listing is about to tell is what was written.
-
-    Raises:
-        EntryDamaged: It is not.
-    """
+    """Check the rows of a listing against their checksums."""
     for key in row_sums.suspects(bucket_id, lines):
-        # It may be its JSON that has another form.
+        # Its JSON may only be formatted differently, so check the whole row.
         deque(map(to_entry, fetch_all(_OF_KEY, (bucket_id, key))), maxlen=0)
 
 
@@ -295,20 +272,16 @@ def set_latest(row_id: int, *, is_latest: bool) -> None:
 
 
 def moved(source_id: int, target_id: int) -> dict[str, Any]:
-    """Return what changes of rows that go from one bucket to another, as fields of an update."""
+    """Return the fields of an update that moves rows to another bucket."""
     further = (target_id - source_id) * row_sums.BUCKET_UNIT
     return {"bucket": target_id, "listed_sum": F("listed_sum") + further}
 
 
 def change_labels(row_id: int, headers: ObjectHeaders) -> None:
-    """Give a version other headers and tags.
-
-    Raises:
-        EntryDamaged: The row is not what was written.
-    """
+    """Give a version other headers and tags."""
     [row] = read_rows([row_id])
     if not row_sums.is_sound(row):
-        _deny(row_id)
+        _raise_damaged(row_id)
     labels = row_sums.dump(headers.to_json()), row_sums.dump(dict(headers.tags))
     changed = row_sums.in_form([*row[:13], labels[0], row[14], labels[1], *row[16:]])
     own = (None, None) if None in row[24:] else row_sums.of_row(changed)
@@ -316,7 +289,7 @@ def change_labels(row_id: int, headers: ObjectHeaders) -> None:
 
 
 def upsert_inline(sha256: str, data: bytes) -> None:
-    """Keep a small body; one that is there is marked as in use."""
+    """Store a small body, or renew its age if it exists."""
     execute(INSERT_INLINE, (sha256, data, clock.utcnow()))
 
 
@@ -327,7 +300,7 @@ def read_inline(sha256: str) -> bytes | None:
 
 
 def read_inline_unchecked(sha256: str) -> bytes | None:
-    """Return what is kept as a small body, whatever became of it."""
+    """Return a small body without checking its hash."""
     row = fetch_one("SELECT data FROM storage_inlinebody WHERE sha256 = %s", (sha256,))
     return None if row is None else bytes(row[0])
 
@@ -339,18 +312,14 @@ def read_inlines(names: Sequence[str]) -> dict[str, bytes]:
 
 
 def is_whole(sha256: str, data: bytes) -> bool:
-    """Return whether small bytes really are the body of that name."""
+    """Return whether a small body matches its hash."""
     return hashlib.sha256(data).hexdigest() == sha256
 
 
 def to_entry(row: Sequence[Any]) -> Entry:
-    """Return the value of a row selected by `ENTRY_COLUMNS`.
-
-    Raises:
-        EntryDamaged: The row is not what was written.
-    """
+    """Check and convert a row of `ENTRY_COLUMNS`."""
     if not row_sums.is_sound(row):
-        _deny(row[0])
+        _raise_damaged(row[0])
     return Entry(
         row_id=row[0],
         bucket_id=row[1],
@@ -378,13 +347,13 @@ def to_entry(row: Sequence[Any]) -> Entry:
     )
 
 
-# Most objects are described like others: by their type and owner.
+# Most objects have only a content type and an owner, so they share their headers.
 @lru_cache(maxsize=512)
 def _headers(content_type: str, headers: str, metadata: str, tags: str) -> ObjectHeaders:
     found = {**json.loads(headers), "content_type": content_type}
     return ObjectHeaders.from_json(found, json.loads(metadata), json.loads(tags))
 
 
-def _deny(row_id: int) -> NoReturn:
+def _raise_damaged(row_id: int) -> NoReturn:
     damaged_rows.note(row_id)
     raise EntryDamaged(row_id)

@@ -1,14 +1,14 @@
-"""This node's bodies at an S3 endpoint, when the settings name one.
+"""This node's bodies at an S3 endpoint, if one is configured.
 
-Nothing at an endpoint can be renamed or locked, so what keeps a delete from taking a body that is
-written again at the same moment are marks: empty files in the data directory.
+S3 has no locks or renames. So empty marker files in the data directory keep a delete from removing
+a body that is written again at the same time.
 
-- `s3-unneeded/<sha256>`: nothing has needed the body since the age of this file.
-- `s3-deleting/<sha256>`: it is being deleted, or was. Until the grace period after that is over, a
-  body of that name stays a file of this node, however late the endpoint does what it was told.
+`s3-unneeded/<sha256>` says that the body has been unused since the file's time.
+`s3-deleting/<sha256>` says that a delete has begun. For one grace period after that, a new body
+with this hash stays a local file, in case the endpoint deletes late.
 
-A writer looks for the second mark before and after it has sent a body, and renews the first one.
-Who deletes makes the second out of the first by a rename, and looks at its age again.
+A writer checks for the second marker before and after its upload, and renews the first. The
+collector renames the first marker to the second, and then checks its age again.
 """
 
 import contextlib
@@ -35,7 +35,7 @@ SWEEPS_IN_GRACE = 4
 
 
 def endpoint() -> "S3Endpoint | None":
-    """Return where bodies lie besides this node's disk, None for nowhere.
+    """Return the S3 endpoint for bodies; None if there is none.
 
     Raises:
         BodyStoreAway: It does not answer, and has not since this process began.
@@ -47,12 +47,12 @@ def endpoint() -> "S3Endpoint | None":
 
 @lru_cache(maxsize=1)
 def _opened(place: BodyEndpoint) -> "S3Endpoint":
-    # The client library takes time and memory, which a node without an endpoint is spared.
+    # Import boto3 only if it is needed: it takes time and memory.
     from rs3gw.storage.s3_endpoint import S3Endpoint
 
     node_id = identity.load().node_id
     found = S3Endpoint(place, node_id)
-    # The same after the loss of a disk, and another one for a stranger of the same name.
+    # This id survives a lost disk, and differs for another node with the same name.
     purpose = f"owner of bodies/{settings.RS3GW_REGION}/{node_id}"
     own, *former = (secretbox.derive_key(s, purpose).hex() for s in secretbox.node_secrets())
     owner = found.owner()
@@ -122,19 +122,14 @@ def names(after: str = "") -> Iterator[str]:
 
 
 def renew(sha256: str) -> None:
-    """Let a body that nothing needs yet count as one that has just arrived."""
+    """Reset the age of a body, so that the collector keeps it for another grace period."""
     if settings.RS3GW_BODY_ENDPOINT is not None:
         with contextlib.suppress(FileNotFoundError):
             os.utime(_unneeded(sha256))
 
 
 def drop(sha256: str, *, older_than: float) -> bool:
-    """Delete a body that other nodes hold; return whether nothing of it is left there.
-
-    Args:
-        sha256: Its name.
-        older_than: Wall-clock seconds; one that arrived later stays.
-    """
+    """Delete a body unless it arrived after `older_than` (Unix seconds); return if it is gone."""
     store = endpoint()
     found = None if store is None else store.find(sha256)
     if store is None or found is None:
@@ -146,11 +141,11 @@ def drop(sha256: str, *, older_than: float) -> bool:
 
 
 def set_aside(sha256: str, target: Path) -> bool:
-    """Move a damaged body to a file; return False when it is sound after all, or gone."""
+    """Move a damaged body to a file; return False if it is intact after all, or gone."""
     store, mark = endpoint(), _deleting(sha256)
     if store is None or mark.exists():
         return False
-    # From here on, a sound one that arrives stays a file; one that came before is read now.
+    # From now on, a new copy stays a local file. Check whether one arrived before.
     _touch(mark)
     found = store.find(sha256)
     size_bytes = 0 if found is None else found.size_bytes
@@ -168,7 +163,7 @@ def set_aside(sha256: str, target: Path) -> bool:
 
 
 def _delete(store: "S3Endpoint", sha256: str) -> None:
-    """Delete a body, so that one of that name which arrives meanwhile is safe."""
+    """Delete a body without endangering a new copy that arrives meanwhile."""
     _touch(_deleting(sha256))
     store.delete(sha256)
     _touch(_deleting(sha256))
@@ -176,13 +171,7 @@ def _delete(store: "S3Endpoint", sha256: str) -> None:
 
 
 def sweep(*, now: float, grace_seconds: float, is_needed: Callable[[str], bool]) -> int:
-    """Delete what nothing has needed for the grace period; return how many bodies.
-
-    Args:
-        now: Wall-clock seconds.
-        grace_seconds: How long a body stays that nothing needs.
-        is_needed: Whether something needs the body of a name there.
-    """
+    """Delete the bodies that were unused for the grace period; return how many."""
     store = endpoint()
     swept = Path(settings.RS3GW_DATA_DIR) / "s3-unneeded" / "swept"
     if store is None or not _is_older(swept, now - grace_seconds / SWEEPS_IN_GRACE, or_absent=True):
@@ -211,7 +200,7 @@ def _is_ours_to_delete(sha256: str, cutoff: float, is_needed: Callable[[str], bo
         return False
     deleting.parent.mkdir(exist_ok=True)
     unneeded.replace(deleting)
-    # It may have been renewed or named since the look.
+    # It may have been renewed or used since the check.
     if _is_older(deleting, cutoff) and not is_needed(sha256):
         return True
     _touch(unneeded)

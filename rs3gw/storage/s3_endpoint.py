@@ -1,7 +1,7 @@
-"""A bucket of any S3 endpoint as a place for bodies: put, read, size, delete, list.
+"""Client for the S3 bucket that stores a node's bodies.
 
-A body is an object that is named by its SHA-256, under a prefix that belongs to this node alone.
-It never changes, so whatever is asked for twice does no harm.
+Each body is an object that is named by its SHA-256, under the node's own prefix. Bodies never
+change, so every request can be repeated.
 """
 
 import base64
@@ -43,9 +43,9 @@ PART_BYTES = 64 * 2**20
 PARTS_MAX = 9000
 UPLOAD_SECONDS_MAX = 2 * 86_400
 ABSENT = frozenset({"404", "NoSuchKey", "NotFound"})
-# For what a request asks, and not for who asks or when.
+# Errors about the request itself, not about credentials or load.
 REFUSALS = frozenset({400, 405, 501})
-# What is said of bytes that do not fit the hash that came with them.
+# Errors for a body that does not match its checksum.
 WRONG_HASH = frozenset({"BadDigest", "XAmzContentSHA256Mismatch", "XAmzContentChecksumMismatch"})
 
 
@@ -120,9 +120,9 @@ class S3Endpoint:
         return answer
 
     def _check(self, found: str, sha256: str) -> None:
-        """Refuse to send bytes that are not those of the name."""
+        """Refuse to send a file that does not match its hash."""
         if found != sha256:
-            raise self._away(f"the file of {sha256} holds other bytes", is_refused=True)
+            raise self._failure(f"the file of {sha256} holds other bytes", is_refused=True)
 
     def _put_parts(
         self, named: Mapping[str, str], file: IO[bytes], size_bytes: int, sha256: str
@@ -161,13 +161,13 @@ class S3Endpoint:
                 **upload, MultipartUpload={"Parts": parts}
             )
         except ClientError as error:
-            # The library may have asked before, and the answer was lost: a look tells.
+            # boto3 may have retried after a lost response, so check the object.
             if _code(error) != "NoSuchUpload":
                 raise
         return answer
 
     def _confirm(self, sent: Content, answer: Mapping[str, Any], file: io.BufferedReader) -> None:
-        """Check that a body is stored, by what the endpoint answered, by a look, and by reading it.
+        """Check that a body is stored: by the response, else by HEAD, else by reading it.
 
         Raises:
             BodyDiffers: Other bytes are there.
@@ -187,7 +187,7 @@ class S3Endpoint:
             except ClientError as error:
                 if _code(error) not in ABSENT:
                     raise
-                raise self._away("it confirmed a body that it does not have") from None
+                raise self._failure("it confirmed a body that it does not have") from None
         problem = difference(sent, self._shown(looked))
         if problem and looked.get("ContentLength") == sent.size_bytes and self._reads_back(sent):
             # Its entity tags are made in another way.
@@ -201,7 +201,7 @@ class S3Endpoint:
         return BodyDiffers(problem)
 
     def _shown(self, answer: Mapping[str, Any]) -> Content:
-        """Return what an answer says of the bytes that are there."""
+        """Return the size and hashes that a response reports."""
         is_plain = answer.get("ServerSideEncryption") in (None, "AES256")
         has_tag = is_plain and self._place.bucket not in self._known().opaque_tag_buckets
         digest = str(answer.get("ChecksumSHA256", ""))
@@ -220,13 +220,12 @@ class S3Endpoint:
         return digest.hexdigest() == sent.sha256
 
     def _known(self) -> Capabilities:
-        """Return what the endpoint can do, as far as it was found out."""
         if self._capabilities is None:
             self._capabilities = capabilities.read(self._address)
         return self._capabilities
 
     def _learn(self, **found: Any) -> None:
-        """Keep what an answer told."""
+        """Record capabilities that a response has shown."""
         self._capabilities = replace(self._known(), **found)
         with contextlib.suppress(OperationalError):
             # While the database is busy, this process knows it at least.
@@ -252,7 +251,7 @@ class S3Endpoint:
         """Begin to read `length` bytes, at least one, from `start` of a body of that size.
 
         Returns:
-            Its bytes, none when it is not there; and why it is not read although it is there.
+            Its bytes (none if it is missing), and the problem if it is damaged.
         """
         with self._asked():
             try:
@@ -274,7 +273,7 @@ class S3Endpoint:
         return self._client.get_object(**self._named(sha256), Range=wanted)
 
     def _read(self, stream: Any, sha256: str, start: int, length: int) -> Iterator[bytes]:
-        """Yield a range; what breaks off is asked for again from there."""
+        """Yield a range, and resume it if the connection breaks."""
         resumes = 0
         try:
             while length > 0:
@@ -282,7 +281,7 @@ class S3Endpoint:
                     with self._asked():
                         chunk = stream.read(min(READ_BYTES, length))
                     if not chunk:
-                        raise self._away("a body ended early")
+                        raise self._failure("a body ended early")
                 except BodyStoreAway:
                     resumes += 1
                     if resumes > RESUMES_MAX:
@@ -317,7 +316,7 @@ class S3Endpoint:
             yield from (item["Key"].rpartition("/")[2] for item in page.get("Contents", []))
 
     def abort_old_uploads(self, now: datetime) -> None:
-        """Abort uploads that a process began and did not live to end: their parts take room."""
+        """Abort the uploads of processes that died, because their parts take space."""
         scope = {"Bucket": self._place.bucket, "Prefix": f"{self._root}bodies/"}
         with self._asked():
             for upload in self._client.list_multipart_uploads(**scope).get("Uploads", []):
@@ -338,25 +337,24 @@ class S3Endpoint:
             return str(answer["Body"].read(1024).decode(errors="replace"))
 
     def claim(self, owner: str) -> None:
-        """Write down whose prefix it is."""
+        """Record which node owns the prefix."""
         named = {"Bucket": self._place.bucket, "Key": self.owner_key}
         data = owner.encode()
         self._put_whole(named, io.BytesIO(data), hashlib.sha256(data).hexdigest())
 
     @property
     def owner_key(self) -> str:
-        """Name of the object that says whose prefix it is."""
+        """The key of the object that names the owner of the prefix."""
         return f"{self._root}owner"
 
     def keeps_versions(self) -> bool:
-        """Return whether the bucket keeps what is deleted."""
         with self._asked():
             try:
                 answer = self._client.get_bucket_versioning(Bucket=self._place.bucket)
             except ClientError as error:
                 if _status(error) not in REFUSALS:
                     raise
-                # It knows no versions.
+                # The endpoint does not support versioning.
                 return False
         return bool(answer.get("Status") == "Enabled")
 
@@ -369,11 +367,11 @@ class S3Endpoint:
         try:
             yield
         except ClientError as error:
-            raise self._away(str(error), is_refused=300 <= _status(error) < 500) from None
+            raise self._failure(str(error), is_refused=300 <= _status(error) < 500) from None
         except (BotoCoreError, HTTPClientError, OSError) as error:
-            raise self._away(str(error)) from None
+            raise self._failure(str(error)) from None
 
-    def _away(self, reason: str, *, is_refused: bool = False) -> BodyStoreAway:
+    def _failure(self, reason: str, *, is_refused: bool = False) -> BodyStoreAway:
         """Return the error for clients; operators read the reason in the log."""
         now = clock.monotonic()
         if now - self._told_at > TELL_SECONDS:

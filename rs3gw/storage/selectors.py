@@ -1,4 +1,4 @@
-"""What this node holds, for those who read."""
+"""Queries for buckets, objects and uploads."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -62,7 +62,7 @@ def find_bucket(name: str) -> Bucket | None:
 
 
 def find_life(incarnation: str, *, only: bool = False) -> Bucket | None:
-    """Return the row of one life of a bucket, whatever became of it; None when it is not known.
+    """Return one incarnation of a bucket, even a deleted one; None if it is unknown.
 
     Args:
         incarnation: Its UUID.
@@ -77,7 +77,7 @@ def find_life(incarnation: str, *, only: bool = False) -> Bucket | None:
 
 
 def _bucket_of(row: rows.Row) -> Bucket:
-    """Return a row as the ORM would: an object of its own each time, from values kept ready."""
+    """Return a new model instance for a row, without the cost of the ORM."""
     bucket = Bucket.__new__(Bucket)
     bucket.__dict__.update(_bucket_values(row))
     bucket._state = ModelState()
@@ -97,7 +97,7 @@ def _bucket_values(row: rows.Row) -> Mapping[str, Any]:
 
 
 def find_incarnation(incarnation: str) -> Bucket | None:
-    """Return the bucket with an incarnation, following aliases to the life that carries on."""
+    """Return the bucket with an incarnation, or the one that it was merged into."""
     bucket = Bucket.objects.filter(incarnation=incarnation).select_related("alias_of").first()
     if bucket is not None and bucket.alias_of is not None:
         return bucket.alias_of
@@ -193,7 +193,7 @@ def _merges(bucket: Bucket) -> bool:
 
 
 def _merged(entry: Entry) -> Entry:
-    """Return what readers see of a key, with the labels of what it is in conflict with."""
+    """Return an entry with the metadata and tags of its concurrent writes."""
     rivals = in_conflict(rows.read_siblings(entry.bucket_id, entry.key))
     row_ids = [s.row_id for s in rivals if not s.is_delete()]
     if entry.is_delete_marker or entry.row_id not in row_ids:

@@ -15,7 +15,7 @@ MOVE_SECONDS = 60.0
     time_limit=3600,
 )
 def collect_unused_blobs(**_: object) -> None:
-    """Delete bodies that nothing has needed for the grace period, and move some that are needed."""
+    """Delete unused bodies, and move some that are in the wrong store."""
     collector.collect(now=clock.now(), grace_seconds=settings.RS3GW_BLOB_GRACE_SECONDS)
     relocation.move_some(MOVE_SECONDS)
 
@@ -26,7 +26,7 @@ def collect_unused_blobs(**_: object) -> None:
     time_limit=600,
 )
 def tend_conflicts(**_: object) -> None:
-    """Bring changed strategies to standing conflicts, and forget those settled long ago."""
+    """Apply changed strategies to standing conflicts, and delete old settled ones."""
     versions.apply_strategies()
     while commit.run(conflicts.expire) == conflicts.BATCH_ROWS:
         pass

@@ -1,4 +1,4 @@
-"""Uploads in parts, as this node knows them: records, the parts that came here, and their end."""
+"""Multipart uploads on this node: their records, the parts that arrived here, and their outcome."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -23,7 +23,7 @@ PART_NUMBER_MAX = 10_000
 
 @dataclass(frozen=True, slots=True)
 class NewUpload:
-    """What an upload begins with; the same on every node that hears of it.
+    """The parameters of an upload; the same on every node.
 
     Attributes:
         owner: Account of whoever began it.
@@ -39,7 +39,6 @@ class NewUpload:
 
 
 def create_upload(*, bucket: Bucket, new: NewUpload) -> MultipartUpload:
-    """Begin an upload in parts."""
     upload = _row(
         bucket, new, upload_id=ids.new_upload_id(identity.load().node_id), began=clock.utcnow()
     )
@@ -63,14 +62,13 @@ def _row(bucket: Bucket, new: NewUpload, *, upload_id: str, began: datetime) -> 
 
 
 def upload_headers(upload: MultipartUpload) -> ObjectHeaders:
-    """Return what the object of an upload will be described by."""
     return ObjectHeaders.from_json(upload.headers, upload.metadata, upload.tags)
 
 
 def adopt_upload(
     *, bucket: Bucket, new: NewUpload, upload_id: str, initiated_at: datetime
 ) -> MultipartUpload:
-    """Take in an upload that another node began."""
+    """Record an upload that another node has started."""
     upload = _row(bucket, new, upload_id=upload_id, began=initiated_at)
 
     def change() -> MultipartUpload:
@@ -87,12 +85,7 @@ def adopt_upload(
 
 
 def put_part(*, upload: MultipartUpload, number: int, body: StagedBody) -> UploadPart:
-    """Keep one part; a part that was uploaded again replaces the earlier one.
-
-    Args:
-        upload: The upload it belongs to.
-        number: 1 to 10,000.
-        body: The part's bytes; installed here.
+    """Store a part, or replace the one with this number.
 
     Raises:
         NoSuchUpload: The upload was completed or aborted meanwhile.
@@ -101,7 +94,7 @@ def put_part(*, upload: MultipartUpload, number: int, body: StagedBody) -> Uploa
     body.install()
 
     def change() -> UploadPart:
-        # The lock keeps the upload from ending between this look and the commit.
+        # The lock keeps the upload from ending between this check and the commit.
         locked = MultipartUpload.objects.select_for_update().filter(pk=upload.pk)
         if locked.values_list("pk", flat=True).first() is None:
             raise NoSuchUpload
@@ -181,14 +174,14 @@ def end_upload(
     is_confirmed: bool = True,
     untold: Sequence[str] = (),
 ) -> None:
-    """Forget an upload and its parts, and remember how it ended, in the caller's transaction.
+    """Delete an upload and its parts and record its outcome, in the caller's transaction.
 
     Args:
         upload_id: The upload.
         outcome: Completed or aborted.
-        result: What a client hears that repeats its request.
+        result: The answer for a client that repeats its request.
         is_confirmed: False while the object has yet to reach the nodes that it must.
-        untold: Members that have to hear of it.
+        untold: Members that must still be notified.
 
     Raises:
         NoSuchUpload: It ended before, in another way.
@@ -210,13 +203,13 @@ def end_upload(
 
 
 def settle_ended(upload_id: str, *, untold: Sequence[str]) -> None:
-    """Record that the end of an upload is confirmed, and who has yet to hear of it."""
+    """Record that an upload's outcome is confirmed, and who must still be notified."""
     found = EndedUpload.objects.filter(upload_id=upload_id)
     commit.run(lambda: found.update(is_confirmed=True, untold=sorted(untold)))
 
 
 def find_ended(upload_id: str) -> EndedUpload | None:
-    """Return how an upload ended, None while it goes on or once that was forgotten."""
+    """Return the outcome of an upload; None if it is running or its record has expired."""
     return EndedUpload.objects.filter(upload_id=upload_id).first()
 
 
@@ -227,6 +220,6 @@ def unsettled(*, after: int, limit: int) -> list[EndedUpload]:
 
 
 def forget_ended(*, before: datetime) -> None:
-    """Forget uploads that ended before a date, and of which everybody has heard."""
+    """Delete the outcomes from before a date, once all members know them."""
     old = EndedUpload.objects.filter(ended_at__lt=before, is_confirmed=True, untold=[])
     commit.run(old.delete)

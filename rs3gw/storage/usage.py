@@ -1,8 +1,7 @@
 """How much each bucket holds, counted in the background.
 
-A page cannot count a million rows, and a counter that every write changes would be what all writes
-wait for. So the index is walked, a little at a time: a small node knows its numbers to half a
-minute, a huge one to some hours, and both say when they were counted.
+A page cannot count a million rows, and all writes would queue for a shared counter. So the worker
+scans the index in steps. The figures are half a minute old on a small node, hours on a huge one.
 
 Every change of a bucket adds a row to the index, so a bucket without a new row is not walked again
 before `RECOUNT_AFTER`. Ids are given before the commit: a row counts as seen when it was the newest
@@ -25,7 +24,7 @@ from rs3gw.storage.models import Bucket, BucketState, BucketUsage, ObjectVersion
 
 STEP_ROWS = 20_000
 TURN_SECONDS = 2.0
-# What adds no row is rare: another strategy may choose another one of concurrent values.
+# A new conflict strategy can change the figures without adding a row.
 RECOUNT_AFTER = timedelta(days=1)
 _NEWEST = "SELECT COALESCE(MAX(id), 0) FROM storage_objectversion"
 _CHANGED = "SELECT DISTINCT bucket_id FROM storage_objectversion WHERE id > %s"
@@ -34,7 +33,7 @@ _END_OF_STEP = (
     f"SELECT key FROM storage_objectversion WHERE {_SHOWN} "  # noqa: S608  (our own columns)
     "ORDER BY bucket_id, key LIMIT 1 OFFSET %s"
 )
-# Concurrent writes that lost are kept, and are no versions to anybody.
+# Concurrent writes that lost are kept, but do not count as versions.
 _IS_VERSION = "(is_latest OR version_id <> 'null')"
 _OBJECTS = "COUNT(CASE WHEN is_latest AND state = 'live' THEN 1 END)"
 _BYTES = "COALESCE(SUM(CASE WHEN state = 'live' THEN size_bytes END), 0)"
@@ -108,7 +107,7 @@ def _note_changed() -> None:
 
 
 def _next_buckets() -> list[Bucket]:
-    """Return the buckets whose numbers do not hold, or were not looked at for long."""
+    """Return the buckets whose figures are out of date."""
     served = Bucket.objects.filter(state__in=[BucketState.LIVE, BucketState.DELETE_CONFLICT])
     is_old = Q(usage__measured_at__lt=clock.utcnow() - RECOUNT_AFTER)
     due = served.filter(

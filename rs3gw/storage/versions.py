@@ -1,7 +1,6 @@
-"""The versions that a key holds: written here, joined from other nodes, moved, and taken out.
+"""Writes, merges and removes the versions of a key.
 
-The functions that take a stamp run inside the caller's transaction, together with the event that
-tells the other nodes; `rs3gw.storage.commit` makes both durable at once.
+These functions run in the caller's transaction, which also logs the event for other nodes.
 """
 
 from collections import Counter, defaultdict
@@ -51,11 +50,11 @@ BATCHES_MAX = 20
 
 @dataclass(frozen=True, slots=True)
 class Merged:
-    """What became of a version that another node wrote.
+    """The result of merging a version from another node.
 
     Attributes:
         outcome: Whether it is in the state of its key now.
-        newer: What readers see instead of it although it had not been seen; None for nothing.
+        newer: A concurrent value that readers see instead of it, if there is one.
     """
 
     outcome: Outcome
@@ -75,11 +74,9 @@ def write_entry(
     Runs inside the caller's transaction, after `stamp` was taken.
 
     Args:
-        entry: What to store.
-        stamp: Its identity and time.
-        inline: Its small body, when the caller has it at hand.
-        seen: What else it comes after, as another node holds it.
-        siblings: What its key holds, when the caller has just read it.
+        inline: Its small body, if the caller has it in memory.
+        seen: Further changes that it replaces, which another node has reported.
+        siblings: The values of its key, if the caller has just read them.
     """
     if siblings is None:
         siblings = rows.read_siblings(entry.bucket_id, entry.key)
@@ -112,16 +109,16 @@ def write_entry(
 
 
 def _settlement(siblings: Sequence[Sibling], entry: Entry) -> Settlement | None:
-    """Return which conflict a write ends that has seen all values of its key.
+    """Return the conflict that a local write settles, if any.
 
-    That one version is deleted for good decides only when no two others are left.
+    Deleting one version settles a conflict only if no other two values still conflict.
     """
     rivals = in_conflict(siblings)
     is_purge = entry.is_tombstone and entry.version_id != NULL_VERSION
     others = [s for s in rivals if s.version_id != entry.version_id]
     if not rivals or (is_purge and in_conflict(others)):
         return None
-    # What is written once more brings along what it ended the first time.
+    # An entry that is written again still has its first settlement; that is no new decision.
     is_decision = entry.settles is not None and not entry.settles.writes
     by = entry.settles.by if entry.settles is not None and is_decision else ""
     return Settlement(writes=tuple(s.stamp for s in rivals), by=by)
@@ -145,7 +142,7 @@ def merge_entry(entry: Entry, *, inline: bytes | None) -> Merged:
 
 
 def is_replaced(bucket: Bucket, key: str, change: Sibling) -> bool:
-    """Return whether a change comes too late: what stands here had seen and replaced it."""
+    """Return whether a value on this node has already replaced a change."""
     return _join(rows.read_siblings(bucket.pk, key), change).outcome == "superseded"
 
 
@@ -176,7 +173,7 @@ def _put(entry: Entry, siblings: Sequence[Sibling], inline: bytes | None) -> tup
     others = [s for s in siblings if s not in result.dropped]
     gone = rows.read_entries([s.row_id for s in result.dropped]) if entry.settles else []
     for sibling in result.dropped:
-        # What was changed of a copy stays while it is away.
+        # A copy that a rule removes keeps its attributes, because it may come back.
         is_same = sibling.stamp == incoming.stamp
         rows.delete_versions([sibling.row_id], keeps_attributes=is_same)
     best = latest([*others, incoming], resolution.picker(entry.bucket_id))
@@ -230,7 +227,7 @@ def _lock(bucket_id: int, key: str) -> None:
 
 
 def take_out(bucket_id: int, key: str, row_ids: Collection[int]) -> None:
-    """Remove values without a write, and show what is left of their key."""
+    """Remove values without logging a change, and mark the latest of the remaining ones."""
     siblings = rows.read_siblings(bucket_id, key)
     left = [s for s in siblings if s.row_id not in row_ids]
     before, after = in_conflict(siblings), in_conflict(left)
@@ -277,11 +274,11 @@ def keys_without_versions(wanted: Sequence[Key]) -> frozenset[Key]:
 
 
 def write_new_keys(found: Collection[Entry], inline: Mapping[str, bytes]) -> frozenset[Dot]:
-    """Store versions of `free_keys` and the small bodies that came along; return their dots.
+    """Store versions of `keys_without_versions` and their small bodies; return their dots.
 
-    What needs more than a row is left to `services.merge_entry`: that has parts, ended a conflict,
-    was moved by a rule, or was changed already. Runs inside the caller's transaction, which keeps
-    writers of these keys out from before they were found free until it ends.
+    It skips entries that have parts, settle a conflict, were moved by a rule or have changed
+    attributes: those need `merge_entry`. The caller's transaction must have locked the keys before
+    it found them empty.
     """
     plain = [e for e in found if not e.parts and e.settles is None and e.placing == HERE]
     changed = attributes.changed([(entry.actor, entry.seq) for entry in plain])
@@ -294,10 +291,9 @@ def write_new_keys(found: Collection[Entry], inline: Mapping[str, bytes]) -> fro
 
 
 def merge_copy(entry: Entry) -> Merged:
-    """Join a version that another node wrote into the state of its key, and take it from any other.
+    """Merge a copy from another node, and remove it from the key that it had before.
 
-    Runs inside the caller's transaction. What was written in this region is no copy, and stays
-    whatever others decide.
+    Rules of other regions never move or remove what was written in this region.
     """
     if entry.placing != HERE and not _may_move(entry):
         return Merged("superseded")
@@ -305,7 +301,7 @@ def merge_copy(entry: Entry) -> Merged:
 
 
 def _may_move(entry: Entry) -> bool:
-    """Return whether a decision about a version counts; it is taken from a key where it was."""
+    """Return whether a rule's decision about a copy applies; if so, free its former key."""
     row = rows.fetch_one(_PLACE, (entry.actor, entry.seq))
     if row is None:
         return True

@@ -1,4 +1,4 @@
-"""Changes of a version after it was written, as values, and which of two counts."""
+"""Changed attributes of a version, and which of two changes wins."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
@@ -33,9 +33,8 @@ class Attribute:
 def retention_value(mode: str, until: str, current: Mapping[str, Any]) -> dict[str, str]:
     """Return the value of a retention that follows `current`; "" and "" for none.
 
-    Its `floor` is the latest date up to which compliance was promised. Of two retentions that
-    were set at the same time on two nodes the one with the later floor counts, so that no
-    promise is ever shortened.
+    Its `floor` is the latest date of any compliance retention so far. Of two concurrent retentions
+    the one with the later floor wins, so a compliance period never gets shorter.
     """
     floor = max(str(current.get("floor", "")), until if mode == COMPLIANCE else "")
     value = {"mode": mode, "until": until, "floor": floor}
@@ -43,7 +42,7 @@ def retention_value(mode: str, until: str, current: Mapping[str, Any]) -> dict[s
 
 
 def supersedes(incoming: Attribute, current: Attribute) -> bool:
-    """Return whether `incoming` counts instead of `current`; a total order of the two."""
+    """Return whether `incoming` wins against `current`; the order is total."""
     return _rank(incoming) > _rank(current)
 
 
@@ -53,7 +52,7 @@ def _rank(attribute: Attribute) -> tuple[str, tuple[int, int, int]]:
 
 
 def applied(headers: ObjectHeaders, attributes: Iterable[Attribute]) -> ObjectHeaders:
-    """Return what is known of a version once these attributes were set."""
+    """Return the headers of a version with these attributes set."""
     for attribute in attributes:
         value = attribute.value
         if attribute.name == TAGGING:

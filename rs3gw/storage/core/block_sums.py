@@ -1,7 +1,6 @@
-"""Checksums of the blocks of a body, so that a part of it can be checked without the rest.
+"""Checksums of the blocks of a body, so that a range can be checked without the rest.
 
-A body is named by the hash of all its bytes. Who reads some of them compares blocks instead. Large
-bodies have larger blocks, because all sums of a file have to fit beside it.
+Large bodies have larger blocks, because all checksums must fit into one extended attribute.
 """
 
 import struct
@@ -26,7 +25,6 @@ class BlockSums:
     sums: tuple[int, ...]
 
     def pack(self) -> bytes:
-        """Return the sums as they are kept."""
         return b"".join(map(_NUMBER.pack, (self.block_bytes, *self.sums)))
 
     def blocks(self, start: int, length: int) -> range:
@@ -35,7 +33,7 @@ class BlockSums:
 
 
 def unpack(data: bytes, size_bytes: int) -> BlockSums | None:
-    """Return the sums that were kept of a body of this size, None for what cannot be them."""
+    """Read what `BlockSums.pack` wrote; None if it does not fit a body of this size."""
     if len(data) <= _NUMBER.size or len(data) % _NUMBER.size:
         return None
     block_bytes, *sums = (number for (number,) in _NUMBER.iter_unpack(data))
@@ -49,7 +47,7 @@ def crc(data: bytes | memoryview, former: int = 0) -> int:
 
 
 class Summing:
-    """The sums of a body while it arrives."""
+    """Computes the block checksums while a body arrives."""
 
     def __init__(self) -> None:
         self._block_bytes = BLOCK_BYTES_MIN
@@ -57,7 +55,6 @@ class Summing:
         self._open = self._open_bytes = 0
 
     def update(self, chunk: bytes | bytearray | memoryview) -> None:
-        """Add bytes."""
         for piece in self._pieces(memoryview(chunk)):
             self._open = crc(piece, self._open)
             self._open_bytes += len(piece)
@@ -75,12 +72,11 @@ class Summing:
             view = view[room:]
 
     def _double(self) -> None:
-        """Make each two blocks one."""
+        """Double the block size by combining each pair of blocks."""
         halves = zip(self._sums[::2], self._sums[1::2], strict=True)
         self._sums = [combine("crc64nvme", a, b, self._block_bytes) for a, b in halves]
         self._block_bytes *= 2
 
     def result(self) -> BlockSums:
-        """Return the sums of all bytes so far."""
         last = (self._open,) if self._open_bytes else ()
         return BlockSums(self._block_bytes, (*self._sums, *last))

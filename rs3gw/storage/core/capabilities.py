@@ -1,8 +1,4 @@
-"""What an S3 endpoint of any make can do, as far as this node has found out.
-
-Endpoints speak the same protocol and differ in what they take. The defaults are those of Amazon S3,
-so an endpoint that nobody has tried yet is spoken to as such.
-"""
+"""Which features an S3 endpoint supports; the defaults are those of Amazon S3."""
 
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
@@ -13,7 +9,7 @@ METADATA_BYTES = 2048
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Capabilities:
-    """What an endpoint takes and keeps.
+    """The features of an endpoint, as far as this node has tried them.
 
     Attributes:
         tags: Tags of objects.
@@ -38,12 +34,11 @@ class Capabilities:
     opaque_tag_buckets: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
-        """Return what `from_json` reads."""
         return asdict(self)
 
     @classmethod
     def from_json(cls, value: Mapping[str, Any]) -> "Capabilities":
-        """Return what `to_json` wrote; what another release has found out besides is left out."""
+        """Read what `to_json` wrote, and ignore fields of other releases."""
         known = {name: value[name] for name in cls.__dataclass_fields__ if name in value}
         return cls(**{**known, "opaque_tag_buckets": tuple(known.get("opaque_tag_buckets", ()))})
 

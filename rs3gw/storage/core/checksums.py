@@ -1,4 +1,4 @@
-"""The checksums and entity tags of S3, of bytes as they pass by, and of a whole from its parts.
+"""Computes S3's checksums and entity tags, and combines those of parts.
 
 A CRC is linear: appending n zero bytes to a text applies a fixed linear map to its CRC. That map,
 a matrix over GF(2), is made by squaring the map of one bit; it is kept, because all parts of an
@@ -134,24 +134,12 @@ def _zeros(algorithm: str, size_bytes: int) -> Matrix:
 
 
 def combine(algorithm: str, first: int, second: int, second_bytes: int) -> int:
-    """Return the CRC of two texts, one after the other.
-
-    Args:
-        algorithm: One of `ALGORITHMS`.
-        first: CRC of the first text.
-        second: CRC of the second text.
-        second_bytes: Length of the second text.
-    """
+    """Return the CRC of two joined texts, from their CRCs and the length of the second."""
     return _apply(_zeros(algorithm, second_bytes), first) ^ second
 
 
 def combine_all(algorithm: str, parts: Iterable[tuple[str, int]]) -> str:
-    """Return the CRC of a whole in base64.
-
-    Args:
-        algorithm: One of `ALGORITHMS`.
-        parts: CRC in base64 and length in bytes of each part, in order.
-    """
+    """Return the CRC of an object, from the CRC and size of each part; all CRCs in base64."""
     width = _POLYNOMIALS[algorithm][1]
     total = 0
     for text, size_bytes in parts:

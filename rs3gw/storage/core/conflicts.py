@@ -1,4 +1,4 @@
-"""Conflicts as values: their identity, and entries that outlive the index."""
+"""The id of a conflict, and its entries as JSON."""
 
 import hashlib
 import json
@@ -29,9 +29,9 @@ _PLAIN = (
 
 
 def identity_of(key: str, stamps: Iterable[Stamp]) -> str:
-    """Return the name of a conflict, which is the same on every node.
+    """Return the id of a conflict, which is the same on every node.
 
-    A dot names one write, in one bucket, for ever; the lives of a bucket may turn out to be one.
+    It leaves out the bucket: dots are unique, and two incarnations of a bucket may be merged.
     """
     dots = sorted((stamp.actor, stamp.seq) for stamp in stamps)
     text = json.dumps([key, dots], separators=(",", ":"))
@@ -53,7 +53,6 @@ def entry_to_json(entry: Entry) -> dict[str, Any]:
 
 
 def entry_from_json(value: Mapping[str, Any], bucket_id: int, last_modified: datetime) -> Entry:
-    """Return the entry that `entry_to_json` wrote."""
     headers = {**value["headers"], "content_type": value["content_type"]}
     return Entry(
         **{name: value[name] for name in _PLAIN if name in value},

@@ -1,4 +1,4 @@
-"""What is known about one object version, as plain values."""
+"""Index entries and their headers, as plain values."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -31,7 +31,7 @@ FACT_FIELDS = ("acl", "lock", "encryption", "source", "imported")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ObjectHeaders:
-    """What is known of a version beside its bytes.
+    """The metadata of a version.
 
     Attributes:
         storage_class: A label; all classes are kept alike.
@@ -62,7 +62,7 @@ class ObjectHeaders:
     tags: Mapping[str, str] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
-        """Return what differs from its default; metadata and tags apart."""
+        """Return the fields that differ from their defaults, without metadata and tags."""
         found = {}
         for name, value, default in zip(_FIELDS, _values_of(self), _DEFAULTS, strict=True):
             if value != default:
@@ -73,7 +73,7 @@ class ObjectHeaders:
     def from_json(
         cls, headers: Mapping[str, Any], metadata: Mapping[str, str], tags: Mapping[str, str]
     ) -> "ObjectHeaders":
-        """Return what `to_json` wrote; names that are not ours are left out."""
+        """Read what `to_json` wrote, and ignore unknown fields."""
         known: dict[str, Any] = {n: str(text) for n, text in headers.items() if n in TEXT_FIELDS}
         known |= {name: dict(headers[name]) for name in FACT_FIELDS if name in headers}
         return cls(**known, metadata=dict(metadata), tags=dict(tags))
@@ -118,7 +118,7 @@ class PartInfo:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Settlement:
-    """That a write ended a conflict.
+    """The conflict that a write has settled.
 
     Attributes:
         writes: The concurrent values that it replaced; () before it is stored.
@@ -129,7 +129,6 @@ class Settlement:
     by: str = ""
 
     def to_json(self) -> dict[str, Any]:
-        """Return a JSON object; `from_json` reads it."""
         writes = [[stamp.actor, stamp.seq, stamp.hlc] for stamp in self.writes]
         return {"writes": writes} | ({"by": self.by} if self.by else {})
 
@@ -159,7 +158,7 @@ class Entry:
         version_id: `null` while the bucket is not versioned.
         is_tombstone: A version that was deleted.
         is_delete_marker: A version that says that the key is deleted.
-        is_latest: The one that readers see who name no version; known only once it is stored.
+        is_latest: Whether a request without a version id gets it; known once it is stored.
         actor: Writer id; with `seq` the dot that names this version everywhere. A local write
             gets both, its times and its context when it is stored.
         hlc: Hybrid logical timestamp of the write.
@@ -201,11 +200,11 @@ class Entry:
         return tuple((sha256, self.stored_size(size)) for sha256, size in self.contents())
 
     def contents(self) -> tuple[tuple[str, int], ...]:
-        """Return (sha256, size in bytes of what it holds) of each body, in order."""
+        """Return SHA-256 and plaintext size of each body, in order."""
         if self.parts:
             return tuple((part.sha256, part.size_bytes) for part in self.parts)
         return ((self.sha256, self.size_bytes),) if self.sha256 else ()
 
     def stored_size(self, size_bytes: int) -> int:
-        """Return how many bytes a body of this object takes that holds so many."""
+        """Return the stored size of a body with this plaintext size."""
         return sealed_size(size_bytes) if self.headers.encryption else size_bytes

@@ -1,11 +1,9 @@
-"""Whether a copy that another region sent is here, as the rules of that region last decided.
+"""Whether the rules of another region want their copy here, or have removed it.
 
-A rule may stop being about an object that it has sent, and be about it again later. Taking the copy
-away is no delete: the version lives on where it was written, and may come back as the same version.
-So each version carries a number that grows with each decision, and of two states of one version the
-one with the greater number counts, whichever arrives first. What no rule ever took away has `HERE`.
-
-A decision of one moment that names both leaves the copy where it is.
+A rule may stop matching an object that it has copied, and match it again later. Removing the copy
+is not a delete: the same version may come back. So each version has a number that grows with each
+decision, and the greater number wins. A copy that was never removed has `HERE`. Of two decisions at
+the same time, the one that keeps the copy wins.
 """
 
 HERE = 1
@@ -22,7 +20,7 @@ def placed(decided_hlc: int, *, is_here: bool) -> int:
 
 
 def is_away(placing: int) -> bool:
-    """Return whether the copy was taken away."""
+    """Return whether a rule has removed the copy."""
     return placing % 2 == 0
 
 

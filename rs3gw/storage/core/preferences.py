@@ -24,14 +24,12 @@ _METADATA = re.compile(r"(greatest|least) metadata ([A-Za-z0-9_.-]{1,128})")
 
 
 class BadRule(Rs3gwError):
-    """The text is no rule of this language."""
-
     code = "InvalidRequest"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Candidate:
-    """What is known of one of several concurrent values; never its bytes.
+    """The facts about a concurrent value that rules and resolvers can use.
 
     Attributes:
         order: Place among all writes, later ones greater; no two are equal.
@@ -101,7 +99,7 @@ def _preference(part: str) -> Rank:
         return _in_order(choices, _is_region if word == "region" else _is_type)
     match = _METADATA.fullmatch(part)
     if match is None:
-        raise BadRule(f"{part[:80]!r} is no preference. There are: {WORDS}.")
+        raise BadRule(f"{part[:80]!r} is no preference. Use {WORDS}.")
     return _by_metadata(match[2].lower(), is_greatest=match[1] == "greatest")
 
 

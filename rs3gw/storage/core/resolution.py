@@ -1,7 +1,7 @@
-"""Which of concurrent values readers see, by the strategy of their bucket.
+"""Chooses the winner among concurrent values, by the strategy of their bucket.
 
-The winner is a function of the set of values: not of the order in which they came, not of the node
-that decides, and never of one pair after the other, which can go round in circles.
+The winner depends only on the set of values, not on their order or on the node. Comparing them in
+pairs would not do: that relation can have cycles.
 """
 
 import json
@@ -25,8 +25,6 @@ class ConflictResolution(StrEnum):
 
 
 class BadStrategy(Rs3gwError):
-    """The text or the combination is no strategy."""
-
     code = "InvalidRequest"
 
 
@@ -113,7 +111,7 @@ Find = Callable[[str, str], Resolver]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
-    """What a strategy says of concurrent values.
+    """The result of a strategy.
 
     Attributes:
         winner: The one that readers see.
@@ -184,10 +182,9 @@ class Labels:
 
 
 def merge_labels(values: Iterable[Labels]) -> tuple[dict[str, str], dict[str, str]]:
-    """Return the metadata and the tags that concurrent values have together.
+    """Return the merged metadata and tags of concurrent values.
 
-    Of each name the latest write counts. Who sets the tags of an object anew has seen all of them,
-    so that replaces what was older.
+    For each name the latest write wins. Tags that were set afterwards replace all older tags.
     """
     ordered = sorted(values, key=lambda value: value.order)
     metadata: dict[str, str] = {}

@@ -1,7 +1,7 @@
-"""What a function must show before it may decide about conflicts.
+"""Tests a custom resolver before the node uses it.
 
-All nodes must choose the same winner, whatever came first and whatever each has forgotten since.
-No test proves that; these find the usual ways to get it wrong.
+All nodes must choose the same winner, in any order and without any of the losers. These tests
+cannot prove that, but they find the usual mistakes.
 """
 
 import random

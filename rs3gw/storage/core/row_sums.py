@@ -1,13 +1,11 @@
-"""Sums by which a row of the index knows itself: a byte that rots in it must not be believed.
+"""Checksums of index rows, because neither database notices a corrupted byte in a value.
 
-Neither SQLite nor PostgreSQL notices a byte that changes inside a value. So each row holds two
-numbers, made of CRC-32s over its values. One covers what listings tell, beside copies of the two
-values that are changed by themselves: `listed_sum` is the bucket's id, the CRC, and whether readers
-see the row. The other has a CRC over what writers of the key look at, and one over the rest. So
-each of them is checked from what its reader has selected anyway.
+Each row has two numbers made of CRC-32s. `listed_sum` holds the bucket id, a CRC of the columns
+that listings read, and `is_latest`. `entry_sum` holds a CRC of the columns that writers read, and
+one of all others. So each reader can check the columns that it selects anyway.
 
-The sums are made of texts, so JSON has one form: that in which PostgreSQL gives it back. A row that
-has it in another one, as a restored backup may, is looked at a second time by its values.
+The CRCs cover JSON as PostgreSQL formats it. A row with another format, as from a backup, is
+reformatted and checked again.
 """
 
 import json
@@ -57,17 +55,13 @@ def _number(text: str) -> int | float:
 
 
 def of_row(row: Sequence[Any]) -> tuple[int, int]:
-    """Return `listed_sum` and `entry_sum` of a row.
-
-    Args:
-        row: Its values in the order of `rs3gw.storage.rows.ENTRY_COLUMNS`; more may follow.
-    """
+    """Return `listed_sum` and `entry_sum` for the values of `rs3gw.storage.rows.ENTRY_COLUMNS`."""
     # fmt: off
     (_, bucket_id, key, version_id, actor, seq, hlc, context, state, etag, sha256, size_bytes,
      content_type, headers, metadata, tags, checksums, checksum_type, parts, origin_node,
      is_latest, origin_region, settles, placing) = row[:24]
     # fmt: on
-    # Every read does this: the two other functions that make a part of it are written out.
+    # Every read runs this, so it repeats `suspects` and `of_history` instead of calling them.
     listed = f"{key}\0{state}\0{etag}\0{size_bytes}\0{hlc}\0{headers}\0{checksums}\0{checksum_type}"
     history = f"{key}\0{version_id}\0{actor}\0{seq}\0{hlc}\0{context}\0{state}\0{placing}"
     rest = (
@@ -81,7 +75,7 @@ def of_row(row: Sequence[Any]) -> tuple[int, int]:
 
 
 def suspects(bucket_id: int, lines: Iterable[Sequence[Any]]) -> list[str]:
-    """Return the keys of those lines of a listing that do not have their sum.
+    """Return the keys of the rows of a listing that do not match their checksum.
 
     Args:
         bucket_id: The bucket that is listed.
@@ -92,7 +86,7 @@ def suspects(bucket_id: int, lines: Iterable[Sequence[Any]]) -> list[str]:
     # A page has a thousand of them, so nothing of our own is called here.
     for key, etag, size_bytes, hlc, headers, checksums, checksum_type, listed_sum in lines:
         text = f"{key}\0live\0{etag}\0{size_bytes}\0{hlc}\0{headers}\0{checksums}\0{checksum_type}"
-        # Bytes that are no text any more have come as surrogates.
+        # Invalid UTF-8 arrives as surrogates.
         own = frame + crc32(text.encode("utf-8", "surrogateescape")) * 2
         if own != listed_sum and listed_sum is not None:
             found.append(key)
@@ -100,7 +94,7 @@ def suspects(bucket_id: int, lines: Iterable[Sequence[Any]]) -> list[str]:
 
 
 def of_history(key: str, values: Sequence[Any]) -> int:
-    """Return 31 bits of the CRC over what a writer of a key looks at.
+    """Return 31 bits of the CRC of the columns that writers read.
 
     Args:
         key: The key.
@@ -112,26 +106,19 @@ def of_history(key: str, values: Sequence[Any]) -> int:
 
 
 def is_sound(row: Sequence[Any]) -> bool:
-    """Return whether a row is what was written; one without sums is taken for it.
-
-    Args:
-        row: As for `of_row`, with both sums behind it.
-    """
+    """Return whether a row of `ENTRY_COLUMNS` matches its checksums, or has none."""
     sums = (row[24], row[25])
     if None in sums:
         return True
     try:
         return of_row(row) == sums or of_row(in_form(row)) == sums
     except (TypeError, ValueError):
-        # A number or text that is none any more, or bytes that came as surrogates.
+        # A value has the wrong type, or is not UTF-8.
         return False
 
 
 def in_form(row: Sequence[Any]) -> list[Any]:
-    """Return a row with its JSON in the form that the sums are made of.
-
-    Values that are no JSON any more stay as they are.
-    """
+    """Return a row with its JSON formatted for the checksums; invalid JSON stays as it is."""
     found = list(row)
     for place in JSON_PLACES:
         try:
@@ -142,6 +129,6 @@ def in_form(row: Sequence[Any]) -> list[Any]:
 
 
 def has_wrong_mark(row: Sequence[Any]) -> bool:
-    """Return whether all that is wrong with a row is whether readers see it."""
+    """Return whether `is_latest` is the only damaged column of a row."""
     other = [*row[:20], not row[20], *row[21:]]
     return None not in (row[24], row[25]) and not is_sound(row) and is_sound(other)

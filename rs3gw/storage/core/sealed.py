@@ -21,7 +21,7 @@ _STORED_FRAME_BYTES = FRAME_BYTES + TAG_BYTES
 
 
 class SealedBodyBroken(Exception):
-    """A stored body is not what was sealed, or was sealed with another key."""
+    """A body is damaged, or was encrypted with another key."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,13 +52,7 @@ def sealed_size(size_bytes: int) -> int:
 
 
 def frame_span(start: int, length: int, size_bytes: int) -> FrameSpan:
-    """Return where a range of the plaintext is stored.
-
-    Args:
-        start: First byte, below the size.
-        length: At least 1.
-        size_bytes: Of the whole plaintext.
-    """
+    """Return where a non-empty range of a plaintext of `size_bytes` is stored."""
     assert start >= 0 and 0 < length <= size_bytes - start
     first, last = start // FRAME_BYTES, (start + length - 1) // FRAME_BYTES
     offset = HEAD_BYTES + first * _STORED_FRAME_BYTES
@@ -112,17 +106,10 @@ def salt_of(head: bytes) -> bytes:
 def open_frames(
     stored: Iterable[bytes], key: bytes, salt: bytes, *, first_frame: int, size_bytes: int
 ) -> Iterator[bytes]:
-    """Yield the plaintext of consecutive frames.
-
-    Args:
-        stored: Their bytes, in any sizes.
-        key: 32 bytes.
-        salt: From the body's head.
-        first_frame: Number of the first of them.
-        size_bytes: Size of the whole plaintext.
+    """Decrypt consecutive frames; `size_bytes` is the size of the whole plaintext.
 
     Raises:
-        SealedBodyBroken: A frame is not what was sealed.
+        SealedBodyBroken: A frame is damaged.
     """
     cipher = AESGCM(key)
     last = frame_count(size_bytes) - 1
@@ -141,11 +128,7 @@ def open_frames(
 
 
 def open_stream(stored: Iterable[bytes], key: bytes) -> Iterator[bytes]:
-    """Yield all that was sealed, where its size is not known before.
-
-    Args:
-        stored: Head and frames, in any sizes.
-        key: 32 bytes.
+    """Decrypt a whole body of unknown size.
 
     Raises:
         SealedBodyBroken: It is not what was sealed, or sealed with another key, or cut off.
@@ -170,15 +153,7 @@ def open_stream(stored: Iterable[bytes], key: bytes) -> Iterator[bytes]:
 def open_range(
     stored: Iterable[bytes], key: bytes, salt: bytes, *, start: int, length: int, size_bytes: int
 ) -> Iterator[bytes]:
-    """Yield a range of the plaintext.
-
-    Args:
-        stored: The bytes that `frame_span` names, in any sizes.
-        key: 32 bytes.
-        salt: From the body's head.
-        start: First byte, below the size.
-        length: At least 1.
-        size_bytes: Size of the whole plaintext.
+    """Decrypt a range from the bytes that `frame_span` names for the same arguments.
 
     Raises:
         SealedBodyBroken: A frame is not what was sealed, or is missing at the end.

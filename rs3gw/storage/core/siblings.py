@@ -86,12 +86,12 @@ class JoinResult:
 
 @dataclass(frozen=True, slots=True)
 class Newer:
-    """What stands above a change at a node that took it in, and that the change had not seen.
+    """A concurrent value that a node shows instead of a change that it has received.
 
     Attributes:
         hlc: Its time; a change that shall come after it needs a later one.
         context: All that the node has seen of the key.
-        seen: What the value that stands there had seen, itself included.
+        seen: The history of that value, including itself.
     """
 
     hlc: int
@@ -129,7 +129,7 @@ def join(current: Sequence[Sibling], incoming: Sibling) -> JoinResult:
 
 
 def _decided(sibling: Sibling) -> tuple[int, bool]:
-    """Return which of two states of one write counts: the greater one."""
+    """Return the rank of a state of a write; the greater one wins."""
     return sibling.placing, sibling.is_marker
 
 
@@ -143,9 +143,9 @@ def last_write(siblings: Iterable[Sibling]) -> Sibling:
 
 
 def rivals(siblings: Sequence[Sibling]) -> tuple[Sibling, ...]:
-    """Return the values that the writers of the others had not seen, in a fixed order.
+    """Return the values that no other value has seen, in a fixed order.
 
-    What follows the newest value's history needs no look: it had seen nearly all of a long list.
+    The newest value has usually seen all others, so that is checked first.
     """
     if len(siblings) < 2:
         return tuple(siblings)
@@ -161,10 +161,9 @@ def rivals(siblings: Sequence[Sibling]) -> tuple[Sibling, ...]:
 
 
 def in_conflict(siblings: Sequence[Sibling]) -> tuple[Sibling, ...]:
-    """Return the concurrent values of a key, in a fixed order; () when there is no conflict.
+    """Return the concurrent values of a key, in a fixed order; () if there is no conflict.
 
-    That a version was deleted for good competes with nothing, nor does a copy that was taken away,
-    and deletes alone are no conflict.
+    Deleted versions and removed copies do not compete, and deletes alone are no conflict.
     """
     if len(siblings) < 2:
         return ()
@@ -192,9 +191,9 @@ def winner(siblings: Iterable[Sibling], pick: Pick = last_write) -> Sibling | No
 
 
 def _present(siblings: Iterable[Sibling]) -> list[Sibling]:
-    """Return the values that compete: copies that were taken away only where there is nothing else.
+    """Return the values without removed copies, unless there are no others.
 
-    So nothing that was written beside a copy goes with it.
+    So removing a copy never hides a concurrent write.
     """
     values = list(siblings)
     if len(values) < 2:
@@ -224,7 +223,7 @@ def newer_than(
 ) -> Newer | None:
     """Return what readers see of a key instead of a change that is in its set.
 
-    None when they see the change, or something that was written by who had seen it.
+    None if they see the change, or a write that follows it.
 
     Args:
         siblings: All values of the key, the change among them unless it was replaced.
@@ -247,7 +246,7 @@ def is_followed(siblings: Iterable[Sibling], dots: Collection[Dot]) -> bool:
 
     Args:
         siblings: All values of its key.
-        dots: Of each stamp that the value has had.
+        dots: All dots under which the value was stored.
     """
     others = [s for s in siblings if (s.stamp.actor, s.stamp.seq) not in dots]
     return any(other.context.covers(*dot) for other in others for dot in dots)

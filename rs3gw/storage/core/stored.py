@@ -1,4 +1,4 @@
-"""Whether an S3 endpoint has stored what was sent to it, as far as it tells."""
+"""Compares what an S3 endpoint reports about an object with what was uploaded."""
 
 import re
 from dataclasses import dataclass
@@ -9,12 +9,12 @@ _TAG = re.compile(r"[0-9a-f]{32}(-[1-9][0-9]{0,4})?")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Content:
-    """The bytes of an object as somebody describes them.
+    """Size and hashes of an object.
 
     Attributes:
         etag: Entity tag without quotes; "" when it says nothing about the bytes.
-        size_bytes: How many there are; None when nobody says.
-        sha256: Of the bytes; "" when nobody says.
+        size_bytes: None if unknown.
+        sha256: "" if unknown.
     """
 
     etag: str = ""
@@ -36,7 +36,7 @@ def parse_content(text: str) -> Content | None:
 
 
 def difference(sent: Content, shown: Content) -> str:
-    """Return how an endpoint shows other bytes than were sent; "" when nothing tells of any."""
+    """Return how the stored object differs from the uploaded one; "" if no difference shows."""
     if None not in (sent.size_bytes, shown.size_bytes) and sent.size_bytes != shown.size_bytes:
         return f"it has {shown.size_bytes} bytes instead of {sent.size_bytes}"
     if sent.sha256 and shown.sha256:
@@ -47,12 +47,12 @@ def difference(sent: Content, shown: Content) -> str:
 
 
 def is_proved(sent: Content, shown: Content) -> bool:
-    """Return whether a hash tells that an endpoint has the bytes that were sent."""
+    """Return whether a hash proves that the endpoint has the uploaded bytes."""
     has_sha256 = bool(sent.sha256) and sent.sha256 == shown.sha256
     return has_sha256 or (_are_comparable(sent.etag, shown.etag) and sent.etag == shown.etag)
 
 
 def _are_comparable(one: str, other: str) -> bool:
-    """Return whether two entity tags are made in the same way, of as many parts."""
+    """Return whether two entity tags are MD5 hashes of the same number of parts."""
     first, second = _TAG.fullmatch(one), _TAG.fullmatch(other)
     return first is not None and second is not None and first[1] == second[1]

@@ -1,4 +1,4 @@
-"""Rows about S3 endpoints of any make that this node speaks to."""
+"""The capabilities of S3 endpoints."""
 
 from django.db import models
 
@@ -19,5 +19,4 @@ class EndpointCapabilities(models.Model):
         return self.endpoint
 
     def capabilities(self) -> Capabilities:
-        """Return what was found out."""
         return Capabilities.from_json(self.found)

@@ -19,8 +19,6 @@ from rs3gw.storage.fields import KeyField
 
 
 class BucketState(models.TextChoices):
-    """Where a bucket is in its life."""
-
     LIVE = "live", "Live"
     DELETED = "deleted", "Deleted"
     DELETE_CONFLICT = "delete_conflict", "Deleted elsewhere while in use here"
@@ -37,14 +35,12 @@ class BucketQuerySet(models.QuerySet["Bucket"]):
 
 
 class Bucket(HasQuota, models.Model):
-    """One life of a bucket name; a name that is deleted and created again gets a new row.
+    """One incarnation, or life, of a bucket name; creating the name again makes a new row.
 
-    `incarnation` names that life on every node. `alias_of` points to the life that carries on
-    when two nodes created the same name at the same time. `settings_revision` grows with each
-    change of the bucket's settings on this node, so that what was read of them can be kept.
-    `quota` is what it may hold, "" without a limit; see `rs3gw.storage.core.quotas`.
-    `resolution` is the bucket's strategy for concurrent writes, "" for the last write, and
-    `resolution_in_force` the one by which all of them were decided here.
+    `incarnation` identifies it on every node. If two nodes create the same name at once, `alias_of`
+    points to the one that stays. `settings_revision` grows with each change of a setting. `quota`
+    is "" without a limit; see `rs3gw.storage.core.quotas`. `resolution` is the conflict strategy,
+    "" for last write wins, and `resolution_in_force` the one that was applied to all conflicts.
     """
 
     name = KeyField(max_length=63)
@@ -130,11 +126,10 @@ class ObjectState(models.TextChoices):
 class ObjectVersion(models.Model):
     """The index entry of one object version: everything but its bytes.
 
-    `headers` holds what S3 calls metadata of the system: the writer's headers, the owner, the
-    access control list and the locks. `settles` names the conflict that the write ended, if any.
-    `placing` says of a copy whether the rules of its region took it away. By `listed_sum` and
-    `entry_sum` a row knows itself, see `rs3gw.storage.core.row_sums`; whoever changes a row by hand
-    has to change them too, or set them to NULL.
+    `headers` holds S3's system metadata, the owner, the access control list and the locks.
+    `settles` names the conflict that the write ended. `placing` says whether a rule has removed
+    this copy. `listed_sum` and `entry_sum` are checksums of the row, see
+    `rs3gw.storage.core.row_sums`: if you change a row by hand, set them to NULL.
     """
 
     bucket = models.ForeignKey(Bucket, on_delete=models.CASCADE, db_index=False)
@@ -234,7 +229,7 @@ class InlineBody(models.Model):
 
 
 class PartReference(models.Model):
-    """That a multipart version needs a body: what keeps the body from being collected."""
+    """Keeps the collector from deleting the body of a part of a version."""
 
     version = models.ForeignKey(ObjectVersion, on_delete=models.CASCADE)
     sha256 = models.CharField(max_length=64, db_index=True)
@@ -244,10 +239,7 @@ class PartReference(models.Model):
 
 
 class KeptBody(models.Model):
-    """That a body is needed by something that is not in the index.
-
-    `holder` names what needs it, such as an object that waits for a decision.
-    """
+    """Keeps a body for a `holder` outside the index, such as an object in quarantine."""
 
     sha256 = models.CharField(max_length=64, db_index=True)
     holder = models.CharField(max_length=64, db_index=True)
@@ -265,11 +257,11 @@ class ConflictState(models.TextChoices):
 
 
 class ConflictRecord(models.Model):
-    """That writes of one key were made without knowing of each other.
+    """Concurrent writes of one key.
 
-    While the conflict stands, its values are beside each other in the index, and the strategy of
-    the bucket says which one readers see. It is settled by a write that had seen all of them.
-    `identity` is made of the key and the writes, so it is the same on every node.
+    While the conflict is standing, the index holds all its values, and the bucket's strategy
+    chooses the one that readers see. A write that has seen them all settles it. `identity` is the
+    same on every node.
 
     Attributes:
         rule: The bucket's strategy by which the winner was chosen, as text.

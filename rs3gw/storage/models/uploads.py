@@ -1,4 +1,4 @@
-"""Rows of uploads in parts."""
+"""Rows of multipart uploads."""
 
 from django.db import models
 
@@ -7,10 +7,7 @@ from rs3gw.storage.models.objects import Bucket
 
 
 class MultipartUpload(models.Model):
-    """An upload in parts that has begun and is neither complete nor aborted.
-
-    The node that began it has a row, and so has every other node that was sent a part of it.
-    """
+    """An unfinished upload; the node that started it and each node with a part have a row."""
 
     upload_id = models.CharField(max_length=128, unique=True)
     bucket = models.ForeignKey(Bucket, on_delete=models.CASCADE)
@@ -31,17 +28,15 @@ class MultipartUpload(models.Model):
 
 
 class UploadOutcome(models.TextChoices):
-    """How an upload ended."""
-
     COMPLETED = "completed", "Completed"
     ABORTED = "aborted", "Aborted"
 
 
 class EndedUpload(models.Model):
-    """That an upload is over, kept for a day.
+    """The outcome of an upload, kept for a day.
 
-    A client that repeats its CompleteMultipartUpload hears the same again, and a part that is
-    late finds no upload, whichever node they come to.
+    On any node, a repeated CompleteMultipartUpload gets the same answer, and a late part is
+    refused.
 
     Attributes:
         is_confirmed: Whether the object reached as many nodes as the write mode asks for.

@@ -1,4 +1,4 @@
-"""`manage.py move_bodies`: bring all bodies to where the settings say that they lie."""
+"""`rs3gw move_bodies`: move all bodies to the store that the settings name."""
 
 from typing import Any
 
@@ -20,11 +20,9 @@ class Command(ReportCommand):
     help = "Move bodies to where RS3GW_BODY_STORE says, from files to S3 or back."
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Declare the options."""
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Move until nothing is left in the other place."""
         if settings.RS3GW_BODY_ENDPOINT is None:
             raise CommandError("RS3GW_BODY_STORE_URL is not set: there is only one place.")
         bodies = size_bytes = 0
