@@ -9,12 +9,12 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 
 class CommitHook(BuildHookInterface):  # type: ignore[type-arg]
-    """Adds the file that `rs3gw.common.commit` reads."""
+    """Adds the file that `rs3gw.common.build_info` reads."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Write the file, and name it among those that are packed."""
         sys.path.insert(0, self.root)
-        from rs3gw.common.commit import FILE_NAME, commit
+        from rs3gw.common.build_info import FILE_NAME, commit
 
         self._folder = tempfile.TemporaryDirectory()
         file = Path(self._folder.name) / FILE_NAME

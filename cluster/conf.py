@@ -18,7 +18,7 @@ from cluster.core.node import (
 )
 from cluster.core.shared_settings import to_label
 from rs3gw.common import grant, identity, secretbox
-from rs3gw.common.commit import commit
+from rs3gw.common.build_info import commit
 from rs3gw.common.signing import body_sha256
 
 CLUSTER_NAMESPACE = uuid.UUID("6f1c2f6e-5a0b-4a3e-9d1e-7f0f6f7f2b61")

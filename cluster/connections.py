@@ -18,7 +18,7 @@ from cluster import certificates
 from cluster.certificates import TlsMode
 from cluster.core import certificate_names
 from rs3gw.common import clock
-from rs3gw.common.targets import LOOPBACK, refusal_of
+from rs3gw.common.allowed_addresses import LOOPBACK, refusal_of
 
 logger = logging.getLogger(__name__)
 IDLE_CONNECTIONS_MAX = 8

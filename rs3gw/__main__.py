@@ -5,8 +5,8 @@ import os
 import signal
 import sys
 
-from rs3gw.common import machine_node
-from rs3gw.common.commit import commit, release
+from rs3gw.common import systemd_node
+from rs3gw.common.build_info import commit, release
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.remote.operations import SHARED, is_remote
 
@@ -27,7 +27,7 @@ def main() -> None:
 
         print(release(VERSION, commit()))  # noqa: T201
         return
-    machine_node.adopt(sys.argv[1] if len(sys.argv) > 1 else "help")
+    systemd_node.adopt(sys.argv[1] if len(sys.argv) > 1 else "help")
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
     # Imports make no garbage, yet collections took a third of a start. See `ServerConfig.ready`.
     gc.disable()

@@ -11,7 +11,7 @@ from datetime import timedelta
 from pathlib import Path
 from urllib.parse import quote
 
-from rs3gw.common import env_file, own_key
+from rs3gw.common import env_file, generated_key
 from rs3gw.common.body_endpoint import body_endpoint
 from rs3gw.common.broker_url import broker_url
 from rs3gw.common.cores import PROCESSES_MAX, default_web_processes
@@ -346,9 +346,9 @@ _SECRETLESS |= {"devcluster", "demo", "cluster_ca", "systemd", "help", "version"
 SECRET_KEY = envsecret("RS3GW_SECRET_KEY", bytes_min=32)
 RS3GW_HAS_OWN_KEY = False
 if not SECRET_KEY and not is_set("RS3GW_DATABASE_URL"):
-    SECRET_KEY = own_key.read(RS3GW_DATA_DIR)
+    SECRET_KEY = generated_key.read(RS3GW_DATA_DIR)
     if not SECRET_KEY and _command in {"serve", "init_node", "join"}:
-        SECRET_KEY = own_key.make(RS3GW_DATA_DIR)
+        SECRET_KEY = generated_key.make(RS3GW_DATA_DIR)
     RS3GW_HAS_OWN_KEY = bool(SECRET_KEY)
 RS3GW_SECRET_KEY_FALLBACKS = envsecret("RS3GW_SECRET_KEY_FALLBACKS", bytes_min=32)
 SECRET_KEY_FALLBACKS = list(filter(None, RS3GW_SECRET_KEY_FALLBACKS.splitlines()))

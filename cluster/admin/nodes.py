@@ -18,7 +18,7 @@ from cluster.services import foreign_seeds, reachability, secret_rotation
 from cluster.services.errors import ClusterConflict
 from cluster.services.member_table import label
 from rs3gw.common.admin import ReadOnlyModelAdmin, badge
-from rs3gw.common.commit import release
+from rs3gw.common.build_info import release
 from rs3gw.common.units import parse_count
 
 HISTORY_ROWS = 20

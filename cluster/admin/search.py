@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from django.urls import reverse
 
 from cluster import selectors
-from rs3gw.common.finding import Hit, finder
+from rs3gw.common.search import Hit, finder
 
 
 @finder("Nodes", icon="node", right="cluster.view_node", rank=30)

@@ -75,7 +75,7 @@ def encode_dots(dots: Sequence[tuple[int, int]]) -> bytes:
 
 def _encode_rows(found: Sequence[rows.Row]) -> bytes:
     """Return rows as a batch without the damaged ones; the next page begins behind all of them."""
-    batch = batch_of(rows.sound_entries(found))
+    batch = batch_of(rows.intact_entries(found))
     through = {0: int(found[-1][0])} if found else {}
     return encode_batch(replace(batch, through=through), compression="zstd")
 

@@ -19,7 +19,7 @@ from rs3gw.common import clock, identity, keyring
 from rs3gw.storage import blobs, commit, file_sums, rows, s3_bodies
 from rs3gw.storage.core import sealed
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.errors import BodyBroken, BodyLost, BodyMissing, BodySealed, BodyStoreAway
+from rs3gw.storage.errors import BodyBroken, BodyLost, BodyMissing, BodySealed, BodyStoreDown
 
 logger = logging.getLogger(__name__)
 BLOB_PATH = "/_cluster/blob/"
@@ -111,7 +111,7 @@ def open_body(
 
     Raises:
         BodyMissing: No reachable node has the bytes.
-        BodyStoreAway: They are at this node's S3 endpoint, which does not answer.
+        BodyStoreDown: They are at this node's S3 endpoint, which does not answer.
         BodySealed: The writer's own key is missing.
         BodyBroken: The encrypted bytes are damaged.
         SealError: This node's keyring cannot decrypt the object's key.
@@ -210,7 +210,7 @@ def _read_from_afar(sha256: str, size_bytes: int, start: int, length: int) -> It
     """Yield a range from this node's S3 endpoint, if it has one, and the rest from members.
 
     Raises:
-        BodyStoreAway: The endpoint does not answer, and no reachable member has the body.
+        BodyStoreDown: The endpoint does not answer, and no reachable member has the body.
         BodyMissing: No reachable member has it.
     """
     sent, away = 0, None
@@ -221,7 +221,7 @@ def _read_from_afar(sha256: str, size_bytes: int, start: int, length: int) -> It
         for chunk in chunks:
             sent += len(chunk)
             yield chunk
-    except BodyStoreAway as error:
+    except BodyStoreDown as error:
         away = error
     if sent == length:
         return

@@ -6,7 +6,7 @@ from uuid import UUID
 
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
-from replication.log import bucket_state, registers
+from replication.log import bucket_state, engine, registers
 from replication.log.core.consistency import (
     DEFAULT,
     BadConsistency,
@@ -15,7 +15,6 @@ from replication.log.core.consistency import (
     is_degraded,
     parse,
 )
-from replication.log.engine import default_mode
 from replication.models import Register
 from rs3gw.common import clock
 from rs3gw.storage import selectors
@@ -48,8 +47,17 @@ def write_mode(bucket: Bucket) -> ReplicationMode:
     """Return who must confirm a write to a bucket now."""
     wanted = of(bucket)
     if wanted.degrade_after_seconds:
-        return effective_write(wanted, default_mode(), silences_seconds())
-    return wanted.write or default_mode()
+        return effective_write(wanted, engine.default_mode(), silences_seconds())
+    return wanted.write or engine.default_mode()
+
+
+def preflight(bucket: Bucket) -> None:
+    """Refuse a write that the bucket's write mode cannot complete now, before its body is read.
+
+    Raises:
+        WriteRefused: Too few members can be reached.
+    """
+    engine.preflight(write_mode(bucket))
 
 
 def is_confirmed(bucket: Bucket) -> bool:

@@ -49,7 +49,7 @@ CLAIMS_MAX = 100_000
 
 def entries_of(bucket: Bucket, key: str) -> list[Entry]:
     """Return all versions of a key on this node, deletes too, the newest first."""
-    return rows.sound_entries(rows.fetch_all(_OF_KEY, (bucket.pk, key, VERSIONS_MAX)))
+    return rows.intact_entries(rows.fetch_all(_OF_KEY, (bucket.pk, key, VERSIONS_MAX)))
 
 
 def state_of(bucket: Bucket, key: str) -> Batch:

@@ -7,7 +7,7 @@ from django.conf import settings
 from cluster.errors import PeerUnreachable
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused
-from rs3gw.common.targets import refusal_of
+from rs3gw.common.allowed_addresses import refusal_of
 
 
 def allowed(host: str, port: int, *, called: str) -> list[str]:

@@ -101,14 +101,14 @@ def look_at(dots: Sequence[tuple[int, int]]) -> None:
     """Repair the damaged rows among these dots, which a comparison did not find here."""
     for actor, seq in dots:
         found = ObjectVersion.objects.filter(actor=actor, seq=seq).values_list("pk", flat=True)
-        rows.sound_entries(rows.read_rows(list(found)))
+        rows.intact_entries(rows.read_rows(list(found)))
     mend_noted()
 
 
 def _mend(row_id: int) -> bool:
     """Repair a row; return whether it is sound now, or gone."""
     row = next(iter(rows.read_rows([row_id])), None)
-    if row is None or row_sums.is_sound(row):
+    if row is None or row_sums.is_intact(row):
         _close([row_id])
         return True
     if row_sums.has_wrong_mark(row):
@@ -141,7 +141,7 @@ def _lock_key(bucket_id: int, key: str) -> None:
 def _damaged_beside(row: rows.Row) -> list[rows.Row]:
     """Return a damaged row and the others of its key: none can be replaced while one is left."""
     beside = rows.fetch_all(_KEY_ROWS, (row[1], row[2])) if is_text(row[2]) else []
-    return [row, *(r for r in beside if r[0] != row[0] and not row_sums.is_sound(r))]
+    return [row, *(r for r in beside if r[0] != row[0] and not row_sums.is_intact(r))]
 
 
 def is_text(value: object) -> bool:

@@ -16,7 +16,7 @@ from prometheus_client import Counter
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, NodeInfo
-from replication.log import backfill, consistency, engine, polling, quorum_reads
+from replication.log import backfill, consistency, polling, quorum_reads
 from replication.log.core.consistency import ReadMode
 from replication.log.core.envelope import MalformedBatch, decode_batch
 from replication.log.errors import ReadRefused
@@ -138,17 +138,6 @@ def _ask(peers: list[NodeInfo], method: str, path: str, body: bytes) -> list[byt
 def _count(what: str, *, is_found: bool) -> bool:
     _asked.labels(what, "found" if is_found else "missing").inc()
     return is_found
-
-
-def preflight(bucket: Bucket | None = None) -> None:
-    """Refuse a write that its mode cannot complete now, before its body is read.
-
-    Without a bucket, the cluster's default mode counts.
-
-    Raises:
-        WriteRefused: Too few members can be reached.
-    """
-    engine.preflight(None if bucket is None else consistency.write_mode(bucket))
 
 
 def prepare_read(bucket: Bucket, key: str, *, is_behind: bool = False) -> None:

@@ -117,7 +117,7 @@ def _page(after: int, *, deletes: bool) -> list[Entry]:
     tombstone = ObjectState.TOMBSTONE
     found = found.filter(state=tombstone) if deletes else found.exclude(state=tombstone)
     ids = list(found.values_list("pk", flat=True)[:PAGE_ROWS])
-    return rows.sound_entries(rows.read_rows(ids))
+    return rows.intact_entries(rows.read_rows(ids))
 
 
 def _ask_all(scene: _Scene, page: Sequence[Entry]) -> list[Known]:

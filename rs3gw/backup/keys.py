@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
 from rs3gw.backup.core.records import BackupBroken, BackupError
 from rs3gw.common.secretbox import derive_key
-from rs3gw.common.typed_text import MARK, text_of
+from rs3gw.common.text_files import MARK, text_of
 from rs3gw.storage.core import sealed
 
 MAGIC = b"rs3gw backup 1 "

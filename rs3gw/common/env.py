@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Concatenate, ParamSpec, TypeVar
 
 from rs3gw.common.errors import SettingError
-from rs3gw.common.typed_text import MARK, text_of
+from rs3gw.common.text_files import MARK, text_of
 from rs3gw.common.units import parse_size
 
 TRUE_WORDS = frozenset({"1", "true", "yes", "on"})

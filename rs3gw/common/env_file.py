@@ -11,7 +11,7 @@ from collections.abc import Mapping, MutableMapping
 from pathlib import Path
 
 from rs3gw.common.errors import SettingError
-from rs3gw.common.typed_text import text_of
+from rs3gw.common.text_files import text_of
 
 VARIABLE = "RS3GW_ENV_FILE"
 _LINE = re.compile(r"(?:export\s+)?([A-Za-z_]\w*)\s*=(.*)", re.ASCII)

@@ -10,7 +10,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError
 
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.typed_text import text_of
+from rs3gw.common.text_files import text_of
 
 AUTHOR = "command line"
 SECRET_BYTES_MAX = 4096

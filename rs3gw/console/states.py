@@ -11,7 +11,7 @@ from replication.log import selectors as replication
 from replication.log.core.link_reports import ReportedLink, Way
 from replication.log.link_reports import LinkReport
 from replication.regions import pauses
-from rs3gw.common.commit import release
+from rs3gw.common.build_info import release
 from rs3gw.console.core.facts import LinkFacts, NodeFacts
 
 NODE_TONES = {

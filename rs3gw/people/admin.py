@@ -17,7 +17,7 @@ from django.urls import reverse
 from django.utils.safestring import SafeString
 
 from rs3gw.common.admin import ReadOnlyModelAdmin, ServiceModelAdmin, badge
-from rs3gw.common.finding import HITS_MAX, Hit, finder
+from rs3gw.common.search import HITS_MAX, Hit, finder
 from rs3gw.people import services
 from rs3gw.people.core.roles import MEANINGS, Role
 from rs3gw.people.models import ApiToken

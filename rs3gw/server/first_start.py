@@ -20,7 +20,7 @@ from rs3gw.s3.accounts import users as accounts_users
 from rs3gw.s3.models import AccessKey
 from rs3gw.server import entry, resealing, tables
 from rs3gw.storage import clock_shards, s3_bodies
-from rs3gw.storage.errors import BodyStoreAway, BodyStoreRefused
+from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 
 logger = logging.getLogger(__name__)
 KEYS_SHOWN_MAX = 5
@@ -211,7 +211,7 @@ def _check_body_endpoint() -> None:
         s3_bodies.endpoint()
     except BodyStoreRefused as error:
         raise SettingError("RS3GW_BODY_STORE_URL", f"s3://{place.bucket}", error.reason) from None
-    except BodyStoreAway:
+    except BodyStoreDown:
         logger.warning("large objects can be neither read nor written until the endpoint answers")
 
 

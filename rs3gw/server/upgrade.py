@@ -22,7 +22,7 @@ from cluster.models import Node
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.insight.outage import simulate
 from rs3gw.common import clock
-from rs3gw.common.commit import commit, release
+from rs3gw.common.build_info import commit, release
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.server import tables

@@ -27,7 +27,7 @@ from rs3gw.storage import file_sums, rows, s3_bodies
 from rs3gw.storage.core import sealed
 from rs3gw.storage.core.block_sums import Summing
 from rs3gw.storage.core.checksums import Digests
-from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyStoreAway, EntityTooLarge, StorageFull
+from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyStoreDown, EntityTooLarge, StorageFull
 
 EMPTY_SHA256 = hashlib.sha256(b"").hexdigest()
 READ_BYTES = 1024 * 1024
@@ -60,13 +60,13 @@ class StagedBody:
 
         Raises:
             StorageFull: The disk is full or fails. The body is thrown away.
-            BodyStoreAway: It belongs to an S3 endpoint that has not confirmed it; it is discarded.
+            BodyStoreDown: It belongs to an S3 endpoint that has not confirmed it; it is discarded.
         """
         if self.temporary is None:
             return
         try:
             install_file(self.temporary, self.sha256_hex)
-        except BodyStoreAway:
+        except BodyStoreDown:
             self.discard()
             raise
         except OSError as error:
@@ -184,7 +184,7 @@ def install_file(temporary: Path, sha256: str) -> None:
     """Move a synced file to where the body with this hash belongs.
 
     Raises:
-        BodyStoreAway: It belongs to an S3 endpoint that has not confirmed it; the file stays.
+        BodyStoreDown: It belongs to an S3 endpoint that has not confirmed it; the file stays.
     """
     if settings.RS3GW_BODY_STORE == "s3" and s3_bodies.take(sha256, temporary):
         temporary.unlink()
@@ -299,7 +299,7 @@ class HeldBody:
         """Return `length` bytes from `start`.
 
         Raises:
-            BodyStoreAway: The endpoint does not answer.
+            BodyStoreDown: The endpoint does not answer.
             OSError: The file turns out to be damaged.
         """
         if self.file is not None:
@@ -317,7 +317,7 @@ def open_held(sha256: str) -> HeldBody | None:
     """Open a body, or return None when this node has none of that name.
 
     Raises:
-        BodyStoreAway: The endpoint does not answer.
+        BodyStoreDown: The endpoint does not answer.
     """
     file = open_file(sha256)
     if file is not None:
@@ -350,7 +350,7 @@ def receive_rest(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
         BodyMismatch: Less than `start` is here, or the bytes are not those of the hash; in that
             case nothing of it is kept.
         StorageFull: The disk is full or fails.
-        BodyStoreAway: It belongs to an S3 endpoint that does not take it; what has come is kept.
+        BodyStoreDown: It belongs to an S3 endpoint that does not take it; what has come is kept.
     """
     path = _path(sha256)
     try:

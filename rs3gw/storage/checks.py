@@ -6,7 +6,7 @@ from typing import Any
 from django.conf import settings
 from django.core.checks import CheckMessage, Error, Warning, register
 
-from rs3gw.storage.errors import BodyStoreAway
+from rs3gw.storage.errors import BodyStoreDown
 
 
 @register("storage")
@@ -21,7 +21,7 @@ def check_body_endpoint(app_configs: Any, **_: Any) -> list[CheckMessage]:
     try:
         next(endpoint.names(), None)
         keeps_versions = endpoint.keeps_versions()
-    except BodyStoreAway as error:
+    except BodyStoreDown as error:
         return [
             Error(
                 f"The bucket {place.bucket} of RS3GW_BODY_STORE_URL cannot be used: {error.reason}",

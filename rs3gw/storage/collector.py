@@ -18,7 +18,7 @@ from django.conf import settings
 
 from rs3gw.common import clock, database
 from rs3gw.storage import blobs, rows, s3_bodies
-from rs3gw.storage.errors import BodyStoreAway
+from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import InlineBody
 
 BATCH_ROWS = 500
@@ -111,7 +111,7 @@ def _collect(*, now: float, grace_seconds: float) -> int:
             path.unlink(missing_ok=True)
     deleted += _collect_inline(now=now, grace_seconds=grace_seconds)
     # If the endpoint is down, that is logged, and the next sweep tries again.
-    with suppress(BodyStoreAway):
+    with suppress(BodyStoreDown):
         deleted += s3_bodies.sweep(
             now=now, grace_seconds=grace_seconds, is_needed=_is_needed_at_endpoint
         )

@@ -85,7 +85,7 @@ class StorageFull(StorageError):
         return cls(f"{problem}: {error.strerror}.{advice if error.errno == errno.ENOSPC else ''}")
 
 
-class BodyStoreAway(StorageError):
+class BodyStoreDown(StorageError):
     """The S3 endpoint with this node's bodies does not answer, or fails.
 
     Attributes:
@@ -101,11 +101,11 @@ class BodyStoreAway(StorageError):
         self.reason = reason
 
 
-class BodyStoreRefused(BodyStoreAway):
+class BodyStoreRefused(BodyStoreDown):
     """This node may not use the S3 endpoint, or the configured prefix."""
 
 
-class BodyDiffers(BodyStoreAway):
+class BodyDiffers(BodyStoreDown):
     """The S3 endpoint stored other bytes than it was sent."""
 
 

@@ -12,7 +12,7 @@ from django.conf import settings
 
 from rs3gw.common import clock
 from rs3gw.storage import blobs, body_upkeep, collector, commit, rows, s3_bodies
-from rs3gw.storage.errors import BodyStoreAway
+from rs3gw.storage.errors import BodyStoreDown
 
 logger = logging.getLogger(__name__)
 
@@ -23,7 +23,7 @@ def move_all() -> Iterator[int]:
     It starts at a random hash, so that many short runs cover all bodies.
 
     Raises:
-        BodyStoreAway: The endpoint does not answer.
+        BodyStoreDown: The endpoint does not answer.
     """
     if settings.RS3GW_BODY_ENDPOINT is None:
         return
@@ -41,7 +41,7 @@ def move_all() -> Iterator[int]:
 def move_some(seconds_max: float) -> None:
     """Move bodies for a while; when the endpoint does not answer, a later run goes on."""
     ends_at = clock.monotonic() + seconds_max
-    with suppress(BodyStoreAway):
+    with suppress(BodyStoreDown):
         for _ in move_all():
             if clock.monotonic() > ends_at:
                 return
@@ -59,7 +59,7 @@ def _send(sha256: str) -> int:
         path.unlink()
     except FileNotFoundError:
         return 0
-    except BodyStoreAway:
+    except BodyStoreDown:
         reading = body_upkeep.read_file(sha256)
         if reading is not None and reading.problem:
             # The file is damaged; the scrub repairs it.

@@ -21,7 +21,7 @@ _COMPLETE = (
 )
 
 
-def look_through(after: int) -> tuple[int, list[int]]:
+def check_next_rows(after: int) -> tuple[int, list[int]]:
     """Check the next rows after the id `after`, and add checksums to rows without them.
 
     Returns:
@@ -31,7 +31,7 @@ def look_through(after: int) -> tuple[int, list[int]]:
     lacking = [int(row[0]) for row in found if None in row[24:]]
     if lacking and clock.now() >= damaged_rows.sums_begin_at():
         commit.run(lambda: _complete(lacking))
-    damaged = [int(row[0]) for row in found if not row_sums.is_sound(row)]
+    damaged = [int(row[0]) for row in found if not row_sums.is_intact(row)]
     return (int(found[-1][0]) if found else 0), damaged
 
 

@@ -191,7 +191,7 @@ def read_entries(row_ids: Sequence[int]) -> list[Entry]:
     return list(map(to_entry, read_rows(row_ids)))
 
 
-def sound_entries(found: Iterable[Row]) -> list[Entry]:
+def intact_entries(found: Iterable[Row]) -> list[Entry]:
     """Convert rows of `ENTRY_COLUMNS`; note and skip damaged ones, so that scans go on."""
     entries = []
     for row in found:
@@ -280,7 +280,7 @@ def moved(source_id: int, target_id: int) -> dict[str, Any]:
 def change_labels(row_id: int, headers: ObjectHeaders) -> None:
     """Give a version other headers and tags."""
     [row] = read_rows([row_id])
-    if not row_sums.is_sound(row):
+    if not row_sums.is_intact(row):
         _raise_damaged(row_id)
     labels = row_sums.dump(headers.to_json()), row_sums.dump(dict(headers.tags))
     changed = row_sums.in_form([*row[:13], labels[0], row[14], labels[1], *row[16:]])
@@ -318,7 +318,7 @@ def is_whole(sha256: str, data: bytes) -> bool:
 
 def to_entry(row: Sequence[Any]) -> Entry:
     """Check and convert a row of `ENTRY_COLUMNS`."""
-    if not row_sums.is_sound(row):
+    if not row_sums.is_intact(row):
         _raise_damaged(row[0])
     return Entry(
         row_id=row[0],

@@ -38,7 +38,7 @@ def endpoint() -> "S3Endpoint | None":
     """Return the S3 endpoint for bodies; None if there is none.
 
     Raises:
-        BodyStoreAway: It does not answer, and has not since this process began.
+        BodyStoreDown: It does not answer, and has not since this process began.
         BodyStoreRefused: It refuses this node, or another node has its bodies there.
     """
     place = settings.RS3GW_BODY_ENDPOINT
@@ -74,7 +74,7 @@ def take(sha256: str, file: Path) -> bool:
     """Store a file at the endpoint; return False when it must stay a file of this node.
 
     Raises:
-        BodyStoreAway: The endpoint has not confirmed it.
+        BodyStoreDown: The endpoint has not confirmed it.
     """
     store = endpoint()
     if store is None or _deleting(sha256).exists():

@@ -27,8 +27,8 @@ from rs3gw.common.body_endpoint import BodyEndpoint
 from rs3gw.storage import capabilities
 from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.checksums import multipart_etag
-from rs3gw.storage.core.stored import Content, difference, is_proved
-from rs3gw.storage.errors import BodyDiffers, BodyStoreAway, BodyStoreRefused
+from rs3gw.storage.core.upload_check import Content, difference, is_proved
+from rs3gw.storage.errors import BodyDiffers, BodyStoreDown, BodyStoreRefused
 
 logger = logging.getLogger(__name__)
 CONNECT_SECONDS = 3.0
@@ -65,7 +65,7 @@ class Found:
 class S3Endpoint:
     """The bodies of one node in a bucket.
 
-    Every method raises `BodyStoreAway` when the endpoint does not answer, or refuses.
+    Every method raises `BodyStoreDown` when the endpoint does not answer, or refuses.
     """
 
     def __init__(self, place: BodyEndpoint, node_id: str) -> None:
@@ -171,7 +171,7 @@ class S3Endpoint:
 
         Raises:
             BodyDiffers: Other bytes are there.
-            BodyStoreAway: Nothing is there.
+            BodyStoreDown: Nothing is there.
         """
         shown = self._shown(answer)
         if shown.sha256 and difference(sent, shown):
@@ -282,7 +282,7 @@ class S3Endpoint:
                         chunk = stream.read(min(READ_BYTES, length))
                     if not chunk:
                         raise self._failure("a body ended early")
-                except BodyStoreAway:
+                except BodyStoreDown:
                     resumes += 1
                     if resumes > RESUMES_MAX:
                         raise
@@ -371,13 +371,13 @@ class S3Endpoint:
         except (BotoCoreError, HTTPClientError, OSError) as error:
             raise self._failure(str(error)) from None
 
-    def _failure(self, reason: str, *, is_refused: bool = False) -> BodyStoreAway:
+    def _failure(self, reason: str, *, is_refused: bool = False) -> BodyStoreDown:
         """Return the error for clients; operators read the reason in the log."""
         now = clock.monotonic()
         if now - self._told_at > TELL_SECONDS:
             self._told_at = now
             logger.warning("bodies at %s cannot be used: %s", self, reason)
-        return BodyStoreRefused(reason) if is_refused else BodyStoreAway(reason)
+        return BodyStoreRefused(reason) if is_refused else BodyStoreDown(reason)
 
 
 def _client(place: BodyEndpoint) -> Any:

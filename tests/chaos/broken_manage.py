@@ -47,13 +47,12 @@ def prefers_its_own():
 def acknowledges_alone():
     """A quorum write is answered as soon as it is on its own node."""
     from replication.log import engine
-    from replication.repair import reads
 
     def complete(event, *, shard, **_):
         engine.doorbell.ring(shard)
 
     engine.complete = complete
-    engine.preflight = reads.preflight = lambda *_: None
+    engine.preflight = lambda *_: None
 
 
 FAULTS = {

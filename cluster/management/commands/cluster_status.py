@@ -8,7 +8,7 @@ from cluster import selectors
 from cluster.core import shared_settings
 from cluster.core.node import NodeInfo
 from rs3gw.common import clock
-from rs3gw.common.commit import release
+from rs3gw.common.build_info import release
 from rs3gw.common.report import ReportCommand, add_json
 from rs3gw.common.units import format_duration
 

@@ -12,7 +12,7 @@ from cluster.errors import PeerError
 from replication.core.jobs import Order
 from replication.jobs import steering
 from replication.jobs.turns import Turn
-from replication.log import bucket_writes, links
+from replication.log import bucket_writes, consistency, links
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import (
     ControlError,
@@ -229,7 +229,7 @@ class _Walk:
                 return False
             some = keys[start : start + KEYS_AT_ONCE]
             before = self._job.cursor_key
-            reads.preflight(self._bucket)
+            consistency.preflight(self._bucket)
             if not self._bring_all(self._looked_up(some)):
                 return False
             self._job.done_objects += len(some)

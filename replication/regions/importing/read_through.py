@@ -12,13 +12,12 @@ from typing import TYPE_CHECKING
 from django.conf import settings
 
 from cluster.errors import PeerError
-from replication.log import links
+from replication.log import consistency, links
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import EventRefused, KeyClaimed
 from replication.models import OPEN_STATES, CopyJob, CopyKind, ReplicationRegion
 from replication.regions.core.imports import WHOLE_BYTES_MAX, Found, Options, problem_of
 from replication.regions.importing.storing import Overtaken, Transfer, bring, dressed
-from replication.repair import reads
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import rows, selectors
@@ -93,7 +92,7 @@ def seek(bucket: Bucket, key: str, *, is_stored: bool) -> Entry | None:
             return None
         if not is_stored:
             return _away(bucket, found)
-        reads.preflight(bucket)
+        consistency.preflight(bucket)
         with suppress(Overtaken):
             bring(source, bucket, found.listed, Transfer())
     return selectors.find_version(bucket, key)

@@ -176,7 +176,7 @@ def leaving(wanted: Rule, *, seconds_max: float | None = None) -> Leaving:
 def _objects(bucket_id: int) -> Iterator[Entry]:
     last = ""
     while page := rows.fetch_all(_PAGE, (bucket_id, last, PAGE_ROWS)):
-        yield from rows.sound_entries(page)
+        yield from rows.intact_entries(page)
         last = page[-1][2]
 
 

@@ -20,7 +20,7 @@ from rs3gw.common import clock
 from rs3gw.storage import capabilities
 from rs3gw.storage.core.capabilities import METADATA_BYTES, Capabilities
 from rs3gw.storage.core.checksums import multipart_etag
-from rs3gw.storage.core.stored import Content, difference
+from rs3gw.storage.core.upload_check import Content, difference
 
 CANARY_KEY = "rs3gw-connection-test"
 CANARY = b"canary"

@@ -22,7 +22,7 @@ from replication.regions.core.s3_endpoint import (
 )
 from replication.regions.s3_endpoints.errors import is_absent
 from rs3gw.storage.core.capabilities import METADATA_BYTES
-from rs3gw.storage.core.stored import Content, parse_content
+from rs3gw.storage.core.upload_check import Content, parse_content
 
 # The largest size of the notes, with their names.
 NOTES_BYTES_MAX = 400

@@ -30,8 +30,8 @@ from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused
 from replication.regions import addresses
 from replication.regions.s3_endpoints.errors import is_absent, translated
+from rs3gw.common.allowed_addresses import refusal_of
 from rs3gw.common.database import wait_for_sync
-from rs3gw.common.targets import refusal_of
 
 BLOCK_BYTES = 1024 * 1024
 # More than a listing of a thousand keys of a kilobyte with every byte escaped.

@@ -39,7 +39,7 @@ from replication.regions.s3_endpoints.uploads import Look, There
 from rs3gw.common import hlc
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
-from rs3gw.storage.core.stored import Content
+from rs3gw.storage.core.upload_check import Content
 from rs3gw.storage.models import Bucket
 
 LISTED_MAX = 1000

@@ -47,7 +47,7 @@ from rs3gw.common import clock, hlc
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import key_context
-from rs3gw.storage.core.stored import difference
+from rs3gw.storage.core.upload_check import difference
 from rs3gw.storage.models import Bucket, ClockShard
 
 # If a claim is older than this, another node may have claimed the key.

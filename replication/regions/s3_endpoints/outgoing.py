@@ -20,7 +20,7 @@ from replication.regions.core.s3_endpoint import Identity, Piece, pieces_of, pla
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
-from rs3gw.storage.core.stored import Content
+from rs3gw.storage.core.upload_check import Content
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)

@@ -31,7 +31,7 @@ from replication.regions.s3_endpoints.outgoing import Outgoing
 from replication.regions.s3_endpoints.reader import RangeReader, md5_of, sha256_of
 from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.checksums import multipart_etag
-from rs3gw.storage.core.stored import Content, difference, is_proved
+from rs3gw.storage.core.upload_check import Content, difference, is_proved
 
 # Smaller bodies are read into memory once, for the signature and for sending.
 WHOLE_BYTES_MAX = 2**20

@@ -177,6 +177,6 @@ def _bodies_of_parts() -> Iterator[tuple[str, int]]:
         )
         if not ids:
             return
-        for entry in rows.sound_entries(rows.read_rows(ids)):
+        for entry in rows.intact_entries(rows.read_rows(ids)):
             yield from entry.bodies()
         after = ids[-1]

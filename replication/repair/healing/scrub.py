@@ -22,7 +22,7 @@ from replication.repair.healing import peers, transfers
 from rs3gw.common import clock
 from rs3gw.storage import body_upkeep, collector, commit, row_sums, rows
 from rs3gw.storage.body_upkeep import Reading
-from rs3gw.storage.errors import BodyStoreAway
+from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import InlineBody, ObjectVersion
 
 logger = logging.getLogger(__name__)
@@ -92,7 +92,7 @@ def _read_index(turn: Turn[HealingJob], tranquility: float) -> bool:
     """Compare the rows of the index with their sums; return whether all were read."""
     while turn.goes_on():
         began_at = clock.monotonic()
-        last, damaged = row_sums.look_through(int(turn.job.cursor.removeprefix(ENTRIES) or 0))
+        last, damaged = row_sums.check_next_rows(int(turn.job.cursor.removeprefix(ENTRIES) or 0))
         if not last:
             turn.job.cursor = f"{SUMS}0:0"
             return True
@@ -194,7 +194,7 @@ def named_size(sha256: str) -> int | None:
     versions = ObjectVersion.objects.filter(sha256=sha256).values_list("pk", flat=True)
     parts = ObjectVersion.objects.filter(partreference__sha256=sha256).values_list("pk", flat=True)
     for pk in (versions.first(), parts.first()):
-        for entry in rows.sound_entries(rows.read_rows([pk] if pk is not None else [])):
+        for entry in rows.intact_entries(rows.read_rows([pk] if pk is not None else [])):
             return dict(entry.bodies()).get(sha256)
     return None
 
@@ -211,7 +211,7 @@ def check_suspects(turn_ends_at: float) -> int:
             break
         try:
             found += _check(item)
-        except BodyStoreAway:
+        except BodyStoreDown:
             break
     return found
 

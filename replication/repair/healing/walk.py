@@ -82,7 +82,7 @@ def lost_text() -> str:
 
 def next_page(job: HealingJob) -> list[Entry]:
     before = int(job.cursor or _END)
-    return rows.sound_entries(rows.fetch_all(_PAGE, (before, PAGE_ROWS)))
+    return rows.intact_entries(rows.fetch_all(_PAGE, (before, PAGE_ROWS)))
 
 
 def page_done(turn: Turn[HealingJob], page: Sequence[Entry]) -> None:

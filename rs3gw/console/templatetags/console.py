@@ -12,7 +12,7 @@ from django.utils.safestring import SafeString
 from rs3gw.common import clock
 from rs3gw.common.admin import badge, trace_url
 from rs3gw.common.units import format_bytes, format_duration, format_rate
-from rs3gw.common.visible import shown
+from rs3gw.common.visible_text import shown
 from rs3gw.console.core.acts import Act
 
 register = template.Library()

@@ -19,9 +19,8 @@ from django.conf import settings
 
 from cluster import conf as cluster_conf
 from cluster import selectors as cluster_selectors
-from replication.log import multipart_uploads, object_writes
+from replication.log import consistency, multipart_uploads, object_writes
 from replication.log.errors import WriteRefused
-from replication.repair import reads
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.core import object_lock
@@ -164,7 +163,7 @@ class Walk:
 
     def _carry_out(self, bucket: Bucket, entry: Entry, act: Act) -> None:
         is_current = act.kind == ActKind.EXPIRE_CURRENT
-        reads.preflight(bucket)
+        consistency.preflight(bucket)
         try:
             object_writes.delete_object(
                 bucket=bucket,

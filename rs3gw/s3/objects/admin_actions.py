@@ -6,9 +6,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 from urllib.parse import quote
 
-from replication.log import object_writes
+from replication.log import consistency, object_writes
 from replication.log.errors import WriteIndeterminate
-from replication.repair import reads
 from rs3gw.common import clock, trail
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import names, object_lock, xml
@@ -54,7 +53,7 @@ def store_object(
         lock=default_lock(bucket),
         encryption=sealing.description,
     )
-    reads.preflight(bucket)
+    consistency.preflight(bucket)
     body = blobs.stage(chunks, key=sealing.data_key)
     with _written_down(bucket, key, None, {"size_bytes": body.size_bytes}):
         return object_writes.put_object(
@@ -113,7 +112,7 @@ def remove_object(
         if version_id is not None and current is not None:
             object_lock.check_delete(current.headers.lock, now, bypasses=False)
 
-    reads.preflight(bucket)
+    consistency.preflight(bucket)
     with _written_down(bucket, key, {"version_id": version_id or "the newest"}, None):
         return object_writes.delete_object(
             bucket=bucket, key=key, version_id=version_id, condition=check
@@ -125,7 +124,7 @@ def restore_version(*, bucket: Bucket, key: str, version_id: str) -> Entry:
     entry = get_version(bucket, key, version_id)
     if entry.is_delete_marker:
         raise S3Error("MethodNotAllowed", "A delete marker cannot be restored.")
-    reads.preflight(bucket)
+    consistency.preflight(bucket)
     headers = replace(entry.headers, lock=default_lock(bucket))
     with _written_down(bucket, key, None, {"brought_back": version_id}):
         return object_writes.copy_object(bucket=bucket, key=key, source=entry, headers=headers)
@@ -135,7 +134,7 @@ def set_tags(
     *, bucket: Bucket, key: str, version_id: str | None, tags: Mapping[str, str]
 ) -> dict[str, str]:
     checked = xml.check_new_tags(tags.items(), tags_max=OBJECT_TAGS_MAX)
-    reads.preflight(bucket)
+    consistency.preflight(bucket)
     before = {"tags": dict(get_version(bucket, key, version_id).headers.tags)}
     with _written_down(bucket, key, before, {"tags": checked}):
         object_writes.set_attribute(

@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from django.conf import settings
 from django.http import HttpResponse
 
-from replication.log import object_writes
-from replication.repair import reads
+from replication.log import consistency, object_writes
 from rs3gw.s3 import authorization, encryption, quotas
 from rs3gw.s3.body import receive
 from rs3gw.s3.core.errors import S3Error
@@ -43,7 +42,7 @@ def extract(request: S3Request) -> HttpResponse:
         raise S3Error("NotImplemented", f"{IGNORE_ERRORS} is not supported: leave it out.")
     bucket = request.bucket
     headers = {name: text for name, text in request.headers.items() if name not in _OF_ARCHIVE}
-    reads.preflight(bucket)
+    consistency.preflight(bucket)
     # Encrypted on the disk, because the bucket may demand that for the files.
     key = secrets.token_bytes(sealed.KEY_BYTES)
     archive = receive(request, key=key)

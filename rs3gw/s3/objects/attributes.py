@@ -5,8 +5,7 @@ from typing import Any
 
 from django.http import HttpResponse
 
-from replication.log import object_writes
-from replication.repair import reads
+from replication.log import consistency, object_writes
 from rs3gw.common import clock
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts import cache
@@ -32,7 +31,7 @@ def change(
     version_id = request.version_id
     # Raises the right error for a missing version.
     request.get_entry()
-    reads.preflight(bucket)
+    consistency.preflight(bucket)
     entry = object_writes.set_attribute(
         bucket=bucket, key=request.target.key, version_id=version_id, name=name, value=value
     )

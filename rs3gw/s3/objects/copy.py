@@ -5,8 +5,7 @@ from urllib.parse import unquote_to_bytes
 
 from django.http import HttpResponse
 
-from replication.log import bodies, object_writes
-from replication.repair import reads
+from replication.log import bodies, consistency, object_writes
 from rs3gw.s3 import authorization, encryption, quotas
 from rs3gw.s3.core import names, xml
 from rs3gw.s3.core.conditions import check_read
@@ -134,7 +133,7 @@ def copy_object(request: S3Request) -> HttpResponse:
     if source.bucket_id == bucket.pk and source.key == request.target.key:
         _check_self_copy(request, source, headers)
     quotas.check(bucket, request.target.key, source.size_bytes)
-    reads.preflight(bucket)
+    consistency.preflight(bucket)
     entry = _store_copy(request, source, headers, sealing)
     tag = f'"{entry.etag}"'
     checksums = [xml.tag(f"Checksum{name.upper()}", v) for name, v in entry.checksums.items()]

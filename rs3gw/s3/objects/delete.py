@@ -61,7 +61,7 @@ def delete_object(request: S3Request) -> HttpResponse:
     conditions = DeleteConditions(*map(request.headers.get, DELETE_CONDITIONS))
     is_conditional = conditions != UNCONDITIONAL
     check = partial(_check, request, version_id, conditions)
-    reads.preflight(bucket)
+    consistency.preflight(bucket)
     reads.prepare_delete(bucket, key)
     deleted = object_writes.delete_object(
         bucket=bucket,
@@ -91,7 +91,7 @@ def delete_objects(request: S3Request) -> HttpResponse:
             "SlowDown", "This node is busy with other deletes. Nothing was deleted. Retry."
         )
     try:
-        reads.preflight(request.bucket)
+        consistency.preflight(request.bucket)
         deletes = _delete_all(request, items)
     finally:
         _turns.release()

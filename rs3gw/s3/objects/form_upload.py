@@ -11,8 +11,7 @@ from django.conf import settings
 from django.http import HttpResponse
 from django.utils.encoding import iri_to_uri
 
-from replication.log import object_writes
-from replication.repair import reads
+from replication.log import consistency, object_writes
 from rs3gw.common import clock
 from rs3gw.s3 import authentication, authorization, encryption, quotas
 from rs3gw.s3.body import receive_file
@@ -82,7 +81,7 @@ def post_object(request: S3Request) -> HttpResponse:
     sealing = encryption.begin(write.headers, bucket)
     headers = new_headers(write, sealing)
     quotas.check_request(request, write.target.key)
-    reads.preflight(bucket)
+    consistency.preflight(bucket)
     body = receive_file(write, _limited(form.file, policy), key=sealing.data_key)
     entry = object_writes.put_object(
         bucket=bucket, key=write.target.key, body=body, headers=headers

@@ -9,10 +9,9 @@ from replication.core.jobs import Order
 from replication.jobs import steering
 from replication.jobs.registers import publish_progress
 from replication.jobs.turns import Kind, Turn
-from replication.log import object_writes
+from replication.log import consistency, object_writes
 from replication.log.errors import ControlError, WriteIndeterminate
 from replication.models import CopyJob, CopyKind
-from replication.repair import reads
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.core import object_lock
@@ -89,7 +88,7 @@ def delete_unchanged(bucket: Bucket, entry: Entry, version_id: str | None = None
         if version_id is not None:
             object_lock.check_delete(found.headers.lock, clock.utcnow(), bypasses=False)
 
-    reads.preflight(bucket)
+    consistency.preflight(bucket)
     # It is deleted here, and the other nodes will hear of it.
     with suppress(WriteIndeterminate):
         object_writes.delete_object(

@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from replication.jobs.turns import Turn
-from replication.log import bodies, object_writes
+from replication.log import bodies, consistency, object_writes
 from replication.log.errors import ControlError
 from replication.models import CopyJob, CopyKind
 from replication.repair import reads
@@ -73,7 +73,7 @@ def move_object(
 ) -> None:
     """Copy an object to a free key, and delete it when the copy is confirmed."""
     names.check_key(key)
-    reads.preflight(target)
+    consistency.preflight(target)
     reads.prepare_read(target, key)
     if target.pk != bucket.pk:
         quotas.check(target, key, entry.size_bytes)

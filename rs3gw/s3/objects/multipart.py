@@ -6,8 +6,7 @@ from typing import Any
 
 from django.http import HttpResponse
 
-from replication.log import bodies, multipart_uploads
-from replication.repair import reads
+from replication.log import bodies, consistency, multipart_uploads
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import encryption, quotas
 from rs3gw.s3.body import CHECKSUM_HEADERS, read_document, receive
@@ -176,7 +175,7 @@ def _complete(
         request.headers,
         is_needed=bool(upload.checksum_algorithm),
     )
-    reads.preflight(upload.bucket)
+    consistency.preflight(upload.bucket)
     entry = multipart_uploads.complete_upload(
         upload=upload,
         completion=multipart_uploads.Completion(

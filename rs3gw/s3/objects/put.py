@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from django.http import HttpResponse
 
-from replication.log import object_writes
+from replication.log import consistency, object_writes
 from replication.regions.importing import read_through
 from replication.repair import reads
 from rs3gw.s3 import encryption, quotas
@@ -48,7 +48,7 @@ def put_object(request: S3Request) -> HttpResponse:
         sealing = encryption.begin(request.headers, bucket)
     headers = new_headers(request, sealing)
     condition = write_condition(request)
-    reads.preflight(bucket)
+    consistency.preflight(bucket)
     if condition is not None:
         reads.prepare_condition(bucket, request.target.key)
         read_through.seek(bucket, request.target.key, is_stored=True)

@@ -105,7 +105,7 @@ def of_history(key: str, values: Sequence[Any]) -> int:
     return crc32(text.encode("utf-8", "surrogateescape")) >> 1
 
 
-def is_sound(row: Sequence[Any]) -> bool:
+def is_intact(row: Sequence[Any]) -> bool:
     """Return whether a row of `ENTRY_COLUMNS` matches its checksums, or has none."""
     sums = (row[24], row[25])
     if None in sums:
@@ -131,4 +131,4 @@ def in_form(row: Sequence[Any]) -> list[Any]:
 def has_wrong_mark(row: Sequence[Any]) -> bool:
     """Return whether `is_latest` is the only damaged column of a row."""
     other = [*row[:20], not row[20], *row[21:]]
-    return None not in (row[24], row[25]) and not is_sound(row) and is_sound(other)
+    return None not in (row[24], row[25]) and not is_intact(row) and is_intact(other)

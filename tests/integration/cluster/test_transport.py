@@ -9,7 +9,7 @@ import pytest
 
 from cluster import conf, connections, signals, transport
 from cluster.transport import PeerClient, PeerRefused, PeerUnreachable
-from rs3gw.common import clock, identity, targets
+from rs3gw.common import allowed_addresses, clock, identity
 from rs3gw.common.signing import HEADER_ACTOR, HEADERS, UNSIGNED_BODY, verify
 from tests.servers import free_port, patience
 
@@ -124,7 +124,7 @@ def test_another_scope_is_signed_with_its_secret(server):
 
 
 def test_a_region_that_is_the_service_of_a_cloud_is_sent_nothing(server, monkeypatch):
-    monkeypatch.setattr(targets, "_METADATA", {ip_address("127.0.0.1")})
+    monkeypatch.setattr(allowed_addresses, "_METADATA", {ip_address("127.0.0.1")})
     far = PeerClient(f"127.0.0.1:{server.server_port}", scope="pair:eu", secret="s" * 40)
 
     with pytest.raises(PeerUnreachable, match="RS3GW_LOCAL_TARGETS"):

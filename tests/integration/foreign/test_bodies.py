@@ -24,7 +24,7 @@ from rs3gw.server import first_start
 from rs3gw.storage import blobs, body_upkeep, checks, collector, s3_bodies, s3_endpoint
 from rs3gw.storage.blobs import open_held
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.errors import BodyMissing, BodyStoreAway, BodyStoreRefused
+from rs3gw.storage.errors import BodyMissing, BodyStoreDown, BodyStoreRefused
 from rs3gw.storage.models import ObjectVersion
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.crash.node import CrashNode
@@ -221,17 +221,17 @@ def test_an_endpoint_that_is_away_refuses_large_objects_only(at_endpoint, put, s
     entry = put("before")
     server.stop()
     try:
-        with pytest.raises(BodyStoreAway) as refused:
+        with pytest.raises(BodyStoreDown) as refused:
             put("large", DATA + b"x")
         assert (refused.value.code, refused.value.retryable) == ("ServiceUnavailable", True)
         assert SECRET_KEY not in refused.value.reason
         assert incoming_files() == []
-        with pytest.raises(BodyStoreAway):
+        with pytest.raises(BodyStoreDown):
             read(entry)
         assert read(put("small", b"small")) == b"small"
         assert sweep(2) == 0
         other = hashlib.sha256(DATA[1:]).hexdigest()
-        with pytest.raises(BodyStoreAway):
+        with pytest.raises(BodyStoreDown):
             blobs.receive_rest(other, 0, [DATA[1:]])
         assert blobs.received_bytes(other) == len(DATA) - 1
     finally:

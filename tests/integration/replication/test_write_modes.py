@@ -192,7 +192,7 @@ def test_a_writer_hears_that_its_body_lacks_a_copy_although_its_entry_has_all(
 def test_a_node_that_does_not_know_all_buckets_yet_stores_nothing(region, bucket, monkeypatch):
     monkeypatch.setattr(cluster_selectors.Snapshot, "is_copying", property(lambda _: True))
     with pytest.raises(WriteRefused, match="is joining"):
-        reads.preflight(bucket)
+        consistency.preflight(bucket)
 
 
 def test_a_write_that_a_member_shows_something_newer_of_is_stamped_above_it(region, bucket):

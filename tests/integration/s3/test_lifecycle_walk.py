@@ -8,9 +8,8 @@ from django.conf import settings
 
 from cluster import conf as cluster_conf
 from cluster import selectors as cluster_selectors
-from replication.log import bucket_writes, object_writes
+from replication.log import bucket_writes, consistency, object_writes
 from replication.log.errors import WriteRefused
-from replication.repair import reads
 from rs3gw.common import clock
 from rs3gw.s3 import tasks
 from rs3gw.s3.lifecycle import run
@@ -157,7 +156,7 @@ def test_rules_wait_while_writes_are_refused(monkeypatch):
     def refuse(_bucket):
         raise WriteRefused
 
-    monkeypatch.setattr(reads, "preflight", refuse)
+    monkeypatch.setattr(consistency, "preflight", refuse)
     assert walk() == Position("photos")
     assert keys(bucket) == ["a"]
 
@@ -166,7 +165,7 @@ def test_an_object_that_was_written_meanwhile_stays(monkeypatch):
     bucket = make("photos", EXPIRES)
     put(bucket, "a")
     renewed = []
-    monkeypatch.setattr(reads, "preflight", lambda _: renewed.append(put(bucket, "a")))
+    monkeypatch.setattr(consistency, "preflight", lambda _: renewed.append(put(bucket, "a")))
     walk()
     assert [entry.seq for entry in listing.list_keys(bucket=bucket).entries] == [renewed[0].seq]
 

@@ -163,7 +163,7 @@ def test_a_write_puts_a_wrong_mark_right(bucket):
 def test_who_walks_over_the_index_goes_past_what_is_rotten(bucket, entry):
     other = write(bucket, "k2")
     rot("etag", entry.row_id)
-    found = rows.sound_entries(rows.read_rows([entry.row_id, other.row_id]))
+    found = rows.intact_entries(rows.read_rows([entry.row_id, other.row_id]))
     assert [entry.key for entry in found] == ["k2"]
 
 
@@ -197,21 +197,21 @@ def test_rows_from_before_there_were_sums_are_served_and_get_some(bucket, entry)
     with connection.cursor() as cursor:
         cursor.execute("UPDATE storage_objectversion SET headers = %s", [compact])
     assert selectors.find_entry(bucket, "k").headers.owner == "olga"
-    assert row_sums.look_through(0) == (entry.row_id, [])
-    assert row_sums.look_through(entry.row_id) == (0, [])
+    assert row_sums.check_next_rows(0) == (entry.row_id, [])
+    assert row_sums.check_next_rows(entry.row_id) == (0, [])
     (row,) = rows.read_rows([entry.row_id])
     assert of_row(row) == row[24:]
     rot("etag", entry.row_id)
-    assert row_sums.look_through(0) == (entry.row_id, [entry.row_id])
+    assert row_sums.check_next_rows(0) == (entry.row_id, [entry.row_id])
 
 
 def test_no_row_gets_sums_while_the_former_release_may_still_run(bucket, monkeypatch):
     monkeypatch.setattr(damaged_rows, "sums_begin_at", lambda: clock.now() + 5)
     entry = write(bucket, "k")
-    row_sums.look_through(0)
+    row_sums.check_next_rows(0)
     assert ObjectVersion.objects.get().entry_sum is None
     monkeypatch.undo()
-    assert row_sums.look_through(0) == (entry.row_id, [])
+    assert row_sums.check_next_rows(0) == (entry.row_id, [])
     assert ObjectVersion.objects.get().entry_sum is not None
 
 

@@ -16,7 +16,7 @@ from replication.regions.core.s3_endpoint import (
     parse_identity,
     pieces_of,
 )
-from rs3gw.common.targets import refusal_of
+from rs3gw.common.allowed_addresses import refusal_of
 
 numbers = st.integers(0, 2**63 - 1)
 words = st.text("0123456789abcdef", max_size=64)

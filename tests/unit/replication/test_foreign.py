@@ -12,7 +12,7 @@ from replication.log.links import outcome_of
 from replication.regions.core.region_checks import Verdict, clock_check, worst
 from replication.regions.s3_endpoints.errors import judged, translated
 from replication.regions.s3_endpoints.reader import RangeReader, md5_of
-from rs3gw.common.targets import refusal_of
+from rs3gw.common.allowed_addresses import refusal_of
 
 DATA = bytes(range(256)) * 10
 

@@ -52,20 +52,20 @@ def flipped(value):
 
 @pytest.mark.parametrize("place", range(1, len(WHOLE)))
 def test_a_bit_that_changes_in_any_value_is_seen(place):
-    assert row_sums.is_sound(WHOLE)
+    assert row_sums.is_intact(WHOLE)
     rotten = [*WHOLE[:place], flipped(WHOLE[place]), *WHOLE[place + 1 :]]
-    assert not row_sums.is_sound(rotten)
+    assert not row_sums.is_intact(rotten)
 
 
 def test_a_row_without_sums_is_taken_for_sound():
-    assert row_sums.is_sound((*ROW, None, None))
+    assert row_sums.is_intact((*ROW, None, None))
 
 
 def test_json_in_another_form_is_the_same_row():
     other = list(WHOLE)
     other[13] = json.dumps({"owner": "olga"}, separators=(",", ":"))
     other[14] = '{ "a" : "x: y, z" }'
-    assert row_sums.is_sound(other)
+    assert row_sums.is_intact(other)
 
 
 def test_json_has_the_order_and_the_numbers_of_postgresql():

@@ -5,7 +5,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.machine_node import SETTINGS
+from rs3gw.common.systemd_node import SETTINGS
 from rs3gw.server import systemd
 
 
