@@ -5,11 +5,12 @@ import os
 import wave
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
+from functools import partial, reduce
 
 import pytest
 import requests
 from botocore.exceptions import ClientError
+from playwright.sync_api import Locator
 
 from tests.browser.conftest import LISTEN
 from tests.browser.test_console import overflow, shoot
@@ -54,9 +55,8 @@ def page(chromium, world):
 
 def press(page, name, key="Enter"):
     """Use a link, button or box that the Tab key can reach."""
-    found = page.get_by_role("link", name=name)
-    for role in ("button", "checkbox", "radio", "switch"):
-        found = found.or_(page.get_by_role(role, name=name))
+    roles = ("link", "button", "switch") if key == "Enter" else ("checkbox", "radio")
+    found = reduce(Locator.or_, [page.get_by_role(role, name=name) for role in roles])
     assert found.first.evaluate("element => element.tabIndex") >= 0
     page.wait_for_load_state()
     assert overflow(page) <= 0

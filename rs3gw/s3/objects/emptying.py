@@ -8,7 +8,6 @@ from replication.log.errors import ControlError
 from replication.models import CopyJob, CopyKind
 from rs3gw.s3.objects import jobs
 from rs3gw.storage import listing, usage
-from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import BucketNotEmpty, NoSuchUpload
 from rs3gw.storage.models import Bucket
 
@@ -32,13 +31,8 @@ def empty_bucket(turn: Turn[CopyJob], bucket: Bucket) -> None:
     job = turn.job
     if not job.total_objects:
         job.total_objects, job.total_bytes = usage.count_below(bucket, job.key)
-
-    def delete(entry: Entry) -> None:
-        jobs.delete_unchanged(bucket, entry, entry.version_id if bucket.versioning else None)
-
-    if not jobs.change_all(
-        turn, listing.all_versions(bucket, job.key, after=job.cursor_key), delete
-    ):
+    versions = listing.all_versions(bucket, job.key, after=job.cursor_key)
+    if not jobs.delete_all(turn, bucket, versions, for_good=bool(bucket.versioning)):
         return
     if not job.key:
         _abort_uploads(bucket, job.started_at)

@@ -1,8 +1,8 @@
 """What the jobs on many objects of a bucket share."""
 
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
-from itertools import groupby
+from functools import partial
+from itertools import groupby, islice
 from typing import Any
 
 from replication.core.jobs import Order
@@ -20,6 +20,7 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
 KINDS = (CopyKind.EMPTY, CopyKind.RESTORE, CopyKind.MOVE, CopyKind.DELETE)
+BATCH = 100
 _CAUSES = {"AccessDenied": "locked", "QuotaExceeded": "over the quota"}
 
 
@@ -49,48 +50,54 @@ def start(
     return job
 
 
-def change_all(
-    turn: Turn[CopyJob], entries: Iterable[Entry], change: Callable[[Entry], None]
+def delete_all(
+    turn: Turn[CopyJob], bucket: Bucket, entries: Iterable[Entry], *, for_good: bool = False
 ) -> bool:
-    """Change the versions that are older than the job; return whether the last one is done."""
+    """Delete what is older than the job; return whether the last entry is done."""
     job = turn.job
-    for key, versions in groupby(entries, lambda entry: entry.key):
+    keys = (list(versions) for _, versions in groupby(entries, lambda entry: entry.key))
+    while some := list(islice(keys, BATCH)):
         # The oldest first, so that readers never see an older version come back.
-        for entry in reversed(list(versions)):
-            if entry.last_modified <= job.started_at and attempt(job, entry, change):
-                job.done_objects += 1
-                job.done_bytes += 0 if entry.is_delete_marker else entry.size_bytes
-        job.cursor_key = key
+        due = (e for found in some for e in reversed(found) if e.last_modified <= job.started_at)
+        while batch := list(islice(due, BATCH)):
+            errors = delete_unchanged(bucket, batch, for_good=for_good)
+            for entry, error in zip(batch, errors, strict=True):
+                note(job, entry, error)
+        job.cursor_key = some[-1][0].key
         if not turn.goes_on():
             return False
     return True
 
 
-def attempt(job: CopyJob, entry: Entry, change: Callable[[Entry], None]) -> bool:
-    """Return whether a change was made. An error that may pass is left to the next turn."""
-    try:
-        change(entry)
-    except Rs3gwError as error:
-        if error.retryable:
-            raise
+def note(job: CopyJob, entry: Entry, error: Rs3gwError | None = None) -> None:
+    """Count a version as done or left. An error that may pass is raised, for the next turn."""
+    if error is None:
+        job.done_objects += 1
+        job.done_bytes += 0 if entry.is_delete_marker else entry.size_bytes
+    elif error.retryable:
+        raise error
+    else:
         job.left += 1
         job.note_difference(_CAUSES.get(error.code, error.message), job.bucket, entry.key)
-        return False
-    return True
 
 
-def delete_unchanged(bucket: Bucket, entry: Entry, version_id: str | None = None) -> None:
-    """Delete an object, or a version for good, unless it has changed since it was listed."""
+def delete_unchanged(
+    bucket: Bucket, entries: list[Entry], *, for_good: bool = False
+) -> list[Rs3gwError | None]:
+    """Delete objects or versions that are still as they were listed; return the error of each."""
 
-    def check(found: Entry | None) -> None:
+    def check(entry: Entry, found: Entry | None) -> None:
         if found is None or (found.actor, found.seq) != (entry.actor, entry.seq):
             raise ControlError("It was changed or deleted meanwhile.")
-        if version_id is not None:
+        if for_good:
             object_lock.check_delete(found.headers.lock, clock.utcnow(), bypasses=False)
 
     consistency.preflight(bucket)
-    # It is deleted here, and the other nodes will hear of it.
-    with suppress(WriteIndeterminate):
-        object_writes.delete_object(
-            bucket=bucket, key=entry.key, version_id=version_id, condition=check
-        )
+    deletes = [
+        object_writes.Delete(one.key, one.version_id if for_good else None, partial(check, one))
+        for one in entries
+    ]
+    object_writes.delete_objects(bucket, deletes)
+    # What is not confirmed in time is deleted here, and the other nodes will hear of it.
+    done = (object_writes.Deleted, WriteIndeterminate)
+    return [None if isinstance(one.result, done) else one.result for one in deletes]

@@ -1,6 +1,6 @@
 """Jobs that move, rename or delete selected objects, as an S3 client would one by one."""
 
-from collections.abc import Callable
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -43,25 +43,30 @@ def start_delete(chosen: Selection, *, author: str) -> CopyJob:
 def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     job = turn.job
     target = selectors.get_bucket(job.options["to_bucket"])
-
-    def move(entry: Entry) -> None:
+    for entry in _remaining(job, bucket):
         key = job.options["to_prefix"] + entry.key[len(job.key) :]
-        move_object(bucket, entry, target, key, started_at=job.started_at)
-
-    _work(turn, bucket, move, "moved")
+        try:
+            if entry.last_modified <= job.started_at:
+                move_object(bucket, entry, target, key, started_at=job.started_at)
+                jobs.note(job, entry)
+        except Rs3gwError as error:
+            jobs.note(job, entry, error)
+        job.cursor_key = entry.key
+        if not turn.goes_on():
+            return
+    turn.finish(f"{job.left:,} could not be moved." if job.left else "")
 
 
 def delete_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
-    _work(turn, bucket, lambda entry: jobs.delete_unchanged(bucket, entry), "deleted")
+    if jobs.delete_all(turn, bucket, _remaining(turn.job, bucket)):
+        turn.finish(f"{turn.job.left:,} could not be deleted." if turn.job.left else "")
 
 
-def _work(turn: Turn[CopyJob], bucket: Bucket, change: Callable[[Entry], None], done: str) -> None:
-    job = turn.job
+def _remaining(job: CopyJob, bucket: Bucket) -> Iterator[Entry]:
     chosen = Selection(bucket, job.key, job.options["names"])
     if not job.total_objects:
         job.total_objects, job.total_bytes = chosen.count()
-    if jobs.change_all(turn, chosen.entries(job.cursor_key), change):
-        turn.finish(f"{job.left:,} could not be {done}." if job.left else "")
+    return chosen.entries(job.cursor_key)
 
 
 class _CopiedAlready(Rs3gwError):
@@ -101,4 +106,5 @@ def move_object(
                 bucket=target, key=key, source=entry, headers=headers, condition=is_free
             )
     trail.note("object", f"{bucket.name}/{entry.key}", {}, {"moved_to": f"{target.name}/{key}"})
-    jobs.delete_unchanged(bucket, entry)
+    if error := jobs.delete_unchanged(bucket, [entry])[0]:
+        raise error

@@ -9,6 +9,7 @@ from replication.jobs.turns import Turn
 from replication.log.errors import ControlError, WriteIndeterminate
 from replication.models import CopyJob, CopyKind
 from rs3gw.common import clock
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.objects import admin_actions, jobs
 from rs3gw.storage import listing, usage
 from rs3gw.storage.core.objects import Entry
@@ -57,21 +58,14 @@ def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     job = turn.job
     if not job.total_objects:
         job.total_objects, _ = usage.count_below(bucket, job.key)
-
-    def restore(entry: Entry) -> None:
-        # It is restored here, and the other nodes will hear of it.
-        with suppress(WriteIndeterminate):
-            admin_actions.restore_version(bucket=bucket, key=entry.key, version_id=entry.version_id)
-
     moments = {name: datetime.fromisoformat(text) for name, text in job.options.items()}
     versions = listing.all_versions(bucket, job.key, after=job.cursor_key)
     for key, found in groupby(versions, lambda one: one.key):
         entries = list(found)
         if entries[0].last_modified <= job.started_at:
             wanted = version_to_restore(entries, **moments)
-            if wanted is not None and jobs.attempt(job, wanted, restore):
-                job.sent_objects += 1
-                job.sent_bytes += wanted.size_bytes
+            if wanted is not None:
+                _restore(job, bucket, wanted)
         job.done_objects += len(entries)
         job.cursor_key = key
         if not turn.goes_on():
@@ -100,3 +94,15 @@ def version_to_restore(
         return None
     is_same = not current.is_delete_marker and current.etag == then.etag
     return None if is_same else then
+
+
+def _restore(job: CopyJob, bucket: Bucket, entry: Entry) -> None:
+    try:
+        # What is not confirmed in time is restored here, and the other nodes will hear of it.
+        with suppress(WriteIndeterminate):
+            admin_actions.restore_version(bucket=bucket, key=entry.key, version_id=entry.version_id)
+    except Rs3gwError as error:
+        jobs.note(job, entry, error)
+    else:
+        job.sent_objects += 1
+        job.sent_bytes += entry.size_bytes

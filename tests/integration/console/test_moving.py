@@ -50,12 +50,12 @@ def test_a_move_overwrites_nothing(api, s3):
 
 
 def test_a_move_goes_on_after_a_failure_between_copy_and_delete(api, s3, monkeypatch):
-    def fail(**_):
+    def fail(*_):
         raise StorageBusy
 
     start(api, "move", names=["a/", "a"], to_prefix="c/")
     with monkeypatch.context() as patch:
-        patch.setattr(object_writes, "delete_object", fail)
+        patch.setattr(object_writes, "delete_objects", fail)
         turns.work_on(CopyJob.objects.get())
     assert finish().last_error == ""
     assert list(contents(s3)) == ["ab", "b/2", "c/a", "c/a/1", "c/a/2"]

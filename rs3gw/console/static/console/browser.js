@@ -16,7 +16,7 @@ document.addEventListener("DOMContentLoaded", () => {
       all.indeterminate = chosen > 0 && chosen < rows.length;
       for (const button of buttons) button.disabled = chosen === 0;
     };
-    all.hidden = false;
+    all.parentElement.hidden = false;
     all.addEventListener("change", () => {
       for (const row of rows) row.checked = all.checked;
       follow();
