@@ -1,9 +1,10 @@
 """Compares two values for the audit log, without their secrets."""
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
-SECRET_WORDS = ("secret", "password", "token", "pairing_key", "credential")
+_SECRET_NAME = re.compile("secret|password|token|pairing_key|credential", re.IGNORECASE)
 TEXT_MAX = 500
 
 
@@ -25,7 +26,7 @@ def differences(
 def _shown(name: str, value: Any, sealed_prefix: str) -> Any:
     if value in (None, ""):
         return value
-    is_secret = any(word in name.lower() for word in SECRET_WORDS)
+    is_secret = _SECRET_NAME.search(name)
     if is_secret or (isinstance(value, str) and value.startswith(sealed_prefix)):
         return "(secret)"
     if isinstance(value, Mapping):
