@@ -7,7 +7,7 @@ applied does not stop the others.
 
 import json
 import logging
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 
@@ -51,11 +51,9 @@ _SAVE = (
     "settled, events_applied, last_applied_at) VALUES (%s, %s, %s, %s, %s, 0, %s, %s) "
     "ON CONFLICT (actor) DO UPDATE SET frontier = excluded.frontier, islands = excluded.islands, "
     "events_applied = known.events_applied + excluded.events_applied, "
-    "last_applied_at = excluded.last_applied_at"
-)
-_NOTE_REGION = (
-    "UPDATE replication_appliedactor SET is_remote = %s, region = %s "
-    "WHERE actor = %s AND region <> %s"
+    "last_applied_at = COALESCE(excluded.last_applied_at, known.last_applied_at), "
+    "is_remote = known.is_remote OR excluded.is_remote, "
+    "region = CASE WHEN excluded.is_remote THEN excluded.region ELSE known.region END"
 )
 _NOTE_SETTLED = (
     "UPDATE replication_appliedactor SET settled = %s "
@@ -106,10 +104,7 @@ class _BatchState:
 
 def apply_batch(batch: Batch, sender: Sender) -> list[ItemResult]:
     """Apply a batch and return the result of each of its events, in their order."""
-    if sender.is_member():
-        accepted, results = _screen(batch.events, batch, is_member=True)
-    else:
-        accepted, results = _screen_foreign(batch, sender.region)
+    accepted, results = _screen(batch, sender)
     try:
         applied, shards = commit.run(lambda: _apply_all(accepted, _BatchState(batch, sender)))
     except _ApplyError:
@@ -119,16 +114,17 @@ def apply_batch(batch: Batch, sender: Sender) -> list[ItemResult]:
         )
     for shard in shards:
         doorbell.ring(shard)
+    has_retries = False
     for result in applied:
         results[result.actor, result.seq] = result
-    if "retry" in [result.code for result in applied]:
+        has_retries |= result.code == "retry"
+    if has_retries:
         for repair in on_damaged_rows:
             repair()
-    unknown = [
-        ItemResult(actor=actor, seq=seq, code="parked", reason=reason)
-        for actor, seq, reason in batch.unknown
-    ]
-    return [results[event.actor, event.seq] for event in batch.events] + unknown
+    answer = [results[event.actor, event.seq] for event in batch.events]
+    for actor, seq, reason in batch.unknown:
+        answer.append(ItemResult(actor=actor, seq=seq, code="parked", reason=reason))
+    return answer
 
 
 def _result(
@@ -137,64 +133,36 @@ def _result(
     return ItemResult(actor=event.actor, seq=event.seq, code=code, reason=reason, newer=newer)
 
 
-def _screen(
-    events: Iterable[ReplicationEvent], batch: Batch, *, is_member: bool
-) -> tuple[list[ReplicationEvent], dict[Dot, ItemResult]]:
+def _screen(batch: Batch, sender: Sender) -> tuple[list[ReplicationEvent], dict[Dot, ItemResult]]:
     """Return the events that can be applied now, and the results of the others.
 
     This needs no lock, so it happens before the transaction.
     """
     accepted: list[ReplicationEvent] = []
     refused: dict[Dot, ItemResult] = {}
+    is_member, regions = sender.is_member(), other_regions.known()
+    secrets = () if is_member else regions.accepted_secrets(sender.region)
     newest_hlc = hlc.pack(clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
-    for event in events:
-        result = None
-        if event.hlc > newest_hlc or PLACED in event.payload:
-            result = _refused_clock(event)
-        if event.kind in REGISTER_KINDS:
-            result = _refused_register(event) or result
-        elif event.kind == EventKind.PUT_OBJECT:
-            result = result or _refused_bodies(event, batch, is_member=is_member)
-        if result is None:
-            accepted.append(event)
-        else:
-            refused[event.actor, event.seq] = result
-    return accepted, refused
-
-
-def _screen_foreign(
-    batch: Batch, region: str
-) -> tuple[list[ReplicationEvent], dict[Dot, ItemResult]]:
-    """Do what `_screen` does, and what only events of another region need."""
-    regions = other_regions.known()
-    secrets = regions.accepted_secrets(region)
-    refused: dict[Dot, ItemResult] = {}
-    allowed: list[ReplicationEvent] = []
     for event in batch.events:
-        if event.kind in REGISTER_KINDS and registers.is_defined(str(event.payload.get("scope"))):
-            code, reason = regions.refusal(event, region)
-            if code:
-                refused[event.actor, event.seq] = _result(
-                    event, code, tell(Cause.NOT_SHARED, reason)
-                )
-                continue
-        if event.origin_region == settings.RS3GW_REGION:
-            refused[event.actor, event.seq] = _result(event, "parked", tell(Cause.WRONG_ORIGIN))
-        else:
-            allowed.append(event)
-    screened, others = _screen(allowed, batch, is_member=False)
-    refused |= others
-    accepted: list[ReplicationEvent] = []
-    for event in screened:
+        result = _refused_register(event, sender) if event.kind in REGISTER_KINDS else None
+        if not is_member and event.origin_region == settings.RS3GW_REGION:
+            result = result or _result(event, "parked", tell(Cause.WRONG_ORIGIN))
+        if event.hlc > newest_hlc or PLACED in event.payload:
+            result = result or _refused_clock(event)
+        if event.kind == EventKind.PUT_OBJECT:
+            result = result or _refused_bodies(event, batch, is_member=is_member)
         try:
-            accepted.append(regions.opened(event, secrets))
+            if result is None:
+                accepted.append(event if is_member else regions.opened(event, secrets))
         except SealError as error:
-            refused[event.actor, event.seq] = _result(
-                event, "parked", tell(Cause.SEALED, error.message)
-            )
-    accepted, held = regions.screen_deletes(accepted, region)
-    # These deletes wait for a decision here; the sender has delivered them.
-    refused |= {(e.actor, e.seq): _result(e, "applied", "held for a decision") for e in held}
+            result = _result(event, "parked", tell(Cause.SEALED, error.message))
+        if result is not None:
+            refused[event.actor, event.seq] = result
+    if not is_member:
+        accepted, held = regions.screen_deletes(accepted, sender.region)
+        for event in held:
+            # This delete waits for a decision here; the sender has delivered it.
+            refused[event.actor, event.seq] = _result(event, "applied", "held for a decision")
     return accepted, refused
 
 
@@ -207,12 +175,15 @@ def _refused_clock(event: ReplicationEvent) -> ItemResult | None:
     return _result(event, "parked", tell(Cause.CLOCK_SKEW, words))
 
 
-def _refused_register(event: ReplicationEvent) -> ItemResult | None:
+def _refused_register(event: ReplicationEvent, sender: Sender) -> ItemResult | None:
     scope = str(event.payload.get("scope", ""))
-    if registers.is_defined(scope):
+    if not registers.is_defined(scope):
+        words = f"it knows no settings of kind {scope!r}"
+        return _result(event, "parked", tell(Cause.NEEDS_UPGRADE, words))
+    if sender.is_member():
         return None
-    words = f"it knows no settings of kind {scope!r}"
-    return _result(event, "parked", tell(Cause.NEEDS_UPGRADE, words))
+    code, reason = other_regions.known().refusal(event, sender.region)
+    return _result(event, code, tell(Cause.NOT_SHARED, reason)) if code else None
 
 
 def _refused_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> ItemResult | None:
@@ -228,11 +199,11 @@ def _refused_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -
         else:
             is_missing = bodies.wants_body(sha256, from_member=is_member)
         if is_missing:
-            return None if _is_over(event) else _result(event, "need_body", sha256)
+            return None if _is_obsolete(event) else _result(event, "need_body", sha256)
     return None
 
 
-def _is_over(event: ReplicationEvent) -> bool:
+def _is_obsolete(event: ReplicationEvent) -> bool:
     """Return whether a later change here has replaced the object or deleted its bucket.
 
     Nobody will read the bytes then, and the sender may no longer have them.
@@ -257,7 +228,8 @@ def _apply_all(
     """
     results: list[ItemResult] = []
     shards: set[int] = set()
-    ranges = _load_ranges({event.actor for event in events})
+    regions = {event.actor: event.origin_region for event in events}
+    ranges = _load_ranges(set(regions))
     new: dict[int, set[int]] = {actor: set() for actor in ranges}
     if not state.is_member:
         state.logged = outbox.logged((event.actor, event.seq) for event in events)
@@ -283,7 +255,7 @@ def _apply_all(
         results.append(_result(event, code, newer=state.newer.get((event.actor, event.seq))))
         if shard is not None:
             shards.add(shard)
-    _save_ranges(ranges, new, events)
+    _save_ranges(ranges, new, regions)
     for actor, seq in state.sent_through.items():
         rows.execute(_NOTE_SETTLED, (seq, actor, seq))
     return results, shards
@@ -435,24 +407,12 @@ def _apply_register(event: ReplicationEvent, state: _BatchState) -> str:
 
 
 _HANDLERS: dict[EventKind, Callable[[ReplicationEvent, _BatchState], str]] = {
-    EventKind.PUT_OBJECT: _apply_object,
-    EventKind.DELETE_OBJECT: _apply_object,
-    EventKind.PUT_DELETE_MARKER: _apply_object,
-    EventKind.DELETE_OBJECT_VERSION: _apply_object,
-    EventKind.PUT_OBJECT_TAGGING: _apply_attribute,
-    EventKind.PUT_OBJECT_ACL: _apply_attribute,
-    EventKind.PUT_OBJECT_RETENTION: _apply_attribute,
-    EventKind.PUT_OBJECT_LEGAL_HOLD: _apply_attribute,
+    **dict.fromkeys(entries.OBJECT_KINDS, _apply_object),
+    **dict.fromkeys(entries.ATTRIBUTE_NAMES, _apply_attribute),
+    **dict.fromkeys(SETTING_NAMES, _apply_setting),
+    **dict.fromkeys(REGISTER_KINDS, _apply_register),
     EventKind.CREATE_BUCKET: _apply_create_bucket,
     EventKind.DELETE_BUCKET: _apply_delete_bucket,
-    EventKind.PUT_BUCKET_POLICY: _apply_setting,
-    EventKind.DELETE_BUCKET_POLICY: _apply_setting,
-    EventKind.PUT_BUCKET_TAGGING: _apply_setting,
-    EventKind.DELETE_BUCKET_TAGGING: _apply_setting,
-    EventKind.PUT_BUCKET_SETTING: _apply_setting,
-    EventKind.DELETE_BUCKET_SETTING: _apply_setting,
-    EventKind.PUT_REGISTER: _apply_register,
-    EventKind.DELETE_REGISTER: _apply_register,
 }
 
 
@@ -519,9 +479,7 @@ def _load_ranges(actors: set[int]) -> dict[int, AppliedRanges]:
 
 
 def _save_ranges(
-    ranges: Mapping[int, AppliedRanges],
-    new: Mapping[int, set[int]],
-    events: Sequence[ReplicationEvent],
+    ranges: Mapping[int, AppliedRanges], new: Mapping[int, set[int]], regions: Mapping[int, str]
 ) -> None:
     """Save which events are applied now.
 
@@ -532,11 +490,10 @@ def _save_ranges(
         new: The numbers of the events that were applied now.
     """
     now = clock.utcnow()
-    regions = {event.actor: event.origin_region for event in events}
     for actor, before in ranges.items():
         region, seqs = regions[actor], new[actor]
         is_remote = region != settings.RS3GW_REGION
-        if seqs or (is_remote and before == AppliedRanges()):
+        if seqs or is_remote:
             applied = before.add_all(seqs)
             values = (
                 actor,
@@ -548,5 +505,3 @@ def _save_ranges(
                 now if seqs else None,
             )
             rows.execute(_SAVE, values)
-        if is_remote:
-            rows.execute(_NOTE_REGION, (True, region, actor, region))

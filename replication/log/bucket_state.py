@@ -26,6 +26,7 @@ from replication.log.core.bucket_names import (
 )
 from replication.models import AppliedActor
 from rs3gw.common import clock, hlc
+from rs3gw.common.database import fetch_one
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import buckets
 from rs3gw.storage import selectors as storage_selectors
@@ -33,6 +34,7 @@ from rs3gw.storage.core.objects import NULL_VERSION
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket, BucketState, ObjectState, ObjectVersion
 
+_EARLIER = "SELECT 1 FROM storage_bucket WHERE name = %s AND delete_hlc < %s"
 _UNKNOWN = Stamp(0, 0, 0)
 SHARD_MASK = 0xFF
 _SERVED = frozenset({BucketStanding.LIVE, BucketStanding.DELETE_CONFLICT})
@@ -151,6 +153,9 @@ def seen_of_earlier_buckets(incarnation: str) -> VectorClock:
     """Return what this region wrote to earlier buckets of the same name that were deleted here."""
     life = storage_selectors.find_life(incarnation)
     if life is None or life.delete_hlc is not None:
+        return VectorClock()
+    # Each batch to another region asks, and few names had an earlier bucket.
+    if fetch_one(_EARLIER, (life.name, life.create_hlc)) is None:
         return VectorClock()
     seen = _seen_by_deletes(Bucket.objects.filter(name=life.name, delete_hlc__lt=life.create_hlc))
     remote = AppliedActor.objects.filter(actor__in=list(seen), is_remote=True)

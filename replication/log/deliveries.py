@@ -8,7 +8,7 @@ import logging
 import random
 import threading
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from django.conf import settings
@@ -24,12 +24,13 @@ from replication.log.core.lanes import UNFINISHED_CODE, Settlement
 from replication.log.core.pacing import RampLimits, Window, after_batch, after_busy, recovering
 from replication.log.links import LinkKey
 from replication.log.outbox import LogEntry
-from replication.log.senders import Route, Sender
+from replication.log.senders import Parcel, Route, Sender
 from replication.models import Delivery, DeliveryState, Lane
 from rs3gw.common import access_log, clock, spans
 from rs3gw.common.log_lines import fields
 from rs3gw.common.request_ids import request_of
 
+_RNG = random.SystemRandom()
 _FULL = Window()
 # Links whose batches are not full now.
 _windows: dict[LinkKey, Window] = {}
@@ -81,40 +82,52 @@ def forget_windows() -> None:
         _windows.clear()
 
 
-def record(lane: Lane, sent: Sequence[LogEntry], settlement: Settlement, started: float) -> float:
-    """Record the outcome of a batch; return the age of its oldest event in seconds.
+def record(
+    lane: Lane,
+    parcels: Sequence[Parcel],
+    results: Sequence[ItemResult],
+    retries: Sequence[tuple[Delivery, Parcel]],
+    started: float,
+) -> tuple[set[int], float]:
+    """Record the results of a batch that began at `started`, by `clock.monotonic`.
 
-    Args:
-        started: When the batch began, by `clock.monotonic`.
+    Returns:
+        The log positions of the delivered events, and the age of the oldest event in seconds.
     """
     now = clock.now()
-    ages = {entry.position: now - entry.event.created_at_ms / 1000 for entry in sent}
-    rates.arrived(lane.pk, [ages[position] for position in settlement.acked])
-    if settlement.retry or settlement.parked:
-        _save_failures(lane, sent, settlement)
-    log_sent(lane, sent, settlement, started)
-    return max([0.0, *ages.values()])
+    entries, sent, ages = {}, [], {}
+    for parcel in parcels:
+        position, event = parcel.entry.position, parcel.entry.event
+        entries[position], ages[position] = parcel.entry, now - event.created_at_ms / 1000
+        sent.append(core.Sent(position, event.actor, event.seq))
+    attempts = {parcel.entry.position: row.attempts for row, parcel in retries}
+    outcome = core.settle(sent, results, cursor=lane.cursor, attempts=attempts, now=now, rng=_RNG)
+    rates.arrived(lane.pk, [ages[position] for position in outcome.acked])
+    if outcome.retry or outcome.parked:
+        _save_failures(lane, entries, outcome)
+    log_sent(lane, entries, outcome, started)
+    return set(outcome.acked), max([0.0, *ages.values()])
 
 
 def log_sent(
-    lane: Lane, chosen: Sequence[LogEntry], settlement: Settlement, started: float
+    lane: Lane, by_position: Mapping[int, LogEntry], settlement: Settlement, started: float
 ) -> None:
-    """Log the outcome of a batch; the arguments are those of `record`."""
-    by_position = {entry.position: entry.event for entry in chosen}
+    """Log the outcome of a batch."""
     place = {"destination": lane.destination, "kind": str(lane.destination_kind)}
-    delivered = [by_position[position] for position in settlement.acked]
+    delivered = [by_position[position].event for position in settlement.acked]
     _write("delivered", delivered, started, **place, lane=f"{lane.destination}/{lane.shard}")
     if settlement.parked:
-        parked = [(by_position[plan.position], plan.reason) for plan in settlement.parked]
+        parked = [(by_position[plan.position].event, plan.reason) for plan in settlement.parked]
         _write_failures(parked, place | {"outcome": "parked"})
+    if not settlement.retry:
+        return
     # Only the first failure is logged; the page of events counts the attempts.
     retried = [
-        (by_position[plan.position], plan.reason)
+        (by_position[plan.position].event, plan.reason)
         for plan in settlement.retry
         if plan.attempts == 1 and not plan.reason.startswith(UNFINISHED_CODE)
     ]
-    if retried:
-        _write_failures(retried, place | {"outcome": "retry"})
+    _write_failures(retried, place | {"outcome": "retry"})
 
 
 def log_pushed(node_id: str, confirmed: Sequence[ReplicationEvent], started: float) -> None:
@@ -213,12 +226,11 @@ def note_failure(link: LinkKey, error: cluster_transport.PeerError) -> float | N
     links.record(link, outcome, error.message)
     if isinstance(error, cluster_transport.PeerRefused) and outcome is Outcome.BUSY:
         _narrow(link)
-        return core.busy_rest(error.retry_after_seconds, random.Random())
+        return core.busy_rest(error.retry_after_seconds, _RNG)
     return None
 
 
-def _save_failures(lane: Lane, chosen: Sequence[LogEntry], settlement: Settlement) -> None:
-    by_position = {entry.position: entry for entry in chosen}
+def _save_failures(lane: Lane, by_position: Mapping[int, LogEntry], settlement: Settlement) -> None:
     now = clock.utcnow()
     failed: list[tuple[int, dict[str, object]]] = [
         (

@@ -10,7 +10,7 @@ import threading
 
 from celery import current_app
 
-from replication.log import lanes
+from replication.log import lanes, wakeup
 from rs3gw.common import clock
 from rs3gw.common.database import release_connections
 
@@ -54,6 +54,7 @@ class Doorbell:
         Args:
             regions_only: The members have the events already.
         """
+        wakeup.wake(shard)
         with self._lock:
             self._shards.add(shard)
             self._for_members = self._for_members or not regions_only

@@ -37,8 +37,10 @@ from replication.log import (
     outbox,
     rates,
     transport,
+    wakeup,
 )
 from replication.log.core import lanes as core
+from replication.log.core.circuit_breaker import Permission
 from replication.log.core.envelope import ItemResult
 from replication.log.errors import ControlError
 from replication.log.outbox import LogEntry
@@ -53,8 +55,6 @@ from rs3gw.storage import rows
 
 SAVE_SECONDS = 0.25
 WATCH_SECONDS = 0.5
-LOOK_SECONDS_MIN = 0.003
-LOOK_SECONDS_MAX = 0.02
 # Half of the threads, so that lanes with changes never wait for a thread that only watches.
 _watching = threading.BoundedSemaphore(max(1, settings.RS3GW_WORKER_THREADS // 2))
 _writer = ThreadPoolExecutor(max_workers=1, thread_name_prefix="lane-rows")
@@ -83,6 +83,7 @@ class LeasedLane:
     def __init__(self, lane: Lane) -> None:
         self.lane = lane
         self.link = links.of_lane(lane)
+        self.delivered = 0
         self._events = 0
         self._lag_seconds = 0.0
         self._is_changed = False
@@ -136,16 +137,13 @@ class LeasedLane:
 
     def wait_for_more(self) -> bool:
         """Wait a moment for new changes; return whether there are any and the lease still holds."""
+        lane = self.lane
         if not _watching.acquire(blocking=False):
             return False
         try:
-            ends_at, pause_seconds = clock.monotonic() + WATCH_SECONDS, LOOK_SECONDS_MIN
-            while clock.monotonic() < ends_at:
-                if outbox.last_position(self.lane.shard) > self.lane.cursor:
-                    return lanes.is_leased(self.lane)
-                clock.sleep(pause_seconds)
-                pause_seconds = min(pause_seconds * 2, LOOK_SECONDS_MAX)
-            return False
+            return wakeup.wait_until(
+                lambda: outbox.last_position(lane.shard) > lane.cursor, lane.shard, WATCH_SECONDS
+            ) and lanes.is_leased(lane)
         finally:
             _watching.release()
 
@@ -184,18 +182,19 @@ def _lease_lost() -> links.NotTried:
     return links.NotTried("The lane's lease was lost to another worker.")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Batch:
     """What is sent over a lane at once.
 
     Attributes:
-        retries: The retries, with their rows.
+        retries: The retries among `parcels`, with their rows.
         aside: New events that are left to streams, with their streams.
         end: The log position up to which the batch reaches.
         is_last: Whether nothing behind it can be sent now.
     """
 
     parcels: Sequence[Parcel]
+    send: Send
     retries: Retries
     aside: Sequence[tuple[Parcel, str]]
     end: int
@@ -203,20 +202,23 @@ class Batch:
 
 
 class BatchPipeline:
-    """Sends batches over a leased lane.
-
-    Attributes:
-        delivered: How many events the destination has taken.
-    """
+    """Sends batches over a leased lane."""
 
     def __init__(self, leased: LeasedLane, route: Route, sender: Sender) -> None:
-        self.delivered = 0
-        self._leased = leased
-        self._lane = leased.lane
-        self._route = route
-        self._sender = sender
-        self._next: tuple[Batch, Send] | None = None
+        self._leased, self._lane = leased, leased.lane
+        self._route, self._sender = route, sender
+        self._is_to_region = leased.lane.destination_kind == DestinationKind.REGION
+        self._flow = flow_control.Flow(leased.lane, None, stopping.is_stopping, is_small=True)
+        self._next: Batch | None = None
         self._record: Callable[[], None] | None = None
+
+    def is_current(self) -> bool:
+        """Return whether rules and link still allow this connection; members get everything."""
+        return not self._is_to_region or (
+            isinstance(self._sender, PeerSender)
+            and route_of(self._lane) is self._route
+            and links.get(self._leased.link).permission(clock.now()) is Permission.SEND
+        )
 
     def send_all(self, deadline: float) -> bool:
         """Send what the lane has; return whether it can go on as soon as the log grows.
@@ -225,84 +227,58 @@ class BatchPipeline:
             PeerError: The destination did not take a batch; the fate of its events is unknown.
             Halted: The transfer must end.
         """
-        is_heard = False
         try:
             while clock.monotonic() < deadline and not stopping.is_stopping():
-                has_more = self.send_next()
-                is_heard = is_heard or self._record is not None
-                if not has_more:
-                    if not is_heard:
-                        # Its answer to a probe is all that was heard of it.
-                        deliveries.note_success(self._leased.link)
+                batch, self._next = self._next, None
+                if batch is None:
+                    self._record_last()
+                    batch = self._prepare(self._lane.cursor)
+                if batch is None:
+                    # Its answer to a probe may be all that was heard of the destination.
+                    deliveries.note_success(self._leased.link)
+                else:
+                    self._send(batch)
+                if batch is None or batch.is_last:
                     # Events that are too young yet are found by the sweep.
                     return not self._route.head_start_seconds
                 if self._must_wait_for_limits():
                     return False
         finally:
-            self.record_last()
+            self._record_last()
         return True
 
-    def send_next(self) -> bool:
-        """Send the next batch; return whether another one can follow."""
-        found, self._next = self._next, None
-        if found is None:
-            self.record_last()
-            found = self._prepare(self._lane.cursor)
-        if found is None:
-            return False
-        batch, send = found
-        if batch.aside:
-            large_transfers.set_aside(self._lane, batch.aside)
-        started = clock.monotonic()
-        request_ids.begin_batch()
-        # The outcome is logged during the next batch, with the request id of this one.
-        context = copy_context()
-        results = self._send(batch, send) if batch.parcels else []
-        self.record_last()
-        self._record = partial(context.run, self._record_outcome, batch, results, started)
-        return not batch.is_last
-
-    def record_last(self) -> None:
-        """Record the outcome of the batch that was answered last."""
-        record, self._record = self._record, None
-        if record is not None:
-            record()
-
-    def _prepare(self, after: int, under_way: Collection[int] = ()) -> tuple[Batch, Send] | None:
-        batch = self._next_batch(after, under_way)
-        if batch is None:
-            return None
-        if isinstance(self._sender, PeerSender):
-            return batch, self._sender.prepare(batch.parcels)
-        return batch, partial(self._sender.send, batch.parcels)
-
-    def _next_batch(self, after: int, under_way: Collection[int]) -> Batch | None:
+    def _prepare(self, after: int, under_way: Collection[int] = ()) -> Batch | None:
         """Return what to send next, None if there is nothing.
 
         Args:
             after: The log position behind which new events begin.
             under_way: Ids of retries that are being sent at the moment.
         """
-        lane, route = self._lane, self._route
+        lane, route, sender = self._lane, self._route, self._sender
         window = deliveries.window(self._leased.link)
         events_max = window.of(route.events_max)
         retries = self._due_retries(max(1, events_max // 5), under_way)
-        read = outbox.read_after(lane.shard, after, events_max)
+        fresh_max = max(1, events_max - len(retries))
+        read = outbox.read_after(lane.shard, after, fresh_max)
         small_bytes_max = route.small_bytes_max or settings.RS3GW_INLINE_BODY_MAX_BYTES
         bytes_max = window.of(max(BATCH_BODY_BYTES_MAX, small_bytes_max))
-        if lane.destination_kind == DestinationKind.REGION:
+        if self._is_to_region:
             bytes_max = flow_control.batch_bytes(lane, None, bytes_max)
         fresh = _fitting(read, route.head_start_seconds, small_bytes_max, bytes_max)
         if not fresh and not retries:
             return None
-        selected = [parcel for parcel in map(route.select, fresh) if parcel is not None]
+        selected = filter(None, map(route.select, fresh))
         going, aside = large_transfers.split(lane, selected, small_bytes_max)
+        parcels = [parcel for _, parcel in retries] + going if retries else going
         return Batch(
-            parcels=[*(parcel for _, parcel in retries), *going] if retries else going,
+            parcels=parcels,
+            send=sender.prepare(parcels)
+            if parcels and isinstance(sender, PeerSender)
+            else partial(sender.send, parcels),
             retries=retries,
             aside=aside,
             end=fresh[-1].position if fresh else after,
-            is_last=not fresh or not (len(read) == events_max or len(fresh) < len(read)),
+            is_last=not fresh or len(fresh) == len(read) < fresh_max,
         )
 
     def _due_retries(self, count_max: int, under_way: Collection[int]) -> Retries:
@@ -324,64 +300,57 @@ class BatchPipeline:
             )
         return [(by_event[entry.row_id], parcel) for entry, parcel in found if parcel is not None]
 
-    def _send(self, batch: Batch, send: Send) -> list[ItemResult]:
+    def _send(self, batch: Batch) -> None:
+        if batch.aside:
+            large_transfers.set_aside(self._lane, batch.aside)
         started = clock.monotonic()
-        flow = flow_control.Flow(
-            self._lane,
-            None,
-            stopping.is_stopping,
-            is_small=True,
-            meanwhile=partial(self._work_meanwhile, batch),
-        )
-        with flow_control.begin(flow):
-            sent_bytes, results = send()
-            flow.settle(sent_bytes)
-        if self._lane.destination_kind == DestinationKind.REGION:
-            flow_control.charge_rules(
-                [(parcel.rule, parcel.event.body_size_bytes) for parcel in batch.parcels],
-                sent_bytes,
-            )
-        deliveries.note_success(self._leased.link, clock.monotonic() - started)
-        return results
+        request_ids.begin_batch()
+        # The outcome is logged during the next batch, with the request id of this one.
+        context = copy_context()
+        results: list[ItemResult] = []
+        if batch.parcels:
+            self._flow.meanwhile = partial(self._work_meanwhile, batch)
+            sent_bytes, results = self._flow.send(batch.send)
+            if self._is_to_region:
+                flow_control.charge_rules(batch.parcels, sent_bytes)
+            deliveries.note_success(self._leased.link, clock.monotonic() - started)
+        self._record_last()
+        self._record = partial(context.run, self._record_outcome, batch, results, started)
+
+    def _record_last(self) -> None:
+        """Record the outcome of the batch that was answered last."""
+        record, self._record = self._record, None
+        if record is not None:
+            record()
 
     def _work_meanwhile(self, batch: Batch) -> None:
         """Use the time until the answer arrives; may be called more than once for a batch."""
-        self.record_last()
+        self._record_last()
         if not batch.is_last and self._next is None:
             self._next = self._prepare(batch.end, {delivery.pk for delivery, _ in batch.retries})
 
     def _record_outcome(self, batch: Batch, results: Sequence[ItemResult], started: float) -> None:
-        chosen = [parcel.entry for parcel in batch.parcels]
-        attempts = {parcel.entry.position: delivery.attempts for delivery, parcel in batch.retries}
-        outcome = core.settle(
-            [core.Sent(entry.position, entry.event.actor, entry.event.seq) for entry in chosen],
-            results,
-            cursor=batch.end,
-            attempts=attempts,
-            now=clock.now(),
-            rng=random.Random(),
+        acked, oldest_seconds = deliveries.record(
+            self._lane, batch.parcels, results, batch.retries, started
         )
-        oldest_seconds = deliveries.record(self._lane, chosen, outcome, started)
         if batch.retries:
-            acked = set(outcome.acked)
             done = [row.pk for row, parcel in batch.retries if parcel.entry.position in acked]
             Delivery.objects.filter(pk__in=done).update(
                 state=DeliveryState.DONE, settled_at=clock.utcnow()
             )
-        self.delivered += len(outcome.acked)
-        self._leased.advance(outcome.cursor, len(outcome.acked), oldest_seconds)
+        self._leased.delivered += len(acked)
+        self._leased.advance(batch.end, len(acked), oldest_seconds)
 
     def _must_wait_for_limits(self) -> bool:
         """Return whether the lane gives its thread to others until its limits allow more."""
         lane = self._lane
-        flow = flow_control.Flow(lane, None, stopping.is_stopping, is_small=True)
-        seconds = flow.debt_seconds()
+        seconds = self._flow.debt_seconds()
         if seconds <= LIMIT_SLEEP_SECONDS_MAX:
             if seconds:
                 clock.sleep(seconds)
             return False
         rates.sent(lane.pk, 0, seconds)
-        self.record_last()
+        self._record_last()
         self._leased.save()
         next_at = clock.utcnow() + timedelta(seconds=seconds)
         return lanes.update_leased(lane, next_attempt_at=next_at)
@@ -422,10 +391,10 @@ def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, stays: bool =
             return delivered
         leased = LeasedLane(lane)
         try:
-            count, can_go_on = _drain_leased(leased, deadline, stays=stays)
+            can_go_on = _drain_leased(leased, deadline, stays=stays)
         finally:
             leased.close()
-        delivered += count
+        delivered += leased.delivered
         # Nobody was woken for a change that was committed during the lease: look once more.
         if not can_go_on or stopping.is_stopping() or clock.monotonic() > deadline:
             return delivered
@@ -433,33 +402,26 @@ def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, stays: bool =
             return delivered
 
 
-def _drain_leased(leased: LeasedLane, deadline: float, *, stays: bool = False) -> tuple[int, bool]:
-    """Return how many events were delivered, and whether the lane can go on at once."""
-    lane, delivered = leased.lane, 0
-    pipeline: BatchPipeline | None = None
+def _drain_leased(leased: LeasedLane, deadline: float, *, stays: bool) -> bool:
+    """Return whether the lane can go on at once."""
     try:
-        while True:
-            if pipeline is None or lane.destination_kind == DestinationKind.REGION:
-                # Rules may have changed meanwhile; members get everything.
-                is_first = pipeline is None
-                pipeline = _connect(leased, is_first=is_first)
-                if pipeline is None:
-                    return delivered, False
-            can_go_on = pipeline.send_all(deadline)
-            delivered, pipeline.delivered = delivered + pipeline.delivered, 0
-            has_time = stays and can_go_on and clock.monotonic() < deadline
+        pipeline = _connect(leased)
+        while pipeline is not None and pipeline.send_all(deadline):
+            has_time = stays and clock.monotonic() < deadline and not stopping.is_stopping()
             if not has_time or not leased.wait_for_more():
-                return delivered, can_go_on
+                return True
+            if not pipeline.is_current():
+                pipeline = _connect(leased)
     except flow_control.Halted:
         pass
     except cluster_transport.PeerError as error:
         with contextlib.suppress(links.NotTried):
             leased.save()
-        _back_off(lane, error)
-    return delivered + (pipeline.delivered if pipeline else 0), False
+        _back_off(leased.lane, error)
+    return False
 
 
-def _connect(leased: LeasedLane, *, is_first: bool) -> BatchPipeline | None:
+def _connect(leased: LeasedLane) -> BatchPipeline | None:
     """Return an open way to the lane's destination, None if nothing can be sent there now."""
     lane = leased.lane
     route = route_of(lane)
@@ -469,7 +431,7 @@ def _connect(leased: LeasedLane, *, is_first: bool) -> BatchPipeline | None:
     if sender is None:
         lanes.update_leased(lane, next_attempt_at=links.next_try_at(leased.link))
         return None
-    if is_first and lane.destination_kind == DestinationKind.MEMBER:
+    if lane.destination_kind == DestinationKind.MEMBER:
         _skip_confirmed(leased, route, sender)
     return BatchPipeline(leased, route, sender)
 

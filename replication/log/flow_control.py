@@ -13,7 +13,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, cast
+from typing import Any, TypeVar, cast
 
 import redis
 from django.conf import settings
@@ -23,6 +23,7 @@ from replication.core.schedule import BadLimit, Limit, parse_schedule
 from replication.log import rates
 from replication.log.core import traffic_classes
 from replication.log.core.traffic_classes import Account, Bound, Level, Levels, Tickets, Traffic
+from replication.log.senders import Parcel
 from replication.models import (
     BandwidthLimit,
     BucketReplicationConfig,
@@ -40,6 +41,7 @@ ANSWER_SECONDS_MAX = 0.5
 REST_SECONDS = 5.0
 CONFLICTS_MAX = 20
 SOCKET_SCHEME = "redis+socket://"
+T = TypeVar("T")
 Change = Callable[[Levels], tuple[Levels, Tickets]]
 # A piece of a body is what the lowest limit allows in this time, within these sizes.
 PIECE_SECONDS = 0.1
@@ -103,6 +105,8 @@ def shared_limits(region: str) -> tuple[Bound, ...]:
     """Return the limits for all traffic to a region: the node's and the region's."""
     names = ((LimitScope.NODE.value, ""), (LimitScope.REGION.value, region))
     known = _known_limits.all()
+    if not known:
+        return ()
     return _bounds({"/".join(name): known.get(name, Limit()) for name in names})
 
 
@@ -121,7 +125,9 @@ def tightest_rule_limit(region: str) -> Bound | None:
 
 def own_limits(rule: Rule | None) -> tuple[Bound, ...]:
     """Return the limits of a rule and of its bucket."""
-    if rule is None:
+    if rule is None or not (
+        rule.bandwidth_bytes_per_second or rule.schedule or _known_limits.all()
+    ):
         return ()
     scope = LimitScope.BUCKET.value
     of_bucket = _known_limits.all().get((scope, rule.bucket), Limit())
@@ -262,21 +268,17 @@ class Flow:
         rule: The rule; None for traffic to a member and for a batch of several rules.
         must_end: Called between two pieces of a body; True ends the transfer.
         is_small: Count it as small changes instead of with the priority of the rule.
+
+    Attributes:
         meanwhile: Called while the thread waits for an answer, maybe more than once.
     """
 
     def __init__(
-        self,
-        lane: Lane,
-        rule: Rule | None,
-        must_end: Callable[[], bool],
-        *,
-        is_small: bool = False,
-        meanwhile: Callable[[], None] | None = None,
+        self, lane: Lane, rule: Rule | None, must_end: Callable[[], bool], *, is_small: bool = False
     ) -> None:
         self.lane = lane
         self.must_end = must_end
-        self.meanwhile = meanwhile
+        self.meanwhile: Callable[[], None] | None = None
         self._rule = rule
         urgency = PriorityClass.NORMAL if rule is None else rule.priority_class
         self._traffic = Traffic.CHANGES if is_small else Traffic(urgency.value)
@@ -288,7 +290,7 @@ class Flow:
         for chunk in chunks:
             start = 0
             while start < len(chunk):
-                bounds = self._bounds()
+                bounds = bounds_of(self.lane, self._rule)
                 piece = chunk[start : start + _piece_bytes(bounds)]
                 waited_seconds = self._wait(bounds, len(piece), must_end)
                 yield piece
@@ -298,18 +300,25 @@ class Flow:
                 start += len(piece)
                 self._look_up()
 
+    def send(self, send: Callable[[], tuple[int, T]]) -> tuple[int, T]:
+        """Run a function that sends for this flow and returns its bytes and its results."""
+        with begin(self):
+            sent_bytes, results = send()
+        self.settle(sent_bytes)
+        return sent_bytes, results
+
     def settle(self, sent_bytes: int) -> None:
         """Count the bytes that were sent without `paced`; `sent_bytes` includes the paced ones."""
         with self._counting:
             rest_bytes = max(0, sent_bytes - self._paced_bytes)
             self._paced_bytes = 0
         rates.sent(self.lane.pk, rest_bytes)
-        if bounds := self._bounds():
+        if bounds := bounds_of(self.lane, self._rule):
             meter.take(bounds, self._traffic, rest_bytes)
 
     def debt_seconds(self) -> float:
         """Return how long to wait until the bytes sent so far are within the limits."""
-        bounds = self._bounds()
+        bounds = bounds_of(self.lane, self._rule)
         if not bounds:
             return 0.0
         tickets = meter.take(bounds, self._traffic, 0)
@@ -328,9 +337,6 @@ class Flow:
             clock.sleep(min(seconds, WAIT_SECONDS_MAX))
         rates.sent(self.lane.pk, 0, clock.monotonic() - began)
 
-    def _bounds(self) -> tuple[Bound, ...]:
-        return bounds_of(self.lane, self._rule)
-
     def _wait(
         self, bounds: Sequence[Bound], size_bytes: int, must_end: Callable[[], bool]
     ) -> float:
@@ -346,7 +352,7 @@ class Flow:
             if must_end() or clock.monotonic() - began > PAUSE_SECONDS_MAX:
                 raise Halted
             # An operator may have lifted a limit.
-            bounds = self._bounds()
+            bounds = bounds_of(self.lane, self._rule)
         return clock.monotonic() - began
 
     def _look_up(self) -> None:
@@ -433,16 +439,12 @@ def prompt_bytes(lane: Lane, rule: Rule | None, most: int) -> int:
     return min([most, *(max(BATCH_BYTES_MIN, int(r * PROMPT_SECONDS)) for r in rates_now)])
 
 
-def charge_rules(sent: Sequence[tuple[Rule | None, int]], sent_bytes: int) -> None:
-    """Count the bytes of a batch against the limits of each rule.
-
-    Args:
-        sent: The rule and the body size of each event.
-        sent_bytes: Size of the whole batch.
-    """
+def charge_rules(parcels: Sequence[Parcel], sent_bytes: int) -> None:
+    """Divide the bytes of a batch among its rules, and count them against their limits."""
     sizes: dict[str, int] = {}
     rules: dict[str, Rule] = {}
-    for rule, size_bytes in sent:
+    for parcel in parcels:
+        rule, size_bytes = parcel.rule, parcel.entry.event.body_size_bytes
         if rule is not None:
             rules[rule.name] = rule
             sizes[rule.name] = sizes.get(rule.name, 0) + size_bytes + EVENT_BYTES

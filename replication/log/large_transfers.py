@@ -36,12 +36,15 @@ PORTION_EVENTS_MAX = 200
 PORTION_BYTES_MAX = 4 * 2**20
 MESSAGE_SECONDS = 10.0
 OWED_SECONDS_MAX = 0.5
+# The streams that this process is sending.
+_sending: set[tuple[int, str]] = set()
+_lock = threading.Lock()
 
 Portion = Sequence[tuple[Delivery, Parcel]]
 
 
 def split(
-    lane: Lane, parcels: Sequence[Parcel], small_bytes_max: int
+    lane: Lane, parcels: Iterable[Parcel], small_bytes_max: int
 ) -> tuple[list[Parcel], list[tuple[Parcel, str]]]:
     """Return the events that are sent with their lane, and the others with their streams.
 
@@ -88,6 +91,8 @@ def _stream_of_bodies(lane: Lane, parcel: Parcel, small_bytes_max: int) -> str:
 def _is_used_up(rule: Rule) -> bool:
     """Return whether small changes of a rule have to wait for its bandwidth limits."""
     bounds = flow_control.own_limits(rule)
+    if not bounds:
+        return False
     tickets = meter.take(bounds, Traffic.CHANGES, 0)
     return meter.wait_seconds(bounds, Traffic.CHANGES, tickets) > OWED_SECONDS_MAX
 
@@ -151,40 +156,16 @@ def due() -> list[tuple[int, str]]:
             same_lane.values_list("lane_id", "stream").first()
             or others.values_list("lane_id", "stream").first()
         )
-    return [key for key in found if not _turns.is_taken(key)]
-
-
-class _Turns:
-    """The streams that this process is sending. A node has one worker, so no other process does."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._taken: set[tuple[int, str]] = set()
-
-    def take(self, key: tuple[int, str]) -> bool:
-        with self._lock:
-            if key in self._taken:
-                return False
-            self._taken.add(key)
-            return True
-
-    def give_back(self, key: tuple[int, str]) -> None:
-        with self._lock:
-            self._taken.discard(key)
-
-    def is_taken(self, key: tuple[int, str]) -> bool:
-        with self._lock:
-            return key in self._taken
-
-
-_turns = _Turns()
+    return [key for key in found if key not in _sending]
 
 
 def carry(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bool:
     """Send a stream in order; return whether something is left when the turn ends."""
     key = (lane_id, stream)
-    if not _turns.take(key):
-        return False
+    with _lock:
+        if key in _sending:
+            return False
+        _sending.add(key)
     deadline = clock.monotonic() + seconds_max
     try:
         lane = Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).first()
@@ -197,7 +178,7 @@ def carry(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bo
             return False
         return _Carrier(lane, route, stream, deadline).run()
     finally:
-        _turns.give_back(key)
+        _sending.discard(key)
 
 
 def carry_all(lane_id: int, *, seconds_max: float) -> None:
@@ -292,21 +273,9 @@ class _Carrier:
         sending = flow_control.Flow(lane, parcels[0].rule, self._must_end, is_small=is_small)
         started = clock.monotonic()
         request_ids.begin_batch()
-        with flow_control.begin(sending):
-            sending.pay()
-            sent_bytes, results = sender.send(parcels)
-            sending.settle(sent_bytes)
-        chosen = [parcel.entry for parcel in parcels]
-        settlement = core.settle(
-            [core.Sent(entry.position, entry.event.actor, entry.event.seq) for entry in chosen],
-            results,
-            cursor=lane.cursor,
-            attempts={parcel.entry.position: row.attempts for row, parcel in self._portion},
-            now=clock.now(),
-            rng=random.Random(),
-        )
-        deliveries.record(lane, chosen, settlement, started)
-        acked = set(settlement.acked)
+        sending.pay()
+        _, results = sending.send(lambda: sender.send(parcels))
+        acked, _ = deliveries.record(lane, parcels, results, self._portion, started)
         _drop({row.pk for row, parcel in self._portion if parcel.entry.position in acked})
         Lane.objects.filter(pk=lane.pk).update(
             events_delivered=F("events_delivered") + len(acked),

@@ -1,7 +1,7 @@
 """What a lane and its destination have to do with each other, whatever the destination is.
 
-A sender returns one result for each event, so lanes treat members, other regions and S3 endpoints
-alike.
+A sender returns a result for each event, so lanes treat members, other regions and S3 endpoints
+alike. An event without a result is sent again.
 """
 
 from collections.abc import Callable, Sequence

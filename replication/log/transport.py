@@ -9,6 +9,8 @@ import json
 import secrets
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
+from itertools import chain
 
 from django.conf import settings
 
@@ -16,7 +18,6 @@ from cluster import conf
 from cluster import transport as cluster_transport
 from cluster.core import protocol
 from replication.core.events import ReplicationEvent
-from replication.core.failures import Cause, tell
 from replication.core.rules import Rule
 from replication.log import entries, flow_control
 from replication.log.bodies import BLOB_PATH, is_inline, open_one
@@ -73,9 +74,10 @@ def coding_for(rules: Iterable[Rule | None], secret: str) -> Coding | None:
 
     A batch of several rules is encrypted if one of them asks for it.
     """
-    known = [rule for rule in rules if rule is not None]
-    level = max((rule.compression_level for rule in known if rule.compression), default=0)
-    is_encrypted = any(rule.encryption for rule in known)
+    level, is_encrypted = 0, False
+    for rule in filter(None, rules):
+        level = max(level, rule.compression_level if rule.compression else 0)
+        is_encrypted |= rule.encryption
     return Coding(level, secret if is_encrypted else "") if level or is_encrypted else None
 
 
@@ -126,11 +128,12 @@ class Sent:
 
 @dataclass(frozen=True, slots=True)
 class Packed:
-    """A coded batch; `plain_bytes` is its size before that."""
+    """A coded batch; `plain_bytes` is its size before that. Large bodies are sent before it."""
 
     data: bytes
     content_type: str
     plain_bytes: int
+    large_bodies: Sequence[tuple[str, int]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,47 +175,32 @@ class PeerSender:
         events = [parcel.entry.event for parcel in parcels]
         if not events:
             return lambda: (0, [])
+        batch = pack_batch(self.client, events, records=self.records_of(events))
+        return partial(exchange, self.client, batch)
+
+    def records_of(self, events: Iterable[ReplicationEvent]) -> dict[str, Mapping[str, object]]:
+        """Return `bucket_records` for these events; each is read once for a connection."""
         incarnations = {event.bucket_incarnation for event in events}
         if unknown := incarnations - self._records.keys() - {""}:
             self._records |= bucket_records(unknown)
-        records = {one: self._records[one] for one in incarnations if one in self._records}
-        batch = pack_batch(self.client, events, records=records)
-
-        def deliver() -> tuple[int, list[ItemResult]]:
-            sent_bytes, results = exchange(self.client, events, batch)
-            return sent_bytes, [
-                results.get((event.actor, event.seq)) or unanswered(event) for event in events
-            ]
-
-        return deliver
+        return {one: self._records[one] for one in incarnations if one in self._records}
 
 
 def exchange(
-    client: cluster_transport.PeerClient,
-    events: Sequence[ReplicationEvent],
-    batch: Packed,
-    coding: Coding | None = None,
-) -> tuple[int, dict[tuple[int, int], ItemResult]]:
-    """Send the large bodies that the peer wants, then the batch.
-
-    Returns:
-        The bytes sent, and the results by actor and sequence number.
+    client: cluster_transport.PeerClient, batch: Packed, coding: Coding | None = None
+) -> tuple[int, list[ItemResult]]:
+    """Send the large bodies that the peer wants, then the batch; return bytes sent and results.
 
     Raises:
         PeerError: The peer did not take the batch; the fate of its events is unknown.
     """
     sent = Sent(len(batch.data), batch.plain_bytes)
-    if bodies := _bodies_of(events, is_small=False):
-        sent = sent.plus(send_bodies(client, list(bodies.items()), coding=coding))
+    if batch.large_bodies:
+        sent = sent.plus(send_bodies(client, batch.large_bodies, coding=coding))
     answer = send_batch(client, batch)
     if sent.plain_bytes > sent.wire_bytes:
         flow_control.saved(sent.plain_bytes - sent.wire_bytes)
-    return sent.wire_bytes, {(result.actor, result.seq): result for result in answer.results}
-
-
-def unanswered(event: ReplicationEvent) -> ItemResult:
-    """Return the result of an event that the destination's answer leaves out."""
-    return ItemResult(actor=event.actor, seq=event.seq, code="retry", reason=tell(Cause.NO_ANSWER))
+    return sent.wire_bytes, answer.results
 
 
 def peer_clients(destination: Destination) -> Iterable[cluster_transport.PeerClient]:
@@ -294,9 +282,15 @@ def pack_batch(
     Raises:
         DestinationRefused: The peer speaks no version of the protocol that this node speaks.
     """
-    small = _bodies_of(events, is_small=True)
-    bodies = dict(inline or {})
-    bodies |= rows.read_inlines(sorted(small.keys() - bodies.keys()))
+    bodies, unread, large = dict(inline or {}), set(), []
+    small_bytes_max = settings.RS3GW_INLINE_BODY_MAX_BYTES
+    for sha256, size_bytes in chain.from_iterable(map(entries.event_bodies, events)):
+        if size_bytes > small_bytes_max:
+            large.append((sha256, size_bytes))
+        elif sha256 not in bodies:
+            unread.add(sha256)
+    if unread:
+        bodies |= rows.read_inlines(sorted(unread))
     batch = Batch(
         sender_node=identity.load().node_id,
         sender_region=settings.RS3GW_REGION,
@@ -312,7 +306,7 @@ def pack_batch(
     if coding is not None:
         data = b"".join(coding.encode([plain], ABOUT_EVENTS))
     content_type = BATCH_CONTENT_TYPE if coding is None else CONTENT_TYPE
-    return Packed(data, content_type, len(plain))
+    return Packed(data, content_type, len(plain), large)
 
 
 def send_batch(client: cluster_transport.PeerClient, batch: Packed) -> BatchAnswer:
@@ -330,19 +324,6 @@ def send_batch(client: cluster_transport.PeerClient, batch: Packed) -> BatchAnsw
         meanwhile=flow_control.meanwhile(),
     )
     return BatchAnswer(decode_results(response.body), response.headers.get(MEMBERS_HEADER, ""))
-
-
-def _bodies_of(events: Sequence[ReplicationEvent], *, is_small: bool) -> dict[str, int]:
-    """Return the bodies that travel inside their events, or the others, with their sizes."""
-    small_max = settings.RS3GW_INLINE_BODY_MAX_BYTES
-    return {
-        sha256: size_bytes
-        for event in events
-        # In most events nothing is large.
-        if is_small or event.body_size_bytes > small_max
-        for sha256, size_bytes in entries.event_bodies(event)
-        if (size_bytes <= small_max) is is_small
-    }
 
 
 def bucket_records(incarnations: Iterable[str]) -> dict[str, dict[str, object]]:

@@ -68,6 +68,8 @@ def screen(
     for event in events:
         if event.kind in DELETE_KINDS:
             deletes.setdefault(event.bucket_incarnation, []).append(event)
+    if not deletes:
+        return list(events), []
     held: set[tuple[int, int]] = set()
     for incarnation, some in deletes.items():
         bucket = selectors.find_incarnation(incarnation)

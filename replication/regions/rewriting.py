@@ -127,11 +127,12 @@ def shaped(event: ReplicationEvent, rule: Rule) -> ReplicationEvent:
         TransformFailed: It cannot be changed as the rule asks.
         BodyMissing: No reachable node holds its bytes.
     """
-    if len(rewriting.new_key(event.key, rule).encode()) > KEY_BYTES_MAX:
-        raise TransformFailed(f"its key would have more than {KEY_BYTES_MAX} bytes there")
-    steps = rewriting.body_steps(rule)
-    if steps and event.kind == EventKind.PUT_OBJECT:
-        event = _with_new_body(event, steps)
+    if rule.transforms:
+        if len(rewriting.new_key(event.key, rule).encode()) > KEY_BYTES_MAX:
+            raise TransformFailed(f"its key would have more than {KEY_BYTES_MAX} bytes there")
+        steps = rewriting.body_steps(rule)
+        if steps and event.kind == EventKind.PUT_OBJECT:
+            event = _with_new_body(event, steps)
     return rewriting.reshape(event, rule, own_region=settings.RS3GW_REGION)
 
 

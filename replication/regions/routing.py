@@ -1,13 +1,13 @@
 """The way to each remote region, and which events rules send there."""
 
-from collections.abc import Callable, Collection, Sequence
-from typing import Any, TypeVar
+from collections.abc import Collection, Sequence
 
 from django.conf import settings
 
 from replication.core.region import elected_order
 from replication.core.rules import Rule, by_rank, choose, choose_leaving
 from replication.log import transport
+from replication.log.core.envelope import EVENTS_MAX
 from replication.log.outbox import LogEntry
 from replication.log.senders import Parcel, Route, Select, Sender
 from replication.models import (
@@ -26,68 +26,56 @@ from rs3gw.storage import rows
 S3_EVENTS_MAX = 100
 S3_SMALL_BYTES_MAX = 16 * 2**20
 
-_RULES = (
-    "SELECT c.*, r.name FROM replication_bucketreplicationconfig c "
-    "JOIN replication_replicationregion r ON r.id = c.region_id "
-    "WHERE c.region_id = %s AND c.is_enabled ORDER BY c.id"
+# Everything that a route is built from.
+_SETTINGS = (
+    "SELECT r.*, p.*, c.* FROM replication_replicationregion r "
+    "LEFT JOIN replication_regionpairing p ON p.region = r.name "
+    "LEFT JOIN replication_bucketreplicationconfig c ON c.region_id = r.id AND c.is_enabled "
+    "WHERE r.name = %s AND r.is_enabled ORDER BY c.id"
 )
-_REGION = "SELECT * FROM replication_replicationregion WHERE name = %s AND is_enabled"
-_made: dict[tuple[str, str], tuple[list[rows.Row], Any]] = {}
-T = TypeVar("T")
+_routes: dict[str, tuple[list[rows.Row], Route | None]] = {}
 
 
 def region_route(name: str, former: Sequence[Rule] = ()) -> Route | None:
-    """Return the way to a remote region, or None when nothing is to be sent there now.
+    """Return the route to a region, or None if nothing may be sent there now.
+
+    It is the same object until a setting changes, so that a lane can keep its connection.
 
     Args:
-        name: The region.
-        former: Rules that led there, for what is still to be done about their copies.
+        former: Earlier rules to that region whose copies are still being removed.
     """
-    known = _remembered(
-        ("region", name),
-        rows.fetch_all(_REGION, (name,)),
-        lambda: ReplicationRegion.objects.filter(name=name, is_enabled=True).first(),
-    )
-    return None if known is None else _to_region(known, former)
+    if former:
+        return _build_route(name, former)
+    # The settings are read first, so the next call notices a change made in between.
+    found, known = rows.fetch_all(_SETTINGS, (name,)), _routes.get(name)
+    if known is None or known[0] != found:
+        known = _routes[name] = (found, _build_route(name, ()))
+    return known[1]
 
 
-def _to_region(region: ReplicationRegion, former: Sequence[Rule]) -> Route:
-    rules = _rules_to(region)
+def _build_route(name: str, former: Sequence[Rule]) -> Route | None:
+    region = ReplicationRegion.objects.filter(name=name, is_enabled=True).first()
+    if region is None:
+        return None
+    enabled = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
+    rules = by_rank(rule.to_rule() for rule in enabled.select_related("region"))
     if region.kind == RegionKind.S3:
+        # An S3 endpoint does not count deletes, so the sender does.
         return Route(
-            _guarded(lambda: _s3_sender(region, [*rules, *former]), region),
+            lambda: GuardedSender(_s3_sender(region, [*rules, *former]), name),
             _region_selector(rules),
             events_max=S3_EVENTS_MAX,
             small_bytes_max=S3_SMALL_BYTES_MAX,
         )
-    shared = pairing_keys.agreed(region.name)
-    connect = _guarded(_peer(destination_of(region)), region)
-    return Route(connect, _region_selector(rules, region.name, shared))
 
+    def connect() -> Sender:
+        sender = connect_to(destination_of(region))
+        return GuardedSender(sender, name) if settings.RS3GW_DELETE_GUARD_SENDING else sender
 
-def _remembered(key: tuple[str, str], found: list[rows.Row], make: Callable[[], T]) -> T:
-    """Return what `make` made of rows as they are now; a lane asks dozens of times a second."""
-    known = _made.get(key)
-    if known is None or known[0] != found:
-        # The rows were read first: what has changed in between is noticed the next time.
-        known = _made[key] = (found, make())
-    made: T = known[1]
-    return made
-
-
-def _rules_to(region: ReplicationRegion) -> Sequence[Rule]:
-    def read() -> Sequence[Rule]:
-        enabled = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
-        return by_rank(rule.to_rule() for rule in enabled.select_related("region"))
-
-    return _remembered(("rules", region.name), rows.fetch_all(_RULES, (region.pk,)), read)
-
-
-def _guarded(connect: Callable[[], Sender], region: ReplicationRegion) -> Callable[[], Sender]:
-    """Count deletes here too, where the destination does not or where that is asked for."""
-    if region.kind == RegionKind.RS3GW and not settings.RS3GW_DELETE_GUARD_SENDING:
-        return connect
-    return lambda: GuardedSender(connect(), region.name)
+    select = _region_selector(rules, name, pairing_keys.agreed(name))
+    # Where tags decide, a change of tags is sent as two events: the object, and the change.
+    may_double = any(rule.filter.looks_at_tags() for rule in rules)
+    return Route(connect, select, events_max=EVENTS_MAX // 2 if may_double else EVENTS_MAX)
 
 
 def _s3_sender(region: ReplicationRegion, rules: Sequence[Rule]) -> Sender:
@@ -98,7 +86,7 @@ def _s3_sender(region: ReplicationRegion, rules: Sequence[Rule]) -> Sender:
 
 
 def destination_of(region: ReplicationRegion) -> transport.Destination:
-    """Return a region of our kind as something to talk to."""
+    """Return the addresses and the key for a region of rs3gw nodes."""
     return transport.Destination(
         name=region.name,
         addresses=tuple(elected_order(region.endpoints, identity.load().node_id)),
@@ -107,8 +95,8 @@ def destination_of(region: ReplicationRegion) -> transport.Destination:
     )
 
 
-def _peer(destination: transport.Destination) -> Callable[[], Sender]:
-    return lambda: RegionSender(transport.reachable_client(destination), destination)
+def connect_to(destination: transport.Destination) -> Sender:
+    return RegionSender(transport.reachable_client(destination), destination)
 
 
 def _region_selector(

@@ -37,6 +37,8 @@ def for_region(event: ReplicationEvent, pairing_secret: str) -> ReplicationEvent
         data_key = keyring.unwrap(str(encryption["key_id"]), str(encryption["key"]))
         sealed = secretbox.seal_with(pairing_secret, data_key, purpose=PURPOSE)
         return _with(event, {"alg": encryption["alg"], "sealed": sealed})
+    if event.kind not in REGISTER_KINDS:
+        return event
     event = _renamed(event, shared_settings.outside)
     found = _register_secret(event)
     if found is None:
@@ -62,6 +64,8 @@ def from_region(event: ReplicationEvent, pairing_secrets: Sequence[str]) -> Repl
         data_key = secretbox.unseal_with_any(pairing_secrets, sealed, purpose=PURPOSE)
         key_id, wrapped = keyring.wrap(data_key)
         return _with(event, {"alg": encryption["alg"], "key_id": key_id, "key": wrapped})
+    if event.kind not in REGISTER_KINDS:
+        return event
     event = _renamed(event, shared_settings.inside)
     found = _register_secret(event)
     if found is None:
@@ -83,9 +87,7 @@ def _with(event: ReplicationEvent, encryption: Mapping[str, Any]) -> Replication
 
 
 def _renamed(event: ReplicationEvent, rename: Callable[..., tuple[str, str]]) -> ReplicationEvent:
-    """Return a register's event under its name on the other side; others as they are."""
-    if event.kind not in REGISTER_KINDS:
-        return event
+    """Return a register's event under its name on the other side."""
     old = (str(event.payload["scope"]), str(event.payload["name"]))
     scope, name = rename(*old, own=settings.RS3GW_REGION)
     if (scope, name) == old:

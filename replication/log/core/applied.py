@@ -4,9 +4,9 @@ A number is contained exactly if it was added, whatever the order. The ranges, c
 ascending and never touch.
 """
 
+from bisect import bisect_left
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from itertools import groupby
 from typing import Any
 
 Island = tuple[int, int]
@@ -27,35 +27,29 @@ class AppliedRanges:
     def contains(self, seq: int) -> bool:
         if 0 < seq <= self.frontier:
             return True
-        # Most writers have no islands.
-        return bool(self.islands) and any(low <= seq <= high for low, high in self.islands)
+        # A rule that sends only some objects leaves thousands of islands.
+        following = bisect_left(self.islands, (seq + 1,))
+        return following > 0 and seq <= self.islands[following - 1][1]
 
     def add(self, seq: int) -> tuple["AppliedRanges", bool]:
         """Return the set with `seq`, and whether it was new."""
-        if self.contains(seq):
-            return self, False
-        if seq == self.frontier + 1 and not self.islands:
-            return AppliedRanges(seq), True
-        return self.add_through(seq, seq), True
+        return self.add_all([seq]), not self.contains(seq)
 
     def add_all(self, seqs: Iterable[int]) -> "AppliedRanges":
-        numbers = sorted(set(seqs))
-        next_seqs = [self.frontier + 1, self.frontier + len(numbers)]
-        if numbers and not self.islands and [numbers[0], numbers[-1]] == next_seqs:
-            return AppliedRanges(numbers[-1])
-        found = self
-        # In consecutive numbers, the difference to their place in the list is the same.
-        for _, run in groupby(enumerate(numbers), lambda item: item[1] - item[0]):
-            same = [seq for _, seq in run]
-            found = found.add_through(same[0], same[-1])
-        return found
+        return self._merged([(seq, seq) for seq in seqs])
 
     def add_through(self, low: int, high: int) -> "AppliedRanges":
         """Return the set with all of low..high; 1 <= low <= high."""
         assert 1 <= low <= high
-        merged: list[Island] = []
-        for start, end in sorted([(0, self.frontier), *self.islands, (low, high)]):
-            if merged and start <= merged[-1][1] + 1:
+        return self._merged([(low, high)])
+
+    def _merged(self, added: list[Island]) -> "AppliedRanges":
+        if not added:
+            return self
+        untouched = bisect_left(self.islands, min(added))
+        merged = [(0, self.frontier), *self.islands[:untouched]]
+        for start, end in sorted([*self.islands[untouched:], *added]):
+            if start <= merged[-1][1] + 1:
                 merged[-1] = (merged[-1][0], max(merged[-1][1], end))
             else:
                 merged.append((start, end))

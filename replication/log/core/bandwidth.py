@@ -53,6 +53,7 @@ class BandwidthTracker:
 
     def __init__(self) -> None:
         self._samples: deque[tuple[float, int]] = deque()
+        self._window_bytes = 0
         self._started_at: float | None = None
         self._second = 0.0
         self._second_bytes = 0
@@ -63,6 +64,7 @@ class BandwidthTracker:
         if self._started_at is None:
             self._started_at = self._second = now
         self._samples.append((now, size_bytes))
+        self._window_bytes += size_bytes
         self._forget(now)
         if now - self._second >= SAMPLE_SECONDS:
             self._second, self._second_bytes = now, 0
@@ -75,11 +77,11 @@ class BandwidthTracker:
         if self._started_at is None or not self._samples:
             return 0.0
         span_seconds = min(WINDOW_SECONDS, max(now - self._started_at, SAMPLE_SECONDS))
-        return sum(size_bytes for _, size_bytes in self._samples) / span_seconds
+        return self._window_bytes / span_seconds
 
     def peak_rate(self) -> float:
         return self._peak
 
     def _forget(self, now: float) -> None:
         while self._samples and self._samples[0][0] <= now - WINDOW_SECONDS:
-            self._samples.popleft()
+            self._window_bytes -= self._samples.popleft()[1]

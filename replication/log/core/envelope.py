@@ -96,8 +96,8 @@ def encode_batch(batch: Batch, *, compression: str = "identity", version: int = 
         "cluster": batch.cluster_id,
         "events": [event.to_wire() for event in batch.events],
         "bodies": [[name, len(data)] for name, data in batch.inline_bodies.items()],
-        "through": {str(actor): seq for actor, seq in batch.through.items()},
-        "buckets": {name: dict(record) for name, record in batch.bucket_records.items()},
+        "through": dict(batch.through),
+        "buckets": dict(batch.bucket_records),
     }
     text = json.dumps(header, separators=(",", ":"), ensure_ascii=False).encode()
     content = b"".join([_LENGTH.pack(len(text)), text, *batch.inline_bodies.values()])
@@ -195,7 +195,7 @@ def decode_results(data: bytes) -> list[ItemResult]:
                 seq=int(seq),
                 code=str(code),
                 reason=str(reason),
-                newer=_newer(more),
+                newer=_newer(more) if more else None,
             )
             for actor, seq, code, reason, *more in json.loads(data)
         ]
@@ -205,7 +205,7 @@ def decode_results(data: bytes) -> list[ItemResult]:
 
 def _newer(more: Sequence[Any]) -> Newer | None:
     # A later release may add values behind these and write null for missing ones.
-    if not more or more[0] is None:
+    if more[0] is None:
         return None
     return Newer(int(more[0]), *map(VectorClock.from_json, more[1:3]))
 

@@ -99,11 +99,8 @@ def _within_limits(
         # No rule has ever led to the region, so it has no bandwidth limit.
         return sender.send(batch)
     sending = _JobFlow(lane, _rule_of(batch), turn.is_over)
-    with flow_control.begin(sending):
-        sending.pay()
-        sent_bytes, results = sender.send(batch)
-        sending.settle(sent_bytes)
-    return sent_bytes, results
+    sending.pay()
+    return sending.send(lambda: sender.send(batch))
 
 
 def _rule_of(batch: Sequence[Parcel]) -> Rule | None:

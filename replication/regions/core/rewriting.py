@@ -266,6 +266,12 @@ def choose_former(
 
 def reshape(event: ReplicationEvent, rule: Rule, *, own_region: str) -> ReplicationEvent:
     """Return an event as a rule sends it, its body aside."""
+    if (
+        not rule.transforms
+        and not rule.storage_class
+        and event.bucket == rule.bucket == rule.target_bucket
+    ):
+        return event
     passage = passage_of(rule, own_region)
     payload = dict(event.payload)
     if event.kind == EventKind.DELETE_BUCKET and isinstance(payload.get("incarnations"), list):

@@ -46,7 +46,7 @@ class Member:
 @pytest.fixture
 def member(region, bucket, monkeypatch):
     made = Member()
-    monkeypatch.setattr(routing, "_peer", lambda _: lambda: made)
+    monkeypatch.setattr(routing, "connect_to", lambda _: made)
     share = BATCH_EVENTS / WHOLE_BATCH_EVENTS
     monkeypatch.setattr(drain.deliveries, "window", lambda _: Window(share=share))
     eu = region_writes.save_region(name="eu", endpoints=["127.0.0.2:9"], pairing_key="k" * 40)

@@ -46,7 +46,7 @@ class Taker:
 @pytest.fixture
 def taker(bucket, monkeypatch):
     made = Taker()
-    monkeypatch.setattr(routing, "_peer", lambda _: lambda: made)
+    monkeypatch.setattr(routing, "connect_to", lambda _: made)
     region_writes.save_region(name="eu", endpoints=["127.0.0.2:9"], pairing_key="k" * 40)
     save_rule()
     lanes.ensure_lanes()

@@ -12,7 +12,6 @@ from replication.log import deliveries, drain, lanes, large_transfers, links, op
 from replication.log.core.circuit_breaker import BreakerState, Outcome, Permission
 from replication.log.direct_push import PeerPusher
 from replication.log.doorbell import Doorbell
-from replication.log.drain import LeasedLane
 from replication.log.errors import ControlError
 from replication.models import Lane, LinkTraffic, PeerLink
 from rs3gw.common import clock, identity
@@ -114,8 +113,7 @@ def test_a_lane_rests_while_its_link_is_open(monkeypatch):
     fail(5)
     resting = lane()
     monkeypatch.setattr(drain, "route_of", lambda lane: object())
-    held = lanes.take_lease(resting.pk, clock.utcnow())
-    assert drain._drain_leased(LeasedLane(held), clock.monotonic() + 10) == (0, False)
+    assert drain.drain(resting.pk) == 0
     resting.refresh_from_db()
     assert resting.next_attempt_at == row().probe_at
     assert resting.attempts == 0

@@ -1,15 +1,17 @@
 """A worker stays at a lane while changes follow each other, and loses nothing by it."""
 
 import threading
+from dataclasses import replace
 
 import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from cluster import transport as cluster_transport
-from replication.log import drain, lanes, links
+from replication.log import drain, lanes, links, wakeup
 from replication.log.core.envelope import ItemResult
-from replication.models import Lane, LaneState
+from replication.log.transport import PeerSender
+from replication.models import BucketReplicationConfig, Lane, LaneState
 from replication.regions import region_writes, routing
 from rs3gw.common import clock
 from tests.integration.replication.test_bandwidth import Clock
@@ -18,11 +20,14 @@ pytestmark = pytest.mark.usefixtures("one_shard")
 WAIT_SECONDS = 30
 
 
-class Taker:
+class Taker(PeerSender):
     """A destination that takes everything, and knows what came."""
 
     def __init__(self):
         self.keys = []
+
+    def prepare(self, parcels):
+        return lambda: self.send(parcels)
 
     def send(self, parcels):
         self.keys += [parcel.event.key for parcel in parcels if parcel.event.key]
@@ -33,7 +38,7 @@ class Taker:
 @pytest.fixture
 def taker(bucket, monkeypatch):
     made = Taker()
-    monkeypatch.setattr(routing, "_peer", lambda _: lambda: made)
+    monkeypatch.setattr(routing, "connect_to", lambda _: made)
     eu = region_writes.save_region(name="eu", endpoints=["127.0.0.2:9"], pairing_key="k" * 40)
     region_writes.save_rule(name="photos-to-eu", bucket="photos", region=eu)
     lanes.ensure_lanes()
@@ -43,14 +48,15 @@ def taker(bucket, monkeypatch):
 @pytest.fixture
 def meanwhile(monkeypatch):
     """Let one thing after the other happen while the worker waits at its lane."""
-    time, steps = Clock(monkeypatch), []
+    Clock(monkeypatch)
+    steps = []
 
-    def sleep(seconds):
-        time.now += seconds
-        if steps:
+    def wait_until(has_grown, *_):
+        while steps and not has_grown():
             steps.pop(0)()
+        return has_grown()
 
-    monkeypatch.setattr(drain.clock, "sleep", sleep)
+    monkeypatch.setattr(wakeup, "wait_until", wait_until)
     return steps
 
 
@@ -72,6 +78,34 @@ def test_changes_that_follow_each_other_cost_no_commit_each(region, bucket, take
     assert len(told) == 2
     assert (lane().events_delivered, lane().lease_token) == (4, "")
     assert lanes.due_lane_ids() == []
+
+
+def test_a_region_is_connected_to_again_only_when_its_rules_change(
+    region, bucket, taker, meanwhile, monkeypatch
+):
+    connections = []
+    monkeypatch.setattr(routing, "connect_to", lambda _: connections.append(1) or taker)
+    meanwhile += [
+        lambda: region.put(bucket, "one"),
+        lambda: region.put(bucket, "two"),
+        lambda: BucketReplicationConfig.objects.all().delete(),
+        lambda: region.put(bucket, "three"),
+    ]
+    drain_and_stay()
+    assert (taker.keys, len(connections)) == (["one", "two"], 2)
+
+
+def test_retries_count_towards_the_size_of_a_batch(region, bucket, taker, monkeypatch):
+    small = replace(routing.region_route("eu"), events_max=5)
+    monkeypatch.setattr(drain, "route_of", lambda _: small)
+    sizes = []
+    monkeypatch.setattr(taker, "send", lambda parcels: sizes.append(len(parcels)) or (0, []))
+    drain.drain(lane().pk)
+    assert lane().deliveries.update(next_attempt_at=clock.utcnow())
+    for number in range(6):
+        region.put(bucket, f"k{number}")
+    drain.drain(lane().pk)
+    assert max(sizes) == 5
 
 
 def test_a_failure_that_is_over_does_not_come_back_when_the_other_side_is_busy(

@@ -31,7 +31,9 @@ def lines(caplog):
         plain = {"cursor": count, "acked": (), "retry": (), "parked": ()}
         with caplog.at_level("INFO", "replication.log.deliveries"):
             caplog.clear()
-            deliveries.log_sent(LANE, chosen, Settlement(**plain | settled), clock.monotonic())
+            deliveries.log_sent(
+                LANE, dict(enumerate(chosen, 1)), Settlement(**plain | settled), clock.monotonic()
+            )
         requests = [request_ids.request_of(one.event.event_id) for one in chosen]
         return requests, [(record.message, record.fields) for record in caplog.records]
 

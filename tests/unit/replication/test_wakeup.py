@@ -1,0 +1,34 @@
+"""Workers that wait for the log are woken at once, and get on without that too."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from replication.log import wakeup
+
+
+def test_one_call_wakes_all_that_wait(settings, tmp_path, monkeypatch):
+    settings.RS3GW_DATA_DIR = tmp_path
+    # A worker that is not woken runs out of time before it looks again.
+    monkeypatch.setattr(wakeup, "POLL_SECONDS", 30)
+    has_looked, log = threading.Semaphore(0), []
+
+    def has_grown():
+        found = bool(log)
+        has_looked.release()
+        return found
+
+    with ThreadPoolExecutor(2) as pool:
+        waiting = []
+        for _ in range(2):
+            waiting.append(pool.submit(wakeup.wait_until, has_grown, 0, 30))
+            assert has_looked.acquire(timeout=30)
+        log.append("event")
+        wakeup.wake(0)
+        assert [one.result() for one in waiting] == [True, True]
+
+
+def test_without_a_pipe_the_log_is_polled(settings, tmp_path):
+    settings.RS3GW_DATA_DIR = tmp_path / "missing"
+    wakeup.wake(0)
+    assert wakeup.wait_until([True, False].pop, 0, 30)
+    assert not wakeup.wait_until(bool, 0, 0.01)
