@@ -18,7 +18,7 @@ from replication.log import (
 )
 from replication.log.direct_push import pusher
 from replication.log.peer_views import PAIR_PREFIX
-from replication.regions import for_the_log, pairing_keys, replication_status
+from replication.regions import log_hooks, pairing_keys, replication_status
 from replication.regions.pairing import INVITE_SCOPE, invite_secrets
 from replication.repair import eviction, index_repair, reads, returned_members, writer_ids
 from replication.repair.anti_entropy import comparisons, gaps
@@ -28,8 +28,8 @@ from rs3gw.common import identity
 
 
 def connect() -> None:
-    other_regions.connect(for_the_log)
-    applier.on_damaged_rows.append(index_repair.mend_noted)
+    other_regions.connect(log_hooks)
+    applier.on_damaged_rows.append(index_repair.repair_rows)
     node_state_changed.connect(_on_node_state_changed, dispatch_uid="replication-lanes")
     hooks.on_joining.append(backfill.copy_from)
     hooks.on_catching_up.append(gaps.take_over)
@@ -42,12 +42,15 @@ def connect() -> None:
     register_scope_secret(PAIR_PREFIX.rstrip(":"), pairing_keys.accepted_secrets)
     register_scope_secret(INVITE_SCOPE, invite_secrets)
     hooks.gossip_sections["frontiers"] = (_produce_frontiers, _consume_frontiers)
-    hooks.gossip_sections["regions"] = (replication_status.say, replication_status.hear)
+    hooks.gossip_sections["regions"] = (
+        replication_status.for_gossip,
+        replication_status.save_from_gossip,
+    )
     hooks.gossip_sections["links"] = (
         link_reports.for_gossip,
         link_reports.save_from_gossip,
     )
-    hooks.gossip_sections["stability"] = (eviction.say, eviction.hear)
+    hooks.gossip_sections["stability"] = (eviction.for_gossip, eviction.save_from_gossip)
 
 
 def _on_node_state_changed(*, node_id: str = "", new: str = "", **_: object) -> None:

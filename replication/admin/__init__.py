@@ -13,7 +13,7 @@ from replication.regions.admin import (
     search,
     trace,
 )
-from replication.repair.admin import comparisons, healing, stability
+from replication.repair.admin import comparisons, evictions, healing
 
 __all__ = [
     "bandwidth",
@@ -32,6 +32,6 @@ __all__ = [
     "regions",
     "rules",
     "search",
-    "stability",
+    "evictions",
     "trace",
 ]

@@ -1,4 +1,4 @@
-"""Where a name leads, and whether this node may send there."""
+"""Resolves host names, and refuses addresses that this node may not connect to."""
 
 import socket
 
@@ -11,16 +11,11 @@ from rs3gw.common.allowed_addresses import refusal_of
 
 
 def allowed(host: str, port: int, *, called: str) -> list[str]:
-    """Return the addresses of a host, all of which may be sent to.
-
-    Args:
-        host: Its name or address.
-        port: Where it answers.
-        called: What an error calls it.
+    """Return the addresses of a host; error messages name it as `called`.
 
     Raises:
         PeerUnreachable: The name cannot be resolved.
-        DestinationRefused: One of its addresses may not be sent to.
+        DestinationRefused: One of its addresses is forbidden.
     """
     try:
         found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)

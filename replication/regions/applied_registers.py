@@ -19,41 +19,40 @@ BUCKET_SCOPE = "bucket"
 
 
 def apply_hold(name: str, value: registers.Value) -> None:
-    """Write down what another node holds."""
-    told: Mapping[str, Any] = value or {}
-    if not told or told["node"] == identity.load().node_id:
+    """Record the deletes that another node holds back."""
+    message: Mapping[str, Any] = value or {}
+    if not message or message["node"] == identity.load().node_id:
         # The holder's own row is the source, and may know more by now.
         return
-    since = clock.from_ms(told["since_ms"])
+    since = clock.from_ms(message["since_ms"])
     known = DeleteHold.objects.filter(name=name).first()
     fields = {
-        "node_id": told["node"],
-        "region": told["region"],
-        "is_outgoing": told["is_outgoing"],
-        "bucket": told["bucket"],
-        "state": told["state"],
-        "held": told["held"],
-        "sample": told["sample"],
+        "node_id": message["node"],
+        "region": message["region"],
+        "is_outgoing": message["is_outgoing"],
+        "bucket": message["bucket"],
+        "state": message["state"],
+        "held": message["held"],
+        "sample": message["sample"],
         "held_since": since,
     }
-    if told["state"] != HoldState.HELD or known is None or known.held_since != since:
+    if message["state"] != HoldState.HELD or known is None or known.held_since != since:
         fields["decision"] = ""
     DeleteHold.objects.update_or_create(name=name, defaults=fields)
 
 
 def apply_decision(name: str, value: registers.Value) -> None:
     """Note what an operator decided about the deletes that are held now."""
-    told: Mapping[str, Any] = value or {}
-    since = clock.from_ms(told.get("since_ms", 0))
+    message: Mapping[str, Any] = value or {}
+    since = clock.from_ms(message.get("since_ms", 0))
     DeleteHold.objects.filter(name=name, held_since=since, state=HoldState.HELD).update(
-        decision=told.get("decision", ""),
-        decided_by=told.get("author", ""),
+        decision=message.get("decision", ""),
+        decided_by=message.get("author", ""),
         decided_at=clock.utcnow(),
     )
 
 
 def define_registers() -> None:
-    """Tell the registers what to do with regions, rules and bucket settings."""
     registers.define(REGION_SCOPE, apply_region)
     registers.define(RULE_SCOPE, apply_rule)
     registers.define(SHARED_SCOPE, shared_settings.apply_shared)
@@ -66,10 +65,9 @@ def define_registers() -> None:
 
 
 def apply_setting(name: str, value: registers.Value) -> None:
-    """Note in a bucket's row that a setting of one of its lives changed.
+    """Update a bucket's row after one of its settings changed.
 
-    Settings are read from their registers; versioning and the strategy for conflicts also stand in
-    the row, because writes ask for them.
+    Every write needs versioning, quota and conflict strategy, so the row has copies of them.
     """
     incarnation = name.rpartition("/")[0].partition(":")[2]
     life = Bucket.objects.select_related("alias_of").filter(incarnation=incarnation).first()
@@ -83,14 +81,12 @@ def apply_setting(name: str, value: registers.Value) -> None:
 
 
 def apply_region(name: str, value: registers.Value) -> None:
-    """Make a region's row what its register says."""
     if value is not None:
         region_rows.write_region(name, value)
     shared_settings.settle(regions={name})
 
 
 def apply_rule(name: str, value: registers.Value) -> None:
-    """Make a rule's row what its register says."""
     if value is not None:
         region_rows.write_rule(name, value)
     shared_settings.settle(rules={name})

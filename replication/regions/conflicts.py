@@ -1,7 +1,7 @@
-"""How a bucket resolves conflicts, and what an operator decides about single ones.
+"""A bucket's conflict strategy, and an operator's decisions about single conflicts.
 
-A decision is an ordinary write that has seen all values of the conflict, so it holds everywhere,
-also where another node was cut off when it was made.
+A decision is an ordinary write that has seen all values of the conflict. So it also holds on nodes
+that were cut off when it was made.
 """
 
 from collections.abc import Sequence
@@ -66,18 +66,15 @@ def check_strategy(kind: str, resolver: str = "", version: str = "") -> Strategy
 def save_strategy(
     *, bucket: Bucket, kind: str, resolver: str = "", version: str = "", author: str = ""
 ) -> Strategy:
-    """Say how a bucket resolves conflicts, on every node and wherever its rules lead.
+    """Set a bucket's conflict strategy on every node, and in the regions that it is copied to.
 
     Args:
-        bucket: The bucket.
         kind: A value of `ConflictResolution`.
         resolver: For `custom`: a rule, or the dotted path of a registered function.
-        version: Version of that function; the one that this node has when "".
-        author: Who asked for it.
+        version: Version of that function; "" for the one that this node has.
 
     Raises:
-        BadStrategy, BadRule: There is no such strategy, or the rule cannot be read.
-        UnknownResolver: This node has no such function, or refuses it.
+        BadStrategy, BadRule, UnknownResolver: As in `check_strategy`.
         WriteRefused, WriteIndeterminate: As in `create_bucket`.
     """
     wanted = check_strategy(kind, resolver, version)
@@ -91,18 +88,12 @@ def save_strategy(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rollout:
-    """Where the strategy of a bucket is in force.
-
-    Attributes:
-        done: Nodes that decide all conflicts by it.
-        waiting: Nodes that have not heard of it, have not finished, or do not answer.
-    """
+    """The nodes that apply a bucket's strategy to all conflicts, and those that do not yet."""
 
     done: tuple[str, ...]
     waiting: tuple[str, ...]
 
     def __str__(self) -> str:
-        """Return it in words."""
         total = len(self.done) + len(self.waiting)
         text = f"in force on {len(self.done)} of {total} nodes"
         return f"{text}; not yet on {', '.join(self.waiting)}" if self.waiting else text
@@ -169,7 +160,7 @@ def read_value(value: ConflictValue) -> Entry:
 
 
 def describe_value(record: ConflictRecord, value: ConflictValue) -> dict[str, Any]:
-    """Return a write of a conflict as people and programs are told of it."""
+    """Describe a write of a conflict for the admin and the REST API."""
     entry = conflicts.read_entry(value)
     headers = None if entry is None else entry.headers
     return {
@@ -192,21 +183,15 @@ def describe_value(record: ConflictRecord, value: ConflictValue) -> dict[str, An
 def keep_value(
     *, record: ConflictRecord, value: ConflictValue, others_to: str = "", author: str
 ) -> Entry:
-    """Make one of the writes of a conflict what its key holds.
-
-    Where the conflict stands, this settles it; later it brings a value back, over what the key
-    holds by then.
+    """Write one of the values of a conflict to its key, which settles an open conflict.
 
     Args:
-        record: The conflict.
-        value: The write to keep.
-        others_to: A free key for the other value as well; more of them get numbers at its end.
-        author: Who decides.
+        others_to: A free key that gets the other value; further values get numbered keys.
 
     Raises:
-        StaleEdit: Someone else settled it in the meantime; nothing was written.
+        StaleEdit: Someone else settled the conflict meanwhile; nothing was written.
         ControlError: The write never arrived here, or the other key is in use.
-        BodyMissing, BodyLost: No node that answers has its bytes.
+        BodyMissing, BodyLost: No reachable node has its bytes.
         WriteRefused, WriteIndeterminate: As in `put_object`.
     """
     bucket = record.bucket
@@ -271,13 +256,7 @@ def _require_bodies(entry: Entry) -> None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Settled:
-    """What became of many conflicts.
-
-    Attributes:
-        done: How many were settled.
-        failed: Key and reason of those that were not.
-        has_more: There are others that wait, beyond the limit or the time.
-    """
+    """The result of settling many conflicts; `failed` has the key and reason of each failure."""
 
     done: int
     failed: tuple[tuple[str, str], ...]
@@ -286,11 +265,11 @@ class Settled:
 
 @dataclass(frozen=True, slots=True)
 class Others:
-    """What is done with many conflicts beside choosing a value.
+    """Options for settling many conflicts.
 
     Attributes:
-        decided: Those are meant too that a strategy has decided, as long as they stand.
-        kept: The values that lose are kept under keys beside their own.
+        decided: Include conflicts that a strategy has decided and no write has ended.
+        kept: Keep the losing values under other keys.
     """
 
     decided: bool = False
@@ -303,13 +282,7 @@ WAITING_ONLY = Others()
 def conflicts_in(
     bucket: Bucket, prefix: str = "", others: Others = WAITING_ONLY
 ) -> QuerySet[ConflictRecord]:
-    """Return the conflicts of a bucket that stand, the oldest first.
-
-    Args:
-        bucket: The bucket.
-        prefix: Only keys that begin with it.
-        others: Whether those are meant too that a strategy has decided.
-    """
+    """Return a bucket's unsettled conflicts below a prefix, the oldest first."""
     found = ConflictRecord.objects.filter(bucket=bucket, is_standing=True, key__gte=prefix)
     end = successor(prefix)
     if end is not None:
@@ -328,19 +301,11 @@ def settle_many(
     others: Others = WAITING_ONLY,
     author: str,
 ) -> Settled:
-    """Settle the conflicts of a bucket that wait for a person, the oldest first.
-
-    Args:
-        bucket: The bucket.
-        prefix: Only keys that begin with it.
-        rule: Which value is kept, in the language of custom strategies, such as `largest`.
-        limit: 1 to `MANY_MAX` of them.
-        others: Which are meant as well, and what becomes of the values that lose.
-        author: Who decides.
+    """Settle up to `limit` conflicts below a prefix by a rule such as `largest`, oldest first.
 
     Raises:
         BadRule: The rule cannot be read.
-        ControlError: The limit is out of range.
+        ControlError: The limit is not between 1 and `MANY_MAX`.
     """
     if not 1 <= limit <= MANY_MAX:
         raise ControlError(f"Settle 1 to {MANY_MAX} conflicts at once.")
@@ -365,13 +330,7 @@ def settle_many(
 
 @dataclass(frozen=True, slots=True)
 class Texts:
-    """How the texts of two writes differ.
-
-    Attributes:
-        lines: At most `LINES_MAX`; () when there is nothing to compare.
-        problem: Why there is nothing to compare; "" when there is.
-        is_cut: There are more lines.
-    """
+    """The first `LINES_MAX` lines of a diff, or the `problem` that prevents one."""
 
     lines: Sequence[Line] = ()
     problem: str = ""
@@ -407,25 +366,20 @@ def _lines_of(entry: Entry) -> list[str]:
     except UnicodeDecodeError:
         text = "\0"
     if "\0" in text:
-        raise ControlError("These are no texts. Download both to compare them.")
+        raise ControlError("These objects are not text. Download both to compare them.")
     return text.splitlines()
 
 
 @dataclass(frozen=True, slots=True)
 class Similar:
-    """Other conflicts below a prefix.
-
-    Attributes:
-        prefix: It ends with a slash; "" is the whole bucket.
-        count: How many, this one left out; at most `COUNTED_MAX`.
-    """
+    """The number of other conflicts below a prefix, up to `COUNTED_MAX`."""
 
     prefix: str
     count: int
 
 
 def similar(record: ConflictRecord) -> list[Similar]:
-    """Return how many other conflicts stand near one, nearest first, each count greater."""
+    """Count the other conflicts in each folder above a conflict, the nearest folder first."""
     found: list[Similar] = []
     for prefix in folders_of(record.key):
         others = conflicts_in(record.bucket, prefix, Others(decided=True)).exclude(pk=record.pk)
@@ -447,13 +401,13 @@ def rule_of_choice(record: ConflictRecord, write: str) -> str:
     rule = rule_like(values.index(chosen), known)
     if not rule:
         raise ControlError(
-            "What was chosen here cannot be said of other conflicts. Decide them one by one."
+            "No rule can repeat this choice for other conflicts. Decide them one by one."
         )
     return rule
 
 
 def free_key(bucket: Bucket, key: str, label: str) -> str:
-    """Return a key beside another one that nothing is stored under.
+    """Return an unused key that resembles the given one.
 
     Raises:
         ControlError: Too many of them are taken.

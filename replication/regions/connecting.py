@@ -1,7 +1,4 @@
-"""Regions that are tried before they are saved, and removed as a whole.
-
-The connection test finds what works from this node, and what will not be replicated.
-"""
+"""Tests the connection to a region, adds the region, or removes it with its rules."""
 
 import contextlib
 import json
@@ -44,14 +41,7 @@ DRAFT_PURPOSE = "region-draft"
 
 
 def run_region_test(region: ReplicationRegion, *, author: str = "") -> RegionTest:
-    """Try a region out now, and keep the outcome for its page; takes up to a few minutes.
-
-    Objects that are written for it are removed again.
-
-    Args:
-        region: Of either kind, enabled or not.
-        author: Who asked for it.
-    """
+    """Test a region and save the result; takes up to a few minutes, and removes its objects."""
     checks = _check_s3(region) if region.kind == RegionKind.S3 else _check_nodes(region)
     test = keep_region_test(region, [check.to_json() for check in checks], author=author)
     if verdict_of(test) is not Verdict.FAILED:
@@ -62,7 +52,7 @@ def run_region_test(region: ReplicationRegion, *, author: str = "") -> RegionTes
 def keep_region_test(
     region: ReplicationRegion, checks: Sequence[dict[str, str]], *, author: str
 ) -> RegionTest:
-    """Keep what a test found just now for the region's page; each check as JSON."""
+    """Save the checks of a test for the region's page."""
     test, _ = RegionTest.objects.update_or_create(
         region=region,
         defaults={"tested_at": clock.utcnow(), "asked_by": author, "checks": list(checks)},
@@ -136,7 +126,7 @@ def _check_node(name: str, address: str, secret: str) -> list[Check]:
                 verdict=Verdict.FAILED,
                 found=error.message,
                 meaning="Nothing is sent through this endpoint.",
-                advice="Give the cluster port of a node there, and open the way to it.",
+                advice="Give the cluster port of a node there, and open it in the firewall.",
             )
         ]
     took_ms = (clock.monotonic() - started) * 1000
@@ -152,17 +142,13 @@ def _check_node(name: str, address: str, secret: str) -> list[Check]:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RegionWish:
-    """A region as somebody wants to add it.
+class RegionDraft:
+    """The input of the form that adds a region.
 
     Attributes:
-        kind: `rs3gw` for a region of nodes, which is known by its token; `s3` for an S3 endpoint.
-        token: Pairing token of the other region.
-        name: Of an S3 endpoint: any name that no region has.
-        endpoints: Its URLs.
-        options: Credentials and how to use them.
-        bucket: A bucket there to try it with; "" makes one for that, where that is allowed.
-        found: What a test of it found, each a `Check` as JSON; says nothing of what is wished.
+        kind: `rs3gw`, which needs a pairing `token`, or `s3`, which needs the other fields.
+        bucket: A bucket to test with; "" creates one if that is allowed.
+        found: The checks of its last test, as JSON.
     """
 
     kind: str = RegionKind.RS3GW.value
@@ -174,60 +160,58 @@ class RegionWish:
     found: tuple[dict[str, str], ...] = field(default=(), compare=False)
 
     def seal(self) -> str:
-        """Return it as a text that only this node can open, to be kept by a form."""
+        """Encrypt the draft, so that a hidden form field can carry it."""
         options = {name: getattr(self.options, name) for name in S3Options.__slots__}
-        told = {name: getattr(self, name) for name in RegionWish.__slots__} | {"options": options}
+        told = {name: getattr(self, name) for name in RegionDraft.__slots__} | {"options": options}
         return secretbox.seal(json.dumps(told).encode(), purpose=DRAFT_PURPOSE)
 
 
-def open_wish(sealed: str) -> RegionWish | None:
-    """Return the wish that `seal` wrote, None when it is another text."""
+def open_draft(sealed: str) -> RegionDraft | None:
+    """Return the draft that `seal` wrote, None for any other text."""
     try:
         told = json.loads(secretbox.unseal(sealed, purpose=DRAFT_PURPOSE))
     except (SealError, ValueError):
         return None
     lists = {name: tuple(told[name]) for name in ("endpoints", "found")}
-    return RegionWish(**{**told, **lists, "options": S3Options(**told["options"])})
+    return RegionDraft(**{**told, **lists, "options": S3Options(**told["options"])})
 
 
-def try_region(wish: RegionWish) -> list[Check]:
-    """Try out a region that is not saved; takes up to a minute or two.
-
-    What is written there for it is removed again, and a pairing token stays good.
+def try_region(draft: RegionDraft) -> list[Check]:
+    """Test a region before it is saved; this removes its objects and does not use up a token.
 
     Raises:
-        ControlError: It cannot be, whatever answers there.
+        ControlError: The input is invalid.
     """
-    if wish.kind == RegionKind.S3:
-        return _try_s3(wish)
-    token = _token_of(wish)
+    if draft.kind == RegionKind.S3:
+        return _try_s3(draft)
+    token = _token_of(draft)
     return [_invitation(token), *map(_answers, _endpoints_of(token))]
 
 
-def _try_s3(wish: RegionWish) -> list[Check]:
+def _try_s3(draft: RegionDraft) -> list[Check]:
     # As in `replication.regions.routing`: the client library is large.
     from replication.regions.s3_endpoints import buckets, checks
 
-    check_new_s3_region(wish.name, wish.endpoints, wish.options)
-    keys = json.dumps((wish.options.access_key, wish.options.secret_key))
+    check_new_s3_region(draft.name, draft.endpoints, draft.options)
+    keys = json.dumps((draft.options.access_key, draft.options.secret_key))
     region = ReplicationRegion(
-        name=wish.name,
+        name=draft.name,
         kind=RegionKind.S3,
-        endpoints=list(wish.endpoints),
+        endpoints=list(draft.endpoints),
         sealed_credentials=secretbox.seal(keys.encode(), purpose=CREDENTIALS),
-        signing_region=wish.options.signing_region,
-        addressing=wish.options.addressing,
+        signing_region=draft.options.signing_region,
+        addressing=draft.options.addressing,
     )
     return checks.check_region(
         buckets.accesses_of(region, timeout_seconds=TIMEOUT_SECONDS),
-        [wish.bucket or f"{checks.CANARY_KEY}-{secrets.token_hex(6)}"],
-        creates_buckets=wish.options.creates_buckets,
+        [draft.bucket or f"{checks.CANARY_KEY}-{secrets.token_hex(6)}"],
+        creates_buckets=draft.options.creates_buckets,
     )
 
 
-def _token_of(wish: RegionWish) -> PairingToken:
+def _token_of(draft: RegionDraft) -> PairingToken:
     try:
-        token = PairingToken.from_text(wish.token)
+        token = PairingToken.from_text(draft.token)
     except BadToken as error:
         raise ControlError(str(error)) from None
     if token.region == settings.RS3GW_REGION:
@@ -246,7 +230,7 @@ def _look(token: PairingToken, address: str) -> cluster_transport.PeerResponse:
 def _invitation(token: PairingToken) -> Check:
     check = Check(
         name="invitation", title=f"Invitation of {token.region}", verdict=Verdict.OK,
-        found=f"{token.endpoint} answers, and the token is good",
+        found=f"{token.endpoint} answers, and the token is valid",
     )  # fmt: skip
     try:
         _look(token, token.endpoint)
@@ -254,7 +238,7 @@ def _invitation(token: PairingToken) -> Check:
         return replace(
             check,
             verdict=Verdict.FAILED,
-            found="it does not take the token: it was used or has ended"
+            found="it refuses the token, which was used or has expired"
             if error.status == HTTPStatus.UNAUTHORIZED
             else error.message,
             meaning="The regions cannot be paired with this token.",
@@ -266,7 +250,7 @@ def _invitation(token: PairingToken) -> Check:
             verdict=Verdict.FAILED,
             found=error.message,
             meaning="This node does not reach the one that made the token.",
-            advice="Open the way to its cluster port, or make the token on a node within reach.",
+            advice="Open its cluster port in the firewall, or make the token on another node.",
         )
     return check
 
@@ -292,36 +276,31 @@ def _answers(address: str) -> Check:
             check,
             verdict=Verdict.WARNING,
             found=error.message,
-            meaning="Nothing is sent through this endpoint; the others do.",
-            advice="Open the way to it, so that one node there may fail.",
+            meaning="Replication uses only the other endpoints.",
+            advice="Open its port in the firewall, so that one node there may fail.",
         )
     return check
 
 
-def add_region(wish: RegionWish, *, author: str) -> ReplicationRegion:
-    """Save a region, whatever a test of it found.
+def add_region(draft: RegionDraft, *, author: str) -> ReplicationRegion:
+    """Save a region, even if its test failed.
 
     Raises:
-        ControlError: It cannot be, or the other region does not take part.
+        ControlError: The input is invalid, or the other region refuses the pairing.
     """
-    if wish.kind != RegionKind.S3:
-        return join_region(wish.token, author=author)
-    check_new_s3_region(wish.name, wish.endpoints, wish.options)
+    if draft.kind != RegionKind.S3:
+        return join_region(draft.token, author=author)
+    check_new_s3_region(draft.name, draft.endpoints, draft.options)
     region = save_s3_region(
-        name=wish.name, endpoints=wish.endpoints, options=wish.options, author=author
+        name=draft.name, endpoints=draft.endpoints, options=draft.options, author=author
     )
-    if wish.found:
-        keep_region_test(region, wish.found, author=author)
+    if draft.found:
+        keep_region_test(region, draft.found, author=author)
     return region
 
 
 def remove_region(region: ReplicationRegion, *, rules: Sequence[str] = (), author: str) -> None:
-    """Remove a region with the rules that lead there; what they have copied stays.
-
-    Args:
-        region: The region.
-        rules: Names of the rules that whoever asks knows to end with it.
-        author: Who asked for it.
+    """Remove a region and the named rules to it; their copies stay.
 
     Raises:
         ControlError: Another rule leads there.

@@ -1,6 +1,6 @@
-"""Deletes that arrive from other regions, or leave for one that would not count them itself.
+"""Counts deletes between regions, and holds those above the safety limit for an operator.
 
-They are counted before they are applied or sent; more than the limit are held for an operator.
+The receiving region counts. For an S3 endpoint, the sender does.
 """
 
 import json
@@ -29,11 +29,11 @@ DELETE_KINDS = frozenset(
     {EventKind.DELETE_OBJECT, EventKind.DELETE_OBJECT_VERSION, EventKind.PUT_DELETE_MARKER}
 )
 SAMPLE_MAX = 20
-REASON = tell(Cause.HELD_DELETES, "more deletes than are believed at once")
+REASON = tell(Cause.HELD_DELETES, "more deletes than the safety limit")
 
 
 def default_limits() -> GuardLimits:
-    """Return how many deletes are believed where a bucket does not say it itself."""
+    """Return the safety limits for buckets that have none of their own."""
     return GuardLimits(
         count=settings.RS3GW_DELETE_GUARD_COUNT,
         percent=settings.RS3GW_DELETE_GUARD_PERCENT,
@@ -42,7 +42,6 @@ def default_limits() -> GuardLimits:
 
 
 def limits_of(bucket: Bucket) -> GuardLimits:
-    """Return how many deletes are believed in a bucket."""
     scopes = [f"bucket:{life.incarnation}" for life in bucket_state.undeleted_lives(bucket)]
     value = registers.read_newest(scopes, SETTING)
     if value is None:
@@ -50,7 +49,7 @@ def limits_of(bucket: Bucket) -> GuardLimits:
     try:
         return core.limits_from_json(json.loads(str(value["text"])), default_limits())
     except (ValueError, AttributeError) as error:
-        # Put on a node of another version: the cluster's limits are still a guard.
+        # Another release wrote this setting; the default limits still protect the bucket.
         logger.error("the delete guard of %s cannot be read: %s", bucket.name, error)  # noqa: TRY400
         return default_limits()
 
@@ -58,12 +57,7 @@ def limits_of(bucket: Bucket) -> GuardLimits:
 def screen(
     events: Sequence[ReplicationEvent], region: str
 ) -> tuple[list[ReplicationEvent], list[ReplicationEvent]]:
-    """Return which events of another region are applied now, and which were set aside.
-
-    Args:
-        events: In the order of the batch.
-        region: Who sent them.
-    """
+    """Return the events of another region to apply now, and the deletes that are held."""
     deletes: dict[str, list[ReplicationEvent]] = {}
     for event in events:
         if event.kind in DELETE_KINDS:
@@ -78,7 +72,7 @@ def screen(
             held |= commit.run(lambda b=bucket, d=some, n=limits: _screen(b, d, n, region))  # type: ignore[misc]
 
     def is_held(event: ReplicationEvent) -> bool:
-        # A copy that is taken away and the one that is brought back have one identity.
+        # Removing a copy and restoring it are events with the same dot.
         return event.kind in DELETE_KINDS and (event.actor, event.seq) in held
 
     return [e for e in events if not is_held(e)], [e for e in events if is_held(e)]
@@ -103,10 +97,7 @@ def _screen(
 
 
 def hold_of(bucket: Bucket, region: str, *, is_outgoing: bool = False) -> DeleteHold:
-    """Return what this node has counted of a bucket's deletes from a region, or on their way there.
-
-    Runs inside the caller's transaction, which keeps others from counting beside it.
-    """
+    """Return and lock the row that counts a bucket's deletes from or to a region."""
     node_id = identity.load().node_id
     way = "to" if is_outgoing else "from"
     hold, _ = DeleteHold.objects.select_for_update().get_or_create(
@@ -129,7 +120,7 @@ def live(bucket: Bucket) -> QuerySet[ObjectVersion]:
 def _taking(
     bucket: Bucket, deletes: Sequence[ReplicationEvent], *, before: int
 ) -> list[ReplicationEvent]:
-    """Return the deletes that would take an object that was here before a moment."""
+    """Return the deletes that would remove an object older than `before`."""
     found = ObjectVersion.objects.filter(
         bucket=bucket,
         key__in={event.key for event in deletes},
@@ -143,7 +134,7 @@ def _taking(
 
     def takes(event: ReplicationEvent) -> bool:
         if decided_hlc(entries.placing_of(event)):
-            # It takes a copy away, and nothing that was written over that.
+            # This removes only the copy, not a later write to its key.
             return (event.actor, event.seq) in dots
         is_marker = event.kind == EventKind.PUT_DELETE_MARKER
         return (event.key, event.version_id) in versions or (is_marker and event.key in keys)
@@ -175,7 +166,6 @@ def begin_hold(hold: DeleteHold, keys: Sequence[str]) -> None:
 
 
 def watch_of(hold: DeleteHold) -> Watch:
-    """Return what a row has counted."""
     return Watch(
         began_at=hold.window_at,
         deletes=hold.window_deletes,
@@ -185,7 +175,6 @@ def watch_of(hold: DeleteHold) -> Watch:
 
 
 def save(hold: DeleteHold, watch: Watch, state: HoldState | None = None) -> None:
-    """Write into a row what was counted, and its state when that changes."""
     hold.window_at, hold.window_deletes = watch.began_at, watch.deletes
     hold.free_until = watch.free_until
     hold.state = state or (HoldState.HELD if watch.is_held else hold.state)
@@ -193,22 +182,20 @@ def save(hold: DeleteHold, watch: Watch, state: HoldState | None = None) -> None
 
 
 class GuardedSender:
-    """A sender that keeps back deletes that are too many."""
+    """A sender that holds back deletes above the safety limit."""
 
     def __init__(self, inner: Sender, region: str) -> None:
         self.inner = inner
         self._region = region
 
     def ping(self) -> None:
-        """Ask for next to nothing, to see whether the destination is back."""
         self.inner.ping()
 
     def canary(self, data: bytes) -> None:
-        """Write a few bytes there, read them back, and remove them."""
         self.inner.canary(data)
 
     def send(self, parcels: Sequence[Parcel]) -> tuple[int, list[ItemResult]]:
-        """Send what is believed; answer for the rest that it needs a person."""
+        """Send the events, but park the deletes that are held."""
         held = guarded([parcel.event for parcel in parcels], self._region)
         passing = [parcel for parcel in parcels if _dot(parcel.event) not in held]
         sent_bytes, results = self.inner.send(passing) if passing else (0, [])
@@ -223,7 +210,7 @@ def _dot(event: ReplicationEvent) -> tuple[int, int]:
 
 
 def guarded(events: Sequence[ReplicationEvent], region: str) -> set[tuple[int, int]]:
-    """Return which events are not sent to a region now, and note how many they are."""
+    """Count outgoing deletes; return the dots of those that are held."""
     deletes: dict[str, list[ReplicationEvent]] = {}
     for event in events:
         if event.kind in DELETE_KINDS:

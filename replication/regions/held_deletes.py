@@ -1,9 +1,8 @@
-"""What becomes of held deletes: told to all nodes, and carried out where they are held.
+"""Carries out an operator's decision about held deletes, on the node that holds them.
 
-An operator decides on any node. A release applies the deletes as if they had just arrived; what
-follows of that bucket within a window passes too. A rejection writes the objects again, as new
-changes that have seen the deletes: so they stay here, and come back where a rule leads. Deletes on
-their way to a region are parked by their lanes, and sent or given up.
+A release applies the deletes, and lets further ones pass for one window. A rejection writes the
+objects again as changes that follow the deletes, so rules copy them back. Outgoing deletes wait as
+parked events, and are sent or skipped.
 """
 
 import json
@@ -46,15 +45,10 @@ ENDED = (HoldState.RELEASED, HoldState.REJECTED)
 
 
 def decide(hold: DeleteHold, *, is_released: bool, author: str) -> None:
-    """Say on any node what becomes of held deletes; the node that holds them carries it out.
-
-    Args:
-        hold: The held deletes.
-        is_released: Whether they are applied; else the objects are kept.
-        author: Who decides.
+    """Release or reject held deletes, from any node.
 
     Raises:
-        ControlError: Nothing is held any more, or it was decided already.
+        ControlError: Nothing is held any more, or somebody has decided already.
     """
     hold.refresh_from_db()
     if hold.state != HoldState.HELD or hold.held_since is None:
@@ -88,7 +82,7 @@ def settle() -> None:
 
 
 def _end(hold: DeleteHold) -> None:
-    """Let counting begin anew, before the deletes are looked at again."""
+    """Reset the count before the deletes are checked again."""
     bucket = selectors.find_bucket(hold.bucket)
     limits = delete_guard.default_limits() if bucket is None else delete_guard.limits_of(bucket)
     is_released = hold.decision == HoldState.RELEASED
@@ -157,11 +151,11 @@ def _apply(hold: DeleteHold, events: Sequence[ReplicationEvent]) -> None:
 
 
 def _keep(events: Sequence[ReplicationEvent]) -> set[int]:
-    """Write the objects again that deletes would take; return the shards that grew."""
+    """Rewrite the objects that the deletes would remove; return the shards that grew."""
     shards: set[int] = set()
     for event in events:
         if entries.placing_of(event) != HERE:
-            # It would have taken a copy away: that stays as it is, and its source still has it.
+            # The event would only remove a copy, and the source still has the object.
             continue
         bucket = selectors.find_incarnation(event.bucket_incarnation)
         if bucket is not None and _write_again(bucket, event):
@@ -206,33 +200,23 @@ def _tell(hold: DeleteHold) -> None:
 
 
 def release_deletes(hold: DeleteHold, *, author: str) -> None:
-    """Let held deletes happen, and those that follow within a window.
-
-    Raises:
-        ControlError: Nothing is held any more, or it was decided already.
-    """
     decide(hold, is_released=True, author=author)
 
 
 def reject_deletes(hold: DeleteHold, *, author: str) -> None:
-    """Keep the objects that held deletes would take, and bring them back where a rule leads.
-
-    Raises:
-        ControlError: Nothing is held any more, or it was decided already.
-    """
     decide(hold, is_released=False, author=author)
 
 
 def get_delete_guard(bucket: Bucket) -> dict[str, object]:
-    """Return what a bucket says of its guard itself; empty when it follows the cluster."""
+    """Return a bucket's own safety limits; empty if it uses the defaults."""
     return dict(json.loads(get_bucket_setting(bucket, delete_guard.SETTING) or "{}"))
 
 
 def put_delete_guard(bucket: Bucket, value: object, *, author: str) -> dict[str, object]:
-    """Say how many deletes of other regions a bucket takes at once; return what is kept.
+    """Set a bucket's safety limits and return them.
 
     Raises:
-        ControlError: The value cannot be.
+        ControlError: The value is invalid.
         WriteRefused, WriteIndeterminate: As in `create_bucket`.
     """
     if not isinstance(value, Mapping):
@@ -240,7 +224,7 @@ def put_delete_guard(bucket: Bucket, value: object, *, author: str) -> dict[str,
     try:
         limits_from_json(value, delete_guard.default_limits())
     except ValueError as error:
-        raise ControlError(f"This guard cannot be: {error}.") from None
+        raise ControlError(f"The delete guard is invalid: {error}.") from None
     text = json.dumps(dict(value))
     put_bucket_setting(bucket=bucket, name=delete_guard.SETTING, value=text, author=author)
     return get_delete_guard(bucket)

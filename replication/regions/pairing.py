@@ -13,7 +13,7 @@ from cluster import transport as cluster_transport
 from replication.log import transport
 from replication.log.errors import ControlError
 from replication.models import PairingInvite, ReplicationRegion
-from replication.regions import pairing_keys, region_writes, routing, sharing
+from replication.regions import pairing_keys, region_writes, routing, share_agreements
 from replication.regions.core.pairing import ENDPOINTS_MAX, BadToken, Keys, PairingToken
 from rs3gw.common import clock, secretbox
 from rs3gw.common.errors import Rs3gwError
@@ -33,16 +33,14 @@ class NotInvited(Rs3gwError):
     """An invitation was used, has ended, or was never made here."""
 
     code = "NotInvited"
-    default_message = "This invitation was used or has ended. Make a new pairing token."
+    default_message = "This pairing token was used or has expired. Make a new pairing token."
 
 
 def invite_region(*, author: str = "", expires_seconds: float = EXPIRES_SECONDS) -> str:
-    """Return a one-time token by which another region can be paired with this one.
-
-    It is good at this node only, so that two regions cannot use it at two nodes at once.
+    """Return a single-use pairing token. Only this node accepts it, so it cannot be used twice.
 
     Raises:
-        ControlError: It would last for too long, or for no time.
+        ControlError: The lifetime is out of range.
     """
     if not 0 < expires_seconds <= EXPIRES_SECONDS_MAX:
         raise ControlError("A pairing token lasts for more than 0 seconds and at most 30 days.")
@@ -75,13 +73,13 @@ def invite_secrets(invite_id: str) -> Sequence[str]:
 def accept_region(
     invite_id: str, *, region: str, endpoints: Sequence[str], shares: object = None
 ) -> dict[str, object]:
-    """Pair a region that proved an invitation; return what it needs to know of this one.
+    """Pair with a region that has a valid token; return this region's endpoints and the key.
 
-    `shares` is what it shares with this one, where both were paired before.
+    `shares` are the settings that it still offers from an earlier pairing.
 
     Raises:
-        NotInvited: Somebody else was faster.
-        ControlError: It says something of itself that cannot be.
+        NotInvited: The token was used meanwhile.
+        ControlError: The region's name or endpoints are invalid.
     """
     secret = next(iter(invite_secrets(invite_id)), "")
     invite = PairingInvite.objects.filter(pk=invite_id, used_by="")
@@ -92,7 +90,7 @@ def accept_region(
     key = region_writes.new_pairing_key()
     author = PairingInvite.objects.get(pk=invite_id).created_by
     _save(region, endpoints[:ENDPOINTS_MAX], key, author)
-    ours = sharing.take_shares(region, {"shares": shares})
+    ours = share_agreements.receive_offer(region, {"shares": shares})
     return {
         "shares": ours["shares"],
         "region": settings.RS3GW_REGION,
@@ -105,7 +103,7 @@ def join_region(text: str, *, author: str = "") -> ReplicationRegion:
     """Pair this region with the one that made a token; return that region.
 
     Raises:
-        ControlError: The token is none, was used, or its region does not answer.
+        ControlError: The token is invalid or used, or its region does not answer.
     """
     try:
         token = PairingToken.from_text(text)
@@ -116,7 +114,7 @@ def join_region(text: str, *, author: str = "") -> ReplicationRegion:
     client = cluster_transport.PeerClient(
         token.endpoint, scope=f"{INVITE_SCOPE}:{token.invite_id}", secret=token.secret
     )
-    shares = dict(sharing.wishes(token.region)[0])
+    shares = dict(share_agreements.wishes(token.region)[0])
     asked = {"region": settings.RS3GW_REGION, "endpoints": own_endpoints(), "shares": shares}
     body = json.dumps(asked).encode()
     try:
@@ -129,9 +127,9 @@ def join_region(text: str, *, author: str = "") -> ReplicationRegion:
     except cluster_transport.PeerError as error:
         raise ControlError(f"{token.region} does not answer: {error.message}") from None
     except (ValueError, KeyError, TypeError):
-        raise ControlError(f"{token.region} answers something else.") from None
+        raise ControlError(f"{token.region} sent an unreadable answer.") from None
     _save(token.region, endpoints[:ENDPOINTS_MAX], key, author)
-    sharing.take_shares(token.region, {"shares": told.get("shares")})
+    share_agreements.receive_offer(token.region, {"shares": told.get("shares")})
     return ReplicationRegion.objects.get(name=token.region)
 
 
@@ -145,11 +143,11 @@ def _save(region: str, endpoints: Sequence[str], key: str, author: str) -> None:
         pairing_key=key,
         author=author,
     )
-    sharing.put_pairing(region, Keys(key), sharing.wishes(region)[0], author)
+    share_agreements.put_pairing(region, Keys(key), share_agreements.wishes(region)[0], author)
 
 
 def own_endpoints() -> list[str]:
-    """Return the cluster addresses of this region, as other regions are told them."""
+    """Return the addresses at which other regions reach this region's nodes."""
     members = [node for node in cluster_selectors.members() if node.is_member or node.is_self]
     return [certificates.address_for_regions(node.address) for node in members]
 
@@ -175,7 +173,7 @@ def rotate_pairing_key(region: ReplicationRegion, *, author: str = "") -> None:
 
 
 def take_next_key(region: str, key: str, *, author: str = "") -> None:
-    """Accept a new key of a paired region, and sign with it from a moment on."""
+    """Accept a paired region's new key, and sign with it after `SWITCH_AFTER_MS`."""
     now_ms = clock.now_ms()
     keys = pairing_keys.keys_of(region).rotated(key, now_ms, SWITCH_AFTER_MS)
     row = ReplicationRegion.objects.get(name=region)
@@ -188,7 +186,7 @@ def take_next_key(region: str, key: str, *, author: str = "") -> None:
         is_enabled=row.is_enabled,
         author=author,
     )
-    sharing.put_pairing(region, keys, sharing.wishes(region)[0], author)
+    share_agreements.put_pairing(region, keys, share_agreements.wishes(region)[0], author)
 
 
 def open_next_key(region: str, sealed: str) -> str:

@@ -1,8 +1,7 @@
-"""The keys that this region shares with others, and what goes between them beside objects.
+"""Reads pairing keys, and decides which settings may pass between paired regions.
 
-A region's row holds the first key. A register of its own holds the next one while they are
-rotated, and what this region shares, so that every node of the region knows both. What the other
-one shares is in a register beside it: the two are written by different people.
+A region's row holds the current key. The `pairing` register holds the next key and the settings
+that this region offers to share. The `partner` register holds the other region's offer.
 """
 
 import json
@@ -31,7 +30,6 @@ _SHARES = "SELECT shares, their_shares FROM replication_regionpairing WHERE regi
 
 
 def apply_pairing(name: str, value: registers.Value) -> None:
-    """Make a pairing's row what its register says."""
     if value is None:
         RegionPairing.objects.filter(region=name).delete()
         return
@@ -48,14 +46,13 @@ def apply_pairing(name: str, value: registers.Value) -> None:
 
 
 def apply_partner(name: str, value: registers.Value) -> None:
-    """Note what a paired region says that it shares."""
+    """Record the settings that a paired region offers to share."""
     RegionPairing.objects.update_or_create(
         region=name, defaults={"their_shares": core.wish_from((value or {}).get("shares"))}
     )
 
 
 def keys_of(region_name: str) -> Keys:
-    """Return the keys that this region shares with another one."""
     # Each batch that arrives asks for them.
     row = rows.fetch_one(_KEYS, (region_name,))
     if row is None or not row[0]:
@@ -104,18 +101,12 @@ def _agreed(row: RegionPairing) -> Mapping[Share, int]:
 
 
 def goes_to(event: ReplicationEvent, region_name: str, shared: Collection[Share]) -> bool:
-    """Return whether an event changes a register that another region is to hear of.
-
-    Args:
-        event: As it stands in the log here.
-        region_name: The other region.
-        shared: What is shared with it.
-    """
+    """Return whether an event changes a setting that is shared with a region."""
     if event.kind not in REGISTER_KINDS or not shared or event.origin_region == region_name:
         return False
     scope, name = _named(event)
     share = core.share_to(scope, name, event.payload.get("value"), to=region_name)
-    # What others changed of this region's own regions and rules is passed on: this is their home.
+    # This region passes on changes of its own regions and rules, whoever made them.
     is_ours = event.origin_region == settings.RS3GW_REGION or share in core.HOMED
     return is_ours and share in shared
 

@@ -1,4 +1,4 @@
-"""Peer views: what paired regions ask, and members that trace a key or compare strategies."""
+"""Answers paired regions, and members that trace a key or compare conflict strategies."""
 
 import hashlib
 import json
@@ -12,7 +12,7 @@ from django.views.decorators.http import require_http_methods, require_POST
 from cluster.peer.auth import problem, signed
 from replication.log.errors import ControlError
 from replication.log.peer_views import sender_of
-from replication.regions import pairing, sharing, tracing
+from replication.regions import pairing, share_agreements, tracing
 from replication.regions.copying import remote_index
 from replication.regions.core.topology import shared_with
 from replication.regions.insight import topology
@@ -28,7 +28,7 @@ CANARY_BYTES_MAX = 512 * 1024
 
 @signed(body="hash", scopes=("pair",))
 def copies(request: HttpRequest) -> HttpResponse:
-    """Answer whether a range of keys is the same here, or what of it is lacking."""
+    """Answer whether a range of keys is the same here, or which items are missing."""
     try:
         question = json.loads(request.peer_body)  # type: ignore[attr-defined]
         return JsonResponse(remote_index.answer(sender_of(request).region, question))
@@ -37,7 +37,7 @@ def copies(request: HttpRequest) -> HttpResponse:
 
 
 class MalformedPairing(Rs3gwError):
-    """A region sent something else than what pairing needs."""
+    """A pairing request is malformed."""
 
     code = "MalformedRequest"
     default_message = "Send a JSON object with the members that the protocol names."
@@ -46,10 +46,7 @@ class MalformedPairing(Rs3gwError):
 @signed(scopes=(INVITE_SCOPE,))
 @require_http_methods(["GET", "POST"])
 def pair(request: HttpRequest) -> HttpResponse:
-    """Pair the region that proved an invitation; answer this region's endpoints and the key.
-
-    Who only looks (GET) hears the endpoints, and the invitation stays good.
-    """
+    """Pair with a region that has a token. GET only answers the endpoints and keeps the token."""
     if request.method == "GET":
         return JsonResponse({"endpoints": pairing.own_endpoints()})
     invite_id = request.peer.scope.partition(":")[2]  # type: ignore[attr-defined]
@@ -85,14 +82,14 @@ def next_key(request: HttpRequest) -> HttpResponse:
 @signed(scopes=("pair",))
 @require_POST
 def shares(request: HttpRequest) -> HttpResponse:
-    """Take in what a paired region shares from now on; answer what this one does."""
+    """Record the settings that a paired region offers to share; answer this region's offer."""
     try:
         told = json.loads(request.peer_body)  # type: ignore[attr-defined]
     except ValueError:
         told = None
     if not isinstance(told, dict):
         return problem(400, MalformedPairing())
-    return JsonResponse(sharing.take_shares(sender_of(request).region, told))
+    return JsonResponse(share_agreements.receive_offer(sender_of(request).region, told))
 
 
 class BadCanary(Rs3gwError):
@@ -142,7 +139,7 @@ def rules(request: HttpRequest) -> HttpResponse:
 
 @signed(scopes=("pair",))
 def links(request: HttpRequest) -> HttpResponse:
-    """Answer how this region's links do to those that share buckets with the one that asks."""
+    """Answer the state of this region's links for buckets that the asking region also has."""
     return JsonResponse(topology.links_answer(sender_of(request).region))
 
 
@@ -165,7 +162,7 @@ def trace(request: HttpRequest) -> HttpResponse:
     try:
         asked = json.loads(request.peer_body)  # type: ignore[attr-defined]
         if not sender_of(request).is_member():
-            return JsonResponse(tracing.tell_region(asked))
+            return JsonResponse(tracing.answer_region(asked))
         version_id = asked["version_id"]
         question = Question(
             bucket=str(asked["bucket"]),

@@ -1,4 +1,4 @@
-"""The rows of remote regions and rules, as their registers say."""
+"""Updates the rows of remote regions and rules from their registers."""
 
 import json
 from collections.abc import Mapping
@@ -26,7 +26,7 @@ Value = Mapping[str, object]
 
 
 def write_region(name: str, value: Value, *, home: str = "") -> None:
-    """Make a region's row what a register says; `home` is "" for one of this region."""
+    """Update a region's row; `home` is the region that shares it, "" for this one."""
     endpoints = value["endpoints"]
     is_s3 = value.get("kind") == RegionKind.S3
     pause = Pause.from_json(value.get("pause"))
@@ -66,10 +66,10 @@ def _s3_fields(value: Value) -> dict[str, object]:
 
 
 def drop_region(name: str) -> None:
-    """Remove a region's row, with the rules that others share and that lead there.
+    """Remove a region's row, its pairing key, and the shared rules that lead there.
 
-    While a rule of this region leads there, the row stays and is switched off: no rule is lost,
-    and whoever saves the region again goes on with it. A pairing key is gone in any case.
+    If one of this region's own rules leads there, the row is only disabled, so that the rule works
+    again when the region is added again.
     """
     rules = BucketReplicationConfig.objects.filter(region__name=name)
     rules.exclude(home="").delete()
@@ -86,17 +86,14 @@ def drop_region(name: str) -> None:
 
 
 def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) -> None:
-    """Make a rule's row what a register says.
+    """Update a rule's row.
 
-    Where it is about more than before, its lanes go over the log again: a node may have written
-    something before it heard of the rule. What left the log is in every index by then, and a job
-    copies it from there.
+    If the rule selects more than before, its lanes read the log again, because a node may have
+    written objects before it received the rule. A job copies what has left the log.
 
     Args:
-        name: Its name.
-        value: What the register holds.
-        home: The region in which it was made; "" for this one.
-        since_ms: Since when another region shares it; it selects nothing here before.
+        home: The region in which the rule was made; "" for this one.
+        since_ms: Since when that region shares the rule; it selects nothing here before.
     """
     # The region's register may still be on its way; the rule completes when it arrives.
     region, _ = ReplicationRegion.objects.get_or_create(
@@ -106,7 +103,7 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
     former = None if found is None else found.to_rule()
     # An earlier version writes fewer options: the others are at their defaults.
     options = {option: value[option] for option in OPTION_NAMES if option in value}
-    # Another region may have written it: no more than its clock may be ahead.
+    # Another region may have written this time, so limit it to the allowed clock skew.
     latest_ms = clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000)
     places_since_ms = min(int(str(value.get("places_since_ms", 0))), latest_ms)
     rule, _ = BucketReplicationConfig.objects.update_or_create(
@@ -134,7 +131,6 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
 
 
 def drop_rule(name: str) -> None:
-    """Remove a rule's row."""
     BucketReplicationConfig.objects.filter(name=name).delete()
 
 

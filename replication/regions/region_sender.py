@@ -32,8 +32,6 @@ logger = logging.getLogger(__name__)
 
 
 class RegionSender(PeerSender):
-    """Sends to a node of a remote region."""
-
     def __init__(
         self, client: cluster_transport.PeerClient, destination: transport.Destination
     ) -> None:
@@ -70,7 +68,7 @@ class RegionSender(PeerSender):
         event = rewriting.leaving(original, rule) if rule and parcel.is_leaving else original
         if event is None:
             return "superseded", ""
-        behind = rewriting.object_behind(event, rule) if rule else None
+        behind = rewriting.tagged_object(event, rule) if rule else None
         try:
             if rule is None:
                 return [for_region(event, self._secret)]

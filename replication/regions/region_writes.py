@@ -1,4 +1,4 @@
-"""Regions, S3 endpoints among them, and rules: saved, paused and deleted on any node."""
+"""Saves, pauses and deletes regions and rules, for all nodes of this region."""
 
 import json
 import re
@@ -24,7 +24,7 @@ from replication.models import (
     RegionKind,
     ReplicationRegion,
 )
-from replication.regions import pauses, routing, shared_settings, sharing
+from replication.regions import pauses, routing, share_agreements, shared_settings
 from replication.regions.copying.removal import snapshot
 from replication.regions.core.preview import Leaving
 from replication.regions.core.rewriting import body_steps, check_rule, may_leave
@@ -51,7 +51,6 @@ _NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?")
 
 
 def new_pairing_key() -> str:
-    """Return a random key for a pair of regions, to be given to both."""
     return secrets.token_urlsafe(PAIRING_KEY_BYTES)
 
 
@@ -65,19 +64,15 @@ def save_region(  # noqa: PLR0913  (what a region's or rule's form holds)
     is_enabled: bool = True,
     author: str = "",
 ) -> ReplicationRegion:
-    """Create or change a remote region on every node of this one.
+    """Create or change a remote region of rs3gw nodes.
 
     Args:
-        name: The remote region's own name.
         endpoints: Cluster addresses of its nodes, `host:port` or `http(s)://host:port`.
-        label: For people.
         priority: 1 or more; lower goes first.
-        pairing_key: Secret that both regions hold; None keeps the one that is stored.
-        is_enabled: Whether its lanes move.
-        author: Who asked for it.
+        pairing_key: The secret of both regions; None keeps the stored one.
 
     Raises:
-        ControlError: The name is this region's own, there is no endpoint, or there is no key.
+        ControlError: The name is this region's own, or endpoints or key are missing.
     """
     if name == settings.RS3GW_REGION:
         raise ControlError(f"{name} is this node's own region; name the other one.")
@@ -107,12 +102,10 @@ def save_region(  # noqa: PLR0913  (what a region's or rule's form holds)
 
 
 def delete_region(*, region: ReplicationRegion, author: str = "") -> None:
-    """Remove a remote region on every node of this one.
-
-    An S3 region that is shared goes in both regions. What was shared with a region of nodes stays.
+    """Remove a remote region; a shared S3 region is also removed in the paired region.
 
     Raises:
-        ControlError: A rule still leads there, or a bucket comes from there.
+        ControlError: A rule or an import still uses it.
     """
     coming = selectors.importing_buckets(region.name)
     if coming:
@@ -123,7 +116,7 @@ def delete_region(*, region: ReplicationRegion, author: str = "") -> None:
     if rules:
         raise ControlError(f"Rules still lead to {region.name}: {', '.join(rules)}.")
     if region.kind == RegionKind.RS3GW:
-        sharing.leave(region.name, author=author)
+        share_agreements.leave(region.name, author=author)
     scope, name = place_of(Share.REGIONS, region.name, region.home)
     delete_register(scope=scope, name=name, author=author)
 
@@ -134,7 +127,7 @@ def rule_of(
     """Return a rule as it would be saved.
 
     Raises:
-        ControlError: It cannot work, alone or beside the others.
+        ControlError: The rule is invalid, or conflicts with another one.
     """
     rule = Rule(name=name, bucket=bucket, region=region.name, **options)
     others = BucketReplicationConfig.objects.filter(bucket=bucket, region=region)
@@ -159,25 +152,19 @@ def save_rule(
     author: str = "",
     **options: Unpack[RuleOptions],
 ) -> BucketReplicationConfig:
-    """Create or change a rule on every node: the bucket's objects go to the region.
+    """Create or change a rule that copies a bucket to a region.
 
-    A job copies what the rule is about from now on and was not before; so it does when a rule is
-    switched on again, or goes on after a pause.
+    A job copies the objects that the rule newly selects, also when it is enabled or resumed.
 
     Args:
-        name: The rule's own name, which never changes.
-        bucket: Name of a bucket here.
-        region: Where to.
-        copies_existing: Whether it is about the objects of today as well; None leaves it as it
-            is, and means yes for a new rule.
-        left: What becomes of copies that it has made and is about no more: they stay as they are,
-            or a job removes them.
-        author: Who asked for it.
-        options: As in `replication.core.rules.Rule`; those that are left out get its defaults.
+        copies_existing: Whether to copy existing objects; None keeps the setting, and means yes for
+            a new rule.
+        left: Whether to keep or remove copies that the rule no longer selects.
+        options: As in `replication.core.rules.Rule`; omitted ones get their defaults.
 
     Raises:
         ObjectsLeave: There are such copies, and `left` is None.
-        ControlError: The rule asks for what cannot be, alone or beside the others.
+        ControlError: The rule is invalid, or conflicts with another one.
     """
     found = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
     former = None if found is None else found.to_rule()
@@ -208,24 +195,24 @@ def save_rule(
 
 
 def _begin_jobs(former: Rule | None, wanted: Rule, removal: Order | None, author: str) -> None:
-    """Begin to remove what a saved rule left behind, and to copy what it is about by now."""
+    """Start jobs that remove copies which no longer match, and copy objects which now do."""
     if removal is not None:
-        steering.start(removal, "the rule is about less than before", author=author, is_anew=True)
+        steering.start(removal, "the rule selects fewer objects", author=author, is_anew=True)
     goes_on = former is not None and former.is_paused and not wanted.is_paused
     if matches_more(former, wanted) or (goes_on and wanted.is_enabled):
         order = Order(
             kind=CopyKind.BACKFILL, region=wanted.region, bucket=wanted.bucket, rule=wanted.name
         )
-        reason = "the rule goes on" if goes_on else "the rule is about more than before"
+        reason = "the rule was resumed" if goes_on else "the rule selects more objects"
         steering.start(order, reason if former else "new rule", author=author, is_anew=True)
 
 
 def _removal(former: Rule, wanted: Rule, left: Left | None, at_ms: int) -> Order | None:
-    """Return the job that removes what an edited rule is about no more, None for none.
+    """Return the job that removes copies which an edited rule no longer selects, if any.
 
     Raises:
-        ObjectsLeave: Nobody said what becomes of it.
-        ControlError: Such a job has too much to do already.
+        ObjectsLeave: There are such copies, and `left` is None.
+        ControlError: The rule was edited too often while such a job runs.
     """
     found = preview.leaving(wanted) if left is not Left.KEEP else Leaving()
     if not found.is_any:
@@ -244,10 +231,10 @@ def _removal(former: Rule, wanted: Rule, left: Left | None, at_ms: int) -> Order
 
 
 def _refuse_elsewhere(found: BucketReplicationConfig | None, region: ReplicationRegion) -> None:
-    """Refuse to let a rule of another region lead elsewhere: that region may not know the place."""
+    """Refuse to change the destination of a shared rule: its home may not know the new one."""
     if found is not None and found.home and found.region != region:
         raise ControlError(
-            f"{found.name} was made in {found.home}: say there where it leads, or add a rule here."
+            f"{found.name} was made in {found.home}: change its destination there, or add a rule."
         )
 
 
@@ -259,7 +246,7 @@ def _put_rule(name: str, home: str, value: Mapping[str, object], author: str) ->
 
 
 def _since(former: Rule | None, *, copies_existing: bool | None) -> int:
-    """Return from when on objects are meant; a rule that leaves old ones out keeps its moment."""
+    """Return the time of the oldest objects that a rule copies; 0 for all."""
     if copies_existing is None:
         return 0 if former is None else former.since_hlc
     if copies_existing:
@@ -268,21 +255,15 @@ def _since(former: Rule | None, *, copies_existing: bool | None) -> int:
 
 
 def pause_rule(rule: BucketReplicationConfig, *, author: str) -> None:
-    """Let what a rule is about wait, while the other rules of its region go on."""
+    """Pause a rule; other rules to its region continue."""
     _set_paused(rule, is_paused=True, author=author)
 
 
 def resume_rule(rule: BucketReplicationConfig, *, author: str) -> None:
-    """Send what has waited for a paused rule, and go on."""
     _set_paused(rule, is_paused=False, author=author)
 
 
 def _set_paused(rule: BucketReplicationConfig, *, is_paused: bool, author: str) -> None:
-    """Change nothing but the pause.
-
-    Raises:
-        ControlError: The rule is paused already, or is not.
-    """
     current = BucketReplicationConfig.objects.select_related("region").get(pk=rule.pk)
     if current.is_paused == is_paused:
         raise ControlError(f"{rule.name} is {'' if is_paused else 'not '}paused.")
@@ -298,9 +279,9 @@ def _set_paused(rule: BucketReplicationConfig, *, is_paused: bool, author: str) 
 
 
 def _refuse_lossy_ring(rule: Rule, region: ReplicationRegion) -> None:
-    """Refuse to change the bytes of objects that come back from where they go.
+    """Refuse a rule that changes bodies if another rule copies them back.
 
-    A region that does not answer cannot say so; `GET /api/topology/` tells later.
+    If the region does not answer now, `GET /api/topology/` warns later.
     """
     if region.kind == RegionKind.S3:
         # Nothing comes back from there.
@@ -312,7 +293,7 @@ def _refuse_lossy_ring(rule: Rule, region: ReplicationRegion) -> None:
 
 
 def _selects_since_ms(wanted: Rule, former: Rule | None) -> int:
-    """Return since when a rule selects what it does; later than any other, whatever the clocks."""
+    """Return when a rule's selection last changed; a new time is later than any other rule's."""
     if former is not None and wanted.selection() == former.selection():
         return former.selects_since_ms
     newest = BucketReplicationConfig.objects.aggregate(newest=Max("selects_since_ms"))["newest"]
@@ -320,7 +301,7 @@ def _selects_since_ms(wanted: Rule, former: Rule | None) -> int:
 
 
 def _places_since_ms(wanted: Rule, former: Rule | None) -> int:
-    """Return since when a rule puts objects where it does; later than all that was written here."""
+    """Return when a rule's placement last changed; a new time is later than any write here."""
     if former is not None and not may_leave(former, wanted):
         return former.places_since_ms
     newest = BucketReplicationConfig.objects.aggregate(newest=Max("places_since_ms"))["newest"]
@@ -329,22 +310,14 @@ def _places_since_ms(wanted: Rule, former: Rule | None) -> int:
 
 
 def delete_rule(*, rule: BucketReplicationConfig, author: str = "") -> None:
-    """Remove a rule on every node, one that is shared in both regions; its copies stay."""
+    """Remove a rule, also in a region that shares it. Its copies stay."""
     scope, name = place_of(Share.RULES, rule.name, rule.home)
     delete_register(scope=scope, name=name, author=author)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class S3Options:
-    """How an S3 endpoint is spoken to.
-
-    Attributes:
-        access_key: Names the credentials; "" keeps both keys that are stored.
-        secret_key: Signs; "" keeps both.
-        signing_region: Region name that goes into signatures.
-        addressing: `path` or `virtual`: where a bucket's name stands.
-        creates_buckets: Whether a bucket is made there that a rule leads to and that is missing.
-    """
+    """How to connect to an S3 endpoint. Empty keys keep the stored ones."""
 
     access_key: str = field(default="", repr=False)
     secret_key: str = field(default="", repr=False)
@@ -363,21 +336,14 @@ def save_s3_region(  # noqa: PLR0913  (what a region's form holds)
     is_enabled: bool = True,
     author: str = "",
 ) -> ReplicationRegion:
-    """Create or change a region that is an S3 endpoint, on every node of this one.
-
-    One that a paired region shares is changed there too.
+    """Create or change an S3 region, also in a paired region that shares it.
 
     Args:
-        name: Any name that no region has.
         endpoints: URLs such as `https://s3.example.com`, tried in order; all show the same buckets.
-        options: Credentials and how to use them.
-        label: For people.
         priority: 1 or more; lower goes first.
-        is_enabled: Whether its lanes move.
-        author: Who asked for it.
 
     Raises:
-        ControlError: A value cannot be, credentials are missing, or the name is taken.
+        ControlError: A value is invalid, credentials are missing, or the name is taken.
     """
     current = _of_that_name(name)
     check_s3_region(endpoints, options)
@@ -414,11 +380,7 @@ def save_region_form(values: Mapping[str, Any], *, author: str) -> ReplicationRe
 
 
 def check_new_s3_region(name: str, endpoints: Sequence[str], options: S3Options) -> None:
-    """Check a region that is to be added before anything is sent there.
-
-    Raises:
-        ControlError: A value cannot be, credentials are missing, or the name is taken.
-    """
+    """Raise `ControlError` if a new S3 region is invalid, before anything is sent there."""
     if _of_that_name(name) is not None:
         raise ControlError(f"There is a region {name} already. Change it on its page.")
     if not _NAME.fullmatch(name):
@@ -438,17 +400,13 @@ def _of_that_name(name: str) -> ReplicationRegion | None:
 
 
 def check_s3_region(endpoints: Sequence[str], options: S3Options) -> None:
-    """Check where an S3 endpoint is said to be, and how it is spoken to.
-
-    Raises:
-        ControlError: A value cannot be.
-    """
+    """Raise `ControlError` if the URLs or options of an S3 region are invalid."""
     if not 0 < len(endpoints) <= ENDPOINTS_MAX:
         raise ControlError(f"Give 1 to {ENDPOINTS_MAX} endpoints: URLs of the S3 server.")
     for endpoint in endpoints:
         if not ENDPOINT.fullmatch(endpoint):
             raise ControlError(
-                f"{endpoint} is no S3 endpoint. Write http(s)://host or http(s)://host:port, "
+                f"{endpoint} is not an S3 endpoint. Write http(s)://host or http(s)://host:port, "
                 "without a bucket."
             )
     if not SIGNING_REGION.fullmatch(options.signing_region):

@@ -1,8 +1,7 @@
-"""Whether a version has arrived in the regions that its bucket goes to; every node can say.
+"""Tells whether a version has arrived in other regions: `x-amz-replication-status`.
 
-Each node knows how far its own lanes are and tells the others by gossip. What it was told is kept
-in memory and, because the teller may be gone tomorrow, in a row for each disk. All that is asked
-here is answered from what was read up to a second ago: reads of objects ask each time.
+Each node reports the progress of its lanes by gossip. The others store it per disk, because that
+node may be gone later. Every read of an object asks, so answers use data up to a second old.
 """
 
 import logging
@@ -34,8 +33,8 @@ from replication.regions.core.replication_status import (
     Progress,
     overall,
     regions_reached,
-    told_from_json,
-    told_to_json,
+    report_from_json,
+    report_to_json,
 )
 from rs3gw.common import clock, hlc, identity, shared
 from rs3gw.storage import rows
@@ -45,7 +44,7 @@ logger = logging.getLogger(__name__)
 FRESH_SECONDS = 1.0
 OWN_FRESH_SECONDS = 0.5
 STORE_INTERVAL_SECONDS = 5.0
-# Changes beside a lane that are told one by one; behind the last of them all counts as pending.
+# A report lists this many retried or failed changes; all later changes count as pending.
 ASIDE_MAX = 1000
 # Where a region needs a new copy, the log no longer holds all that it lacks: nothing is certain.
 _LANES = (
@@ -56,11 +55,11 @@ _LANES = (
     "WHERE l.destination_kind = 'region' AND l.state <> 'resync'"
 )
 T = TypeVar("T")
-Told = Mapping[str, Mapping[int, Progress]]
+Report = Mapping[str, Mapping[int, Progress]]
 
 
-class _Fresh(Generic[T]):
-    """A value that is read again when it is asked for and too old."""
+class _Cached(Generic[T]):
+    """A cached value that expires."""
 
     def __init__(self, read: Callable[[], T], seconds: float) -> None:
         self._read = read
@@ -69,7 +68,7 @@ class _Fresh(Generic[T]):
         self._kept: tuple[float, T] | None = None
 
     def get(self) -> T:
-        """Return the value; one thread reads it, the others go on with what is known."""
+        """Return the value; while one thread renews it, the others use the old one."""
         now, kept = clock.monotonic(), self._kept
         if kept is not None and 0 <= now - kept[0] < self._seconds:
             return kept[1]
@@ -84,18 +83,12 @@ class _Fresh(Generic[T]):
             self._lock.release()
 
     def forget(self) -> None:
-        """Read it anew at the next question."""
         self._kept = None
 
 
 @dataclass(frozen=True, slots=True)
 class Arrival:
-    """Where a version stands.
-
-    Attributes:
-        status: One word for all regions.
-        regions: A word for each region that it goes to, by name.
-    """
+    """The replication status of a version: overall, and for each region."""
 
     status: ArrivalStatus
     regions: Mapping[str, ArrivalStatus] = field(default_factory=dict)
@@ -107,7 +100,7 @@ def is_replica(entry: Entry) -> bool:
 
 
 def of_version(bucket_name: str, entry: Entry) -> Arrival | None:
-    """Return where a version stands; None when no rule sends it anywhere."""
+    """Return the replication status of a version; None if no rule copies it."""
     if is_replica(entry):
         return Arrival(ArrivalStatus.REPLICA)
     rules = _rules.get().get(bucket_name)
@@ -134,10 +127,7 @@ def _chooses(rule: Rule, entry: Entry) -> bool:
 
 def _progress(region: str, actor: int) -> Progress:
     own = _own.get().get(region, {})
-    return own.get(actor) or _told.find(region, actor) or Progress()
-
-
-# --- what is read here ---------------------------------------------------------------------------
+    return own.get(actor) or _reports.find(region, actor) or Progress()
 
 
 def _read_rules() -> dict[str, list[Rule]]:
@@ -149,7 +139,7 @@ def _read_rules() -> dict[str, list[Rule]]:
 
 
 def _read_remote_writers() -> frozenset[int]:
-    """Return the writers of other regions, those too that only other members have met."""
+    """Return the writers of other regions, including those that only other members know."""
     found = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
     for disk, settled in MemberFrontier.objects.values_list("actor", "settled"):
         found |= {int(actor) for actor in settled if int(actor) & ~SHARD_MASK != disk}
@@ -158,7 +148,7 @@ def _read_remote_writers() -> frozenset[int]:
 
 def read_own() -> dict[str, dict[int, Progress]]:
     """Return how far this node's own changes were sent, by region and writer."""
-    # In this order: what is said of the lanes is never newer than the rules and the rows beside.
+    # Read in this order, or a change could be reported as delivered too early.
     rules_at = _rules_at()
     lanes = rows.fetch_all(_LANES, ())
     if not lanes:
@@ -186,7 +176,7 @@ def _rules_at() -> dict[str, int]:
 
 
 def _aside() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
-    """Return the changes beside the lanes to regions, and up to which number that is all."""
+    """Return retried and failed changes to regions, and the number at which the list is cut."""
     given_up = Q(state=DeliveryState.SKIPPED) & ~Q(reason=drain.NOT_MEANT)
     open_states = Q(state__in=[DeliveryState.RETRY, DeliveryState.PARKED])
     found = (
@@ -202,97 +192,93 @@ def _aside() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
     return numbers, listed[-1][2] - 1 if len(listed) > ASIDE_MAX else None
 
 
-_rules = _Fresh(_read_rules, FRESH_SECONDS)
-_remote_writers = _Fresh(_read_remote_writers, FRESH_SECONDS)
-_own = _Fresh(read_own, OWN_FRESH_SECONDS)
+_rules = _Cached(_read_rules, FRESH_SECONDS)
+_remote_writers = _Cached(_read_remote_writers, FRESH_SECONDS)
+_own = _Cached(read_own, OWN_FRESH_SECONDS)
 
 
-# --- what others tell ----------------------------------------------------------------------------
-
-
-class _ToldByOthers:
-    """The last word of each disk: the newest in memory, an older one in its row."""
+class _Reports:
+    """Each disk's progress report: the newest in memory, a slightly older one in its row."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._words: dict[int, Told] | None = None
-        self._stored: dict[int, tuple[float, Told]] = {}
+        self._by_disk: dict[int, Report] | None = None
+        self._stored: dict[int, tuple[float, Report]] = {}
         self._version = 0
 
     def find(self, region: str, actor: int) -> Progress | None:
-        """Return how far a writer's changes were sent to a region, None when nobody said."""
-        word = self._known().get(actor & ~SHARD_MASK, {})
-        return word.get(region, {}).get(actor)
+        """Return how far a writer's changes were sent to a region, None if unknown."""
+        report = self._known().get(actor & ~SHARD_MASK, {})
+        return report.get(region, {}).get(actor)
 
-    def word_of(self, disk: int) -> Told:
-        """Return what the node with a disk said last of its own lanes."""
+    def of_disk(self, disk: int) -> Report:
         return self._known().get(disk, {})
 
-    def note(self, disk: int, word: Told) -> None:
-        """Take in what the node with a disk says of its own lanes."""
+    def note(self, disk: int, report: Report) -> None:
         known = self._known()
-        if known.get(disk) != word:
-            _newest.update({disk: word})
+        if known.get(disk) != report:
+            _newest.update({disk: report})
             shared.renew(_newest_version)
         with self._lock:
             stored_at, stored = self._stored.get(disk, (float("-inf"), known.get(disk, {})))
             now = clock.monotonic()
-            if stored == word or now - stored_at < STORE_INTERVAL_SECONDS:
+            if stored == report or now - stored_at < STORE_INTERVAL_SECONDS:
                 return
-            self._stored[disk] = (now, word)
+            self._stored[disk] = (now, report)
         ToldArrival.objects.update_or_create(
-            disk=disk, defaults={"regions": told_to_json(word), "told_at": clock.utcnow()}
+            disk=disk, defaults={"regions": report_to_json(report), "told_at": clock.utcnow()}
         )
 
-    def _known(self) -> Mapping[int, Told]:
-        words, version = self._words, _newest_version[0]
-        if words is None or version != self._version:
-            if words is None:
-                words = {row.disk: told_from_json(row.regions) for row in ToldArrival.objects.all()}
+    def _known(self) -> Mapping[int, Report]:
+        by_disk, version = self._by_disk, _newest_version[0]
+        if by_disk is None or version != self._version:
+            if by_disk is None:
+                by_disk = {
+                    row.disk: report_from_json(row.regions) for row in ToldArrival.objects.all()
+                }
             with self._lock:
-                words = self._words = {**words, **_newest.copy()}
+                by_disk = self._by_disk = {**by_disk, **_newest.copy()}
                 self._version = version
-        return words
+        return by_disk
 
     def forget(self) -> None:
-        """Begin with the rows again."""
         with self._lock:
-            self._words, self._stored = None, {}
+            self._by_disk, self._stored = None, {}
             _newest.clear()
 
 
 # Gossip reaches one web process, and clients ask any.
-_newest: dict[int, Told] = shared.in_supervisor(__name__, {})
+_newest: dict[int, Report] = shared.in_supervisor(__name__, {})
 _newest_version = shared.numbers()
-_told = _ToldByOthers()
+_reports = _Reports()
 
 
-def say() -> dict[str, object]:
-    """Return what this node tells the others by gossip: how far its lanes to regions are."""
-    return dict(told_to_json(read_own()))
+def for_gossip() -> dict[str, object]:
+    """Return the progress of this node's lanes to other regions."""
+    return dict(report_to_json(read_own()))
 
 
 def keep_own() -> None:
-    """Keep what this node would say, because it is about to write under another id."""
-    _told.note(identity.load().actor, read_own())
+    """Store this node's progress before it takes a new writer id."""
+    _reports.note(identity.load().actor, read_own())
 
 
-def hear(node_id: str, section: object) -> None:
-    """Take in what a member says of its own lanes; of other disks it has nothing to say."""
+def save_from_gossip(node_id: str, section: object) -> None:
+    """Store a member's progress report, ignoring writers that are not its own."""
     node = cluster_selectors.member(node_id)
     if node is None or not node.actor:
         return
     try:
-        told = told_from_json(section)
+        received = report_from_json(section)
     except (ValueError, TypeError, AttributeError) as error:
-        logger.warning("%s says nothing readable of its lanes to regions: %s", node_id, error)
+        logger.warning("%s sent an unreadable report of its lanes to regions: %s", node_id, error)
         return
-    word = {
+    report = {
         region: {a: progress for a, progress in writers.items() if a & ~SHARD_MASK == node.actor}
-        for region, writers in told.items()
+        for region, writers in received.items()
     }
-    reached = regions_reached(_told.word_of(node.actor), word)
-    _told.note(node.actor, word)
+    reached = regions_reached(_reports.of_disk(node.actor), report)
+    _reports.note(node.actor, report)
     for region in reached:
         # It answers a member, so it may answer this node too, which last tried minutes ago.
         links.region_heard(region)
@@ -300,5 +286,5 @@ def hear(node_id: str, section: object) -> None:
 
 def forget() -> None:
     """Read everything anew; for tests."""
-    for kept in (_rules, _remote_writers, _own, _told):
+    for kept in (_rules, _remote_writers, _own, _reports):
         kept.forget()

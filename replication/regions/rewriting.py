@@ -1,14 +1,11 @@
-"""Events as a rule sends them: under other names, with other headers, with other bytes.
+"""Applies those parts of a rule that need bodies or the index; `core.rewriting` does the rest.
 
-`replication.regions.core.rewriting` says what changes without looking at bytes. Here are the two
-things that need this node: an object whose bytes are changed is read, changed and kept for a while
-as a body of its own, so that it can be sent like any other; and an object that matches a rule only
-since its tags changed is sent along with the change.
+A transformed object is stored as a temporary body and sent like any other. An object that matches
+only since its tags changed is sent along with that change.
 
-A transform is a function of a stream: it gets chunks and gives chunks, so that an object of any
-size passes in bounded memory. `recompress` is built in; others are named in RS3GW_TRANSFORMS on
-every node that sends, as `package.module:function`. Given the same bytes and the same parameters
-a transform must give the same bytes, because a copy that broke off is made again.
+A transform turns chunks into chunks, so it needs little memory. `recompress` is built in;
+RS3GW_TRANSFORMS names others as `package.module:function`. A transform must be deterministic,
+because an interrupted copy runs it again.
 """
 
 import zlib
@@ -52,15 +49,10 @@ class TransformFailed(Exception):
 
 
 def recompress(chunks: Iterator[bytes], *, old: str, new: str) -> Iterator[bytes]:
-    """Return a stream in another content encoding.
-
-    Args:
-        chunks: The bytes as they are stored.
-        old: Their encoding: `gzip`, `zstd`, or "" for none.
-        new: The one wanted, in the same words.
+    """Convert a stream between the content encodings `gzip`, `zstd` and "" for none.
 
     Raises:
-        TransformFailed: While it is read: the bytes are not of the encoding that they claim.
+        TransformFailed: While reading: the bytes do not have the old encoding.
     """
     return _encode(_decode(chunks, old), new)
 
@@ -136,33 +128,26 @@ def shaped(event: ReplicationEvent, rule: Rule) -> ReplicationEvent:
     return rewriting.reshape(event, rule, own_region=settings.RS3GW_REGION)
 
 
-def object_behind(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
-    """Return the event of the object whose tags an event changes, where tags decide what is sent.
-
-    It may never have been sent, or have been taken away: it may match only now. Where it is known,
-    it is recognised.
-    """
+def tagged_object(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
+    """Return the object to send along with a change of its tags, which may make it match."""
     if event.kind != EventKind.PUT_OBJECT_TAGGING or not rule.filter.looks_at_tags():
         return None
-    behind = _version_behind(event, rule)
+    behind = _tagged_version(event, rule)
     return None if behind is None else rewriting.brought_back(behind, event.hlc)
 
 
 def leaving(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
-    """Return the event that removes there what an event takes out of a rule's filter.
-
-    None where there is nothing to remove: the object is new, or was written there.
-    """
+    """Return the event that removes the copy of an object that no longer matches, if it has one."""
     if event.kind == EventKind.PUT_OBJECT_TAGGING:
-        behind = _version_behind(event, rule)
+        behind = _tagged_version(event, rule)
         return None if behind is None else rewriting.taken_away(behind, event.hlc)
     if event.kind != EventKind.PUT_OBJECT or not event.context:
         return None
-    # The write takes the place of what it replaced, and is away from the start.
+    # The write replaces the older copy there, but stays hidden itself.
     return rewriting.taken_away(event, 0, hides_older=True)
 
 
-def _version_behind(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
+def _tagged_version(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return the event of the version whose tags an event changes, None when it is not ours."""
     version, _ = entries.event_attribute(event)
     row = rows.fetch_one(_BY_DOT, (version.actor, version.seq))
@@ -209,7 +194,7 @@ def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> Replicat
 
 
 def _source(entry: Entry, steps: tuple[Step, ...]) -> dict[str, str]:
-    """Return what a changed copy says of the object that it was made from."""
+    """Return the description of its source that a transformed copy carries."""
     return {
         "etag": entry.etag,
         "size": str(entry.size_bytes),

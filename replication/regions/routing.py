@@ -1,4 +1,4 @@
-"""The way to each remote region, and which events rules send there."""
+"""Builds the route to each remote region: its sender, and the events that rules select."""
 
 from collections.abc import Collection, Sequence
 
@@ -102,13 +102,7 @@ def connect_to(destination: transport.Destination) -> Sender:
 def _region_selector(
     ranked: Sequence[Rule], region: str = "", shared: Collection[Share] = ()
 ) -> Select:
-    """Return which events go to a region, and by which rule; those of a paused one wait.
-
-    Args:
-        ranked: The rules that lead there, as `by_rank` orders them.
-        region: Its name.
-        shared: What of the control plane is shared with it.
-    """
+    """Return a function that selects events by rules in `by_rank` order, and by shared settings."""
     by_bucket: dict[str, list[Rule]] = {}
     for rule in ranked:
         by_bucket.setdefault(rule.bucket, []).append(rule)

@@ -1,4 +1,4 @@
-"""Former states of a rule: what changed, going back to one, and edits that came too late."""
+"""The revisions of a rule: lists them, restores one, and refuses edits of an outdated one."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -25,16 +25,12 @@ SHOWN_MAX = 100
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RuleRevision:
-    """One state that a rule had.
+    """One revision of a rule.
 
     Attributes:
-        name: Its name on every node, `actor.seq` of the write.
-        created_at: When this node heard of it.
-        author: Who wrote it.
-        is_current: Whether the rule is like this now.
-        is_lost: Whether a concurrent change won against it.
-        is_deleted: Whether the rule was deleted then.
-        changes: What differs from the state before.
+        name: `actor.seq` of the write, the same on every node.
+        created_at: When this node received it.
+        is_lost: A concurrent change won against it.
     """
 
     name: str
@@ -86,18 +82,7 @@ def _name_of(row: RegisterRevision) -> str:
 def restore_rule(
     rule: BucketReplicationConfig, revision: str, *, left: Left | None = None, author: str
 ) -> BucketReplicationConfig:
-    """Save a rule once more as it was; that is a change like any other.
-
-    Args:
-        rule: The rule as it is.
-        revision: Name of a `RuleRevision`.
-        left: What becomes of copies that the rule was not about then.
-        author: Who asked for it.
-
-    Raises:
-        ObjectsLeave: There are such copies, and `left` is None.
-        ControlError: There was no such state, its region is gone, or it cannot be any more.
-    """
+    """Save an earlier revision as the newest one; `left` and errors are as in `save_rule`."""
     actor, _, seq = revision.partition(".")
     is_name = actor.isdecimal() and seq.isdecimal() and len(revision) <= 40
     rows = _revisions_of(rule).filter(is_deleted=False)
@@ -153,20 +138,12 @@ class StaleRule(StaleEdit):
 
 
 def mark_of_rule(rule: BucketReplicationConfig) -> str:
-    """Return the mark of a rule's content; `rule.region` must be loaded."""
+    """Return a hash of a rule's content; `rule.region` must be loaded."""
     return mark_of(content_of_rule(rule.to_rule()))
 
 
 def refuse_stale(name: str, mark: str) -> None:
-    """Refuse to go on when a rule is not what somebody has seen.
-
-    Args:
-        name: The rule's name.
-        mark: The mark of the content that was seen; "" for not saying.
-
-    Raises:
-        StaleRule: The rule has another content now.
-    """
+    """Raise `StaleRule` if a rule no longer has the given hash; "" skips the check."""
     rule = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
     if not mark or rule is None or mark_of_rule(rule) == mark:
         return

@@ -1,10 +1,8 @@
-"""Secrets on their way to another region, whose keys are other ones.
+"""Re-encrypts the secrets in events that pass between regions.
 
-Inside a region every node opens what any of them sealed. For a region elsewhere the data key of an
-encrypted object, and the secret of a shared access key, are opened, sealed with the secret that the
-two regions share, and sealed again where they arrive. So are the credentials of a shared S3 region.
-
-Registers that have a home are called by it on the way (`replication.regions.core.shared_settings`).
+Data keys of objects, secrets of access keys and S3 credentials are sealed with their region's key.
+They travel sealed with the pairing key. Shared registers also get their home region's name on the
+way; see `core.shared_settings`.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -19,7 +17,7 @@ from rs3gw.common import keyring, secretbox
 
 PURPOSE = "object-key"
 
-# Where the secret stands in a register's value, and what it was sealed for, by what it is about.
+# The secret field of each kind of register, and the purpose that it is sealed for.
 _REGISTER_SECRETS = {
     "access_key": ("secret", "access-key"),
     shared_settings.REGION_SCOPE: ("credentials", "s3-credentials"),
@@ -49,14 +47,10 @@ def for_region(event: ReplicationEvent, pairing_secret: str) -> ReplicationEvent
 
 
 def from_region(event: ReplicationEvent, pairing_secrets: Sequence[str]) -> ReplicationEvent:
-    """Return an event of another region as the nodes of this one read it.
-
-    Args:
-        event: As it arrived.
-        pairing_secrets: Those that the other region may have used.
+    """Return an event of another region with its secrets sealed for this one.
 
     Raises:
-        SealError: A secret in it was not sealed with one of this pair.
+        SealError: None of the pairing keys opens a secret.
     """
     encryption = _encryption(event)
     if "sealed" in encryption:

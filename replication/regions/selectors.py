@@ -4,7 +4,6 @@ from replication.models import BucketReplicationConfig, ReplicationRegion
 
 
 def regions() -> list[ReplicationRegion]:
-    """Return the remote regions that are set up."""
     return list(ReplicationRegion.objects.all())
 
 
@@ -15,5 +14,4 @@ def buckets_with_rules() -> list[str]:
 
 
 def rule_count() -> int:
-    """Return how many rules there are."""
     return BucketReplicationConfig.objects.count()

@@ -1,7 +1,6 @@
-"""Regions and rules that paired regions share, as rows of this node.
+"""Applies the regions and rules that paired regions share to this node's rows.
 
-Which of them take effect is a function of the registers, so every node of the region comes to the
-same rows, whatever it heard first.
+The result depends only on the registers, not on the order in which they arrived.
 """
 
 from collections.abc import Collection, Sequence
@@ -28,19 +27,16 @@ from replication.regions.core.shared_settings import (
 
 
 def apply_shared(name: str, value: registers.Value) -> None:
-    """Take in what became of a region or rule that another region shares."""
     _, kind, plain = name.split("/")
     settle(**{f"{kind}s": {plain}})
 
 
 def apply_pairing(name: str, value: registers.Value) -> None:
-    """Take in a pairing, and what it shares from now on."""
     pairing_keys.apply_pairing(name, value)
     settle()
 
 
 def apply_partner(name: str, value: registers.Value) -> None:
-    """Take in what a paired region shares from now on."""
     pairing_keys.apply_partner(name, value)
     settle()
 
@@ -93,18 +89,13 @@ def decided_rules() -> list[Decided]:
 
 
 def decided_of(home: str) -> Sequence[Decided]:
-    """Return what a paired region shares, and what becomes of it here."""
+    """Return a paired region's shared regions and rules, and whether each applies here."""
     decided = [*decided_regions(), *decided_rules()]
     return [each for each in decided if each.offer.home == home]
 
 
 def settle(*, regions: Collection[str] = (), rules: Collection[str] = ()) -> None:
-    """Make the rows of regions and rules those that are in effect now.
-
-    Args:
-        regions: Names of regions whose registers have another value than their rows.
-        rules: The same for rules.
-    """
+    """Update the rows of regions and rules, given the names whose registers have changed."""
     _settle_regions(regions)
     _settle_rules(rules)
 

@@ -1,6 +1,6 @@
-"""Where one key is now, and why it is not somewhere: `GET /api/trace/` and `manage.py trace`.
+"""Finds where a key is and why it is missing elsewhere, for `/api/trace/` and `rs3gw trace`.
 
-This node says what it knows, and asks members and remote regions: all at once, and not for long.
+It asks all members and remote regions at once, with a short timeout.
 """
 
 import json
@@ -45,7 +45,7 @@ from replication.regions.core.trace import (
     newest,
     verdict,
 )
-from replication.regions.core.trace_summary import SILENT, Explained, explain, legs_of, told
+from replication.regions.core.trace_summary import SILENT, Explained, explain, legs_of, summarise
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.request_ids import request_of
 from rs3gw.storage import selectors
@@ -70,20 +70,14 @@ TRACE_PATH = "/_cluster/trace"
 REGION_SECONDS_MAX = 3.0
 ADDRESS_SECONDS_MAX = 1.5
 THREADS_MAX = 16
-STRANGER = "it is no rs3gw region, and cannot be asked"
+STRANGER = "it is not an rs3gw region, and cannot be asked"
 Json = Mapping[str, Any]
 UNREADABLE = "its answer cannot be read: it may run another version"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Question:
-    """Which key is meant.
-
-    Attributes:
-        bucket: Name of its bucket.
-        key: The key.
-        version_id: Which version; None for the one that readers get.
-    """
+    """The key to trace; `version_id` is None for the current version."""
 
     bucket: str
     key: str
@@ -178,7 +172,7 @@ def _leg(
             state=_STATES[DeliveryState(row.state)],
             attempts=row.attempts,
             reason=row.reason,
-            # A person who gave it up said why; what failed before does not count then.
+            # The operator's reason for skipping replaces the earlier failure.
             cause="" if row.state == DeliveryState.SKIPPED else row.cause,
             next_attempt_ms=(
                 _next_ms(lane, row.next_attempt_at) if row.state == DeliveryState.RETRY else 0
@@ -205,7 +199,7 @@ def _leg(
 
 
 def _cause_of(lane: Lane) -> str:
-    """Return why a lane that is to run does not get on; "" when it does."""
+    """Return why a running lane makes no progress; "" if it does."""
     if lane.state != LaneState.RUNNING or not lane.last_error:
         return ""
     cause = links.get(links.of_lane(lane)).cause
@@ -245,7 +239,7 @@ def ask_members(question: Question) -> dict[str, Json]:
 
 
 class RegionPoll:
-    """A question to several regions, each at its own bucket and key; they answer meanwhile."""
+    """Asks several regions in the background, each for its own bucket and key."""
 
     def __init__(self, questions: Mapping[str, Json]) -> None:
         self._asked: dict[str, Future[Json]] = {}
@@ -304,7 +298,7 @@ def region_question(bucket: Bucket, question: Question, rule: Rule) -> dict[str,
     }
 
 
-def tell_region(asked: Mapping[str, object]) -> dict[str, object]:
+def answer_region(asked: Mapping[str, object]) -> dict[str, object]:
     """Return what a remote region may know of a key here.
 
     A region names a bucket by its incarnation, which it knows only when the bucket went from it to
@@ -384,7 +378,7 @@ def trace(question: Question) -> dict[str, Any]:
         "regions": [_place_json(answer) for answer in regions],
         "events": sorted(events, key=lambda event: str(event.get("written_at"))),
     }
-    return report | {"headline": told(report).headline}
+    return report | {"headline": summarise(report).headline}
 
 
 def _all_rules() -> list[Rule]:
@@ -417,7 +411,7 @@ def _member(node_id: str, looks: Mapping[str, Json]) -> Answer:
 
 
 def _answer(name: str, said: Json | str) -> Answer:
-    """Return the answer of a place; what it says may have any form."""
+    """Parse the answer of a node or region, which may be malformed."""
     if isinstance(said, str):
         return Answer(name=name, problem=said, can_answer=said != STRANGER)
     try:

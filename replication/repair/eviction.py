@@ -122,7 +122,7 @@ def end_settled() -> None:
             end(row, "came back with a new disk")
 
 
-def say() -> dict[str, object]:
+def for_gossip() -> dict[str, object]:
     """Return what this node tells the others by gossip."""
     own = cluster_selectors.self_info()
     # Read the membership first: a node that is a member has taken over what it copied.
@@ -150,7 +150,7 @@ def _skips() -> dict[str, list[list[int]]]:
     return found
 
 
-def hear(node_id: str, section: object) -> None:
+def save_from_gossip(node_id: str, section: object) -> None:
     """Take in what a member tells by gossip; ignore what has another form."""
     node = cluster_selectors.member(node_id)
     if node is None or node.is_self or not isinstance(section, dict):

@@ -51,7 +51,7 @@ def forget() -> None:
     _tried.clear()
 
 
-def mend_noted(*row_ids: int) -> bool:
+def repair_rows(*row_ids: int) -> bool:
     """Repair damaged rows that this process has met, and these; return whether any is sound now.
 
     It asks members, so no transaction may be open.
@@ -69,7 +69,7 @@ def _try(row_id: int) -> bool:
     if clock.monotonic() < _tried.get(row_id, 0.0):
         return False
     with contextlib.suppress(EntryDamaged):
-        if _mend(row_id):
+        if _repair(row_id):
             _tried.pop(row_id, None)
             return True
     _tried[row_id] = clock.monotonic() + REST_SECONDS
@@ -92,20 +92,20 @@ def join(batch: Batch) -> None:
     try:
         backfill.join(batch)
     except EntryDamaged as error:
-        if not mend_noted(error.row_id):
+        if not repair_rows(error.row_id):
             raise
         backfill.join(batch)
 
 
-def look_at(dots: Sequence[tuple[int, int]]) -> None:
+def repair_dots(dots: Sequence[tuple[int, int]]) -> None:
     """Repair the damaged rows among these dots, which a comparison did not find here."""
     for actor, seq in dots:
         found = ObjectVersion.objects.filter(actor=actor, seq=seq).values_list("pk", flat=True)
         rows.intact_entries(rows.read_rows(list(found)))
-    mend_noted()
+    repair_rows()
 
 
-def _mend(row_id: int) -> bool:
+def _repair(row_id: int) -> bool:
     """Repair a row; return whether it is sound now, or gone."""
     row = next(iter(rows.read_rows([row_id])), None)
     if row is None or row_sums.is_intact(row):
@@ -245,7 +245,7 @@ def give_up() -> int:
     quarantine.
     """
     removed = 0
-    while found := [row_id for row_id in waiting() if not _mend(row_id)]:
+    while found := [row_id for row_id in waiting() if not _repair(row_id)]:
         for row_id in found:
             for row in rows.read_rows([row_id]):
                 row_ids = [int(beside[0]) for beside in _damaged_beside(row)]

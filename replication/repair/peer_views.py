@@ -53,7 +53,7 @@ class Refused(Rs3gwError):
 
 class MalformedQuestion(Refused):
     code = "MalformedRequest"
-    default_message = "The question has a form that this node does not know."
+    default_message = "This node cannot read the request."
 
 
 class Outdated(Refused):

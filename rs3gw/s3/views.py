@@ -98,7 +98,7 @@ def _run_with_repair(request: S3Request, operation: str) -> HttpResponseBase:
     try:
         return _run(request, operation)
     except EntryDamaged as error:
-        if not index_repair.mend_noted(error.row_id):
+        if not index_repair.repair_rows(error.row_id):
             raise
     if request.method not in _WITHOUT_BODY:
         raise S3Error("ServiceUnavailable", "A damaged index entry has just been repaired. Retry.")

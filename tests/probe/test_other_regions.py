@@ -113,7 +113,7 @@ def test_a_bucket_that_is_deleted_leaves_its_copy_until_that_is_deleted_too(
     # What is written after it has arrived: so the delete would have, too.
     here.create_bucket(Bucket=bucket)
     here.put_object(Bucket=bucket, Key="b", Body=b"two")
-    wait_until(lambda: status(there, bucket, "b") == "REPLICA", SECONDS, "the rule goes on")
+    wait_until(lambda: status(there, bucket, "b") == "REPLICA", SECONDS, "the rule was resumed")
     assert there.get_object(Bucket=bucket, Key="a", VersionId=version)["Body"].read() == b"one"
 
     for listed in there.list_object_versions(Bucket=bucket)["Versions"]:

@@ -19,7 +19,7 @@ from replication.log.errors import ControlError
 from replication.log.quorum_reads import entries_of
 from replication.regions import conflicts
 from replication.regions.conflicts import MANY_MAX
-from replication.regions.core.trace_summary import told
+from replication.regions.core.trace_summary import summarise
 from replication.regions.tracing import Question, trace
 from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
 from rs3gw.common.errors import Rs3gwError
@@ -149,7 +149,7 @@ def undoing_write(record: ConflictRecord) -> str:
 def places(record: ConflictRecord) -> list[dict[str, str]]:
     """Return what each node and region serves now, by the names of the writes."""
     try:
-        story = told(trace(Question(bucket=record.bucket.name, key=record.key)))
+        story = summarise(trace(Question(bucket=record.bucket.name, key=record.key)))
     except Rs3gwError as error:
         return [{"name": record.bucket.name, "text": error.message, "tone": "bad"}]
     labels = {side.write: f"The one of {side.label}" for side in sides(record)}

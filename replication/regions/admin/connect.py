@@ -92,18 +92,18 @@ class ConnectForm(forms.Form):
         help_text="Needed where the keys may not make one. The test leaves nothing in it.",
     )
 
-    def secrets(self, tried: connecting.RegionWish | None) -> connecting.RegionWish:
+    def secrets(self, tried: connecting.RegionDraft | None) -> connecting.RegionDraft:
         """Return the secrets that were typed now, or else before."""
-        given, before = self.data, tried or connecting.RegionWish()
+        given, before = self.data, tried or connecting.RegionDraft()
         secret_key = given.get("secret_key", "").strip() or before.options.secret_key
         token = given.get("token", "").strip() or before.token
-        return connecting.RegionWish(token=token, options=S3Options(secret_key=secret_key))
+        return connecting.RegionDraft(token=token, options=S3Options(secret_key=secret_key))
 
-    def wish(self, secrets: connecting.RegionWish) -> connecting.RegionWish:
+    def wish(self, secrets: connecting.RegionDraft) -> connecting.RegionDraft:
         given = self.cleaned_data
         if given["kind"] != RegionKind.S3:
-            return connecting.RegionWish(token=secrets.token)
-        return connecting.RegionWish(
+            return connecting.RegionDraft(token=secrets.token)
+        return connecting.RegionDraft(
             kind=RegionKind.S3.value,
             name=given["name"],
             endpoints=tuple(given["endpoints"].split()),
@@ -126,7 +126,7 @@ def connect(request: HttpRequest) -> HttpResponse:
     form = ConnectForm(request.POST or None)
     context: dict[str, Any] = {"title": "Connect a region", "form": form}
     # A secret that was typed stays in the page, encrypted, whatever else is wrong.
-    tried = connecting.open_wish(request.POST.get("tried", ""))
+    tried = connecting.open_draft(request.POST.get("tried", ""))
     typed = form.secrets(tried)
     if typed.token or typed.options.secret_key:
         context |= {"tried": typed.seal(), "has_token": bool(typed.token)}
@@ -142,7 +142,7 @@ def connect(request: HttpRequest) -> HttpResponse:
     return respond(request, "replication/connect.html", context)
 
 
-def _saved(request: HttpRequest, wish: connecting.RegionWish) -> HttpResponse:
+def _saved(request: HttpRequest, wish: connecting.RegionDraft) -> HttpResponse:
     region = connecting.add_region(wish, author=request.user.get_username())
     if region.kind == RegionKind.RS3GW:
         # Only now both regions have a key to try.
@@ -152,7 +152,7 @@ def _saved(request: HttpRequest, wish: connecting.RegionWish) -> HttpResponse:
     return HttpResponseRedirect(url)
 
 
-def _outcome(wish: connecting.RegionWish, checks: list[Check]) -> dict[str, Any]:
+def _outcome(wish: connecting.RegionDraft, checks: list[Check]) -> dict[str, Any]:
     verdict = worst(check.verdict for check in checks)
     return {
         "tried": replace(wish, found=tuple(check.to_json() for check in checks)).seal(),

@@ -21,7 +21,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions import connecting, region_writes
-from replication.regions import sharing as sharing_service
+from replication.regions import share_agreements as sharing_service
 from replication.regions.connecting import run_region_test, verdict_of
 from replication.regions.core.region_checks import Verdict
 from replication.regions.core.shared_settings import (

@@ -14,7 +14,7 @@ from replication.log import failures, operator_actions, selectors
 from replication.models import DestinationKind
 from replication.regions.copying import single_object
 from replication.regions.core.timeline import steps
-from replication.regions.core.trace_summary import newest_of, told
+from replication.regions.core.trace_summary import newest_of, summarise
 from replication.regions.tracing import Question, trace
 from rs3gw.common import identity
 from rs3gw.common.admin import trace_url
@@ -75,7 +75,7 @@ def _traced(asked: dict[str, str]) -> dict[str, Any]:
     except Rs3gwError as error:
         return {"problem": error.message}
     rules = [rule for rule in report["rules"] if rule["bucket"] == question.bucket]
-    newest, story = newest_of(report), told(report)
+    newest, story = newest_of(report), summarise(report)
     rule_ids = selectors.rule_ids(question.bucket)
     regions = [{"place": place, "rule_id": rule_ids.get(place.rule)} for place in story.regions]
     return {

@@ -8,7 +8,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.models import ReplicationRegion
-from replication.regions import pairing, sharing
+from replication.regions import pairing, share_agreements
 from replication.regions.api.regions import RegionSerializer
 from replication.regions.core.pairing import TOKEN_CHARS_MAX
 from replication.regions.core.shared_settings import HOMED, MEANINGS, Decided, Share, Standing
@@ -94,13 +94,15 @@ class SharesView(APIView):
     def get(self, request: Request, name: str) -> object:
         """Return what is shared, and what becomes here of what the other region shares."""
         region = get_object_or_404(ReplicationRegion, name=name)
-        return sharing.sharing_with(region.name)
+        return share_agreements.sharing_with(region.name)
 
     @operation("regions_share", body=SharesSerializer, answer=SharingSerializer)
     def put(self, request: Request, data: Data, name: str) -> Response:
         """Choose settings to share. Sharing starts when the other region chooses them too."""
         region = get_object_or_404(ReplicationRegion, name=name)
         shares = data["shares"]
-        problem = sharing.share_with_region(region, shares, author=request.user.get_username())
-        found = SharingSerializer(sharing.sharing_with(region.name)).data
+        problem = share_agreements.share_with_region(
+            region, shares, author=request.user.get_username()
+        )
+        found = SharingSerializer(share_agreements.sharing_with(region.name)).data
         return Response({**found, "problem": problem})

@@ -228,13 +228,13 @@ class TriedRegionSerializer(Serializer):
         default="", allow_blank=True, max_length=63, help_text="A bucket there to try it with."
     )
 
-    def wish(self) -> connecting.RegionWish:
+    def wish(self) -> connecting.RegionDraft:
         """Return what is asked for."""
         given = dict(self.validated_data)
         if "token" in given:
-            return connecting.RegionWish(token=given["token"])
+            return connecting.RegionDraft(token=given["token"])
         options = {name: given[name] for name in S3Options.__slots__ if name in given}
-        return connecting.RegionWish(
+        return connecting.RegionDraft(
             kind=RegionKind.S3.value,
             name=given.get("name", ""),
             endpoints=tuple(given.get("endpoints", ())),

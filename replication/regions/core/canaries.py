@@ -1,7 +1,6 @@
-"""Whether a destination really holds what was written here.
+"""Decides whether a destination is in sync.
 
-Nothing counts as in sync because nothing is known against it. Three things must say so, each
-lately: nothing waits for the destination; the two indexes were compared and hold the same; and a
+That takes three recent findings: no change waits, a comparison found both indexes equal, and a
 canary was written there and read back.
 """
 
@@ -43,14 +42,13 @@ class Limits:
 
 @dataclass(frozen=True, slots=True)
 class Truth:
-    """Whether a destination is in sync, and what speaks against saying so."""
+    """Whether a destination is in sync, and the reasons if it is not."""
 
     is_in_sync: bool
     reasons: tuple[str, ...]
 
 
 def judge(evidence: Evidence, limits: Limits) -> Truth:
-    """Return what may be said of a destination."""
     reasons = [
         *_waiting(evidence),
         *_comparison(evidence, limits),

@@ -1,8 +1,6 @@
-"""A filter as a list of conditions, which is how people build most of them.
+"""Converts between filters and the flat lists of conditions that the rule form shows.
 
-`filter_of` and `conditions_of` undo each other: what a list can say comes back as the same
-list, and a filter that comes back as a list chooses the same objects. Filters that nest deeper are
-no list; they are written as JSON.
+`filter_of` and `conditions_of` are inverses. More deeply nested filters are edited as JSON.
 """
 
 from collections.abc import Iterable, Iterator
@@ -17,8 +15,6 @@ _ALL = ReplicationFilter()
 
 
 class Subject(StrEnum):
-    """What a condition looks at."""
-
     KEY = "key"
     TAG = "tag"
     METADATA = "metadata"
@@ -150,7 +146,7 @@ def _both(whole: ReplicationFilter, one: ReplicationFilter) -> ReplicationFilter
 
 
 def conditions_of(chosen: ReplicationFilter) -> Conditions | None:
-    """Return a filter as a list, None when it says more than a list can."""
+    """Return a filter as a list, None if a list cannot express it."""
     try:
         if chosen.any_of:
             if replace(chosen, any_of=()) != _ALL:

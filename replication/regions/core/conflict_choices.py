@@ -1,10 +1,7 @@
-"""What a decision about one conflict means for others like it, and where a loser can be kept.
+"""Helps to decide conflicts: diffs of texts, rules for similar conflicts, keys for losing values.
 
-How two small texts differ, line by line, in a bounded time whatever they hold.
-
-Laws: the lines that are not only in the new text are the old one, in their order, and the other
-way round. The longest common sequence is looked for where a table of `CELLS_MAX` cells is enough;
-where it is not, everything between the equal ends counts as changed.
+A diff uses the longest common subsequence if `CELLS_MAX` cells suffice. Otherwise everything
+between the equal ends counts as changed, so its time is bounded.
 """
 
 from collections.abc import Iterator, Sequence
@@ -100,15 +97,7 @@ def shortened(lines: Sequence[Line]) -> list[Line]:
 
 
 def rule_like(chosen: int, values: Sequence[Candidate]) -> str:
-    """Return a rule that chooses in other conflicts as a person did in this one.
-
-    Args:
-        chosen: Index of the value that was kept.
-        values: All values of the conflict.
-
-    Returns:
-        A rule of `rs3gw.storage.core.preferences`; "" when none says it, as for a delete.
-    """
+    """Return a rule of `storage.core.preferences` that picks `values[chosen]`; "" if none does."""
     kept = values[chosen]
     others = [value for index, value in enumerate(values) if index != chosen]
     if kept.is_delete or not others:
@@ -136,13 +125,7 @@ def folders_of(key: str, count_max: int = 3) -> list[str]:
 
 
 def key_beside(key: str, label: str, number: int = 1) -> str:
-    """Return a key for the other value of a conflict, beside its own and of the same type.
-
-    Args:
-        key: Key of the conflict.
-        label: Where that value was written.
-        number: From 1; another one gives another key.
-    """
+    """Return a key for a losing value: with its origin `label`, a number and the same extension."""
     folder, slash, name = key.rpartition("/")
     stem, dot, ending = name.rpartition(".")
     if not stem:

@@ -1,11 +1,8 @@
-"""Comparing a range of keys in a bucket with its copy in another region: what differs, and why.
+"""Compares a range of a bucket's keys with its copy in another region.
 
-The asking region names what it holds of its own writes, first as one sum and, if that differs, item
-by item. The copy answers which of them it lacks, and what else it holds of that region. It never
-tells of what others wrote there.
-
-Laws: what is held, or was replaced by something that follows it, is not missing; an item that is
-missing is in exactly one difference; nothing counts as deleted here that is known here.
+The source sends a sum of its own writes and, if that differs, the items. The copy answers which of
+them it lacks, and which other writes of the source it holds. An item that a later write replaced is
+not missing. A key that the source knows never counts as deleted.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -1,11 +1,8 @@
-"""When deletes that cross a region's border are too many to be believed.
+"""Decides when deletes between regions exceed the safety limit.
 
-Deletes are counted in windows, for each bucket and region. Those that would bring a window over its
-limit are held, and so is every later one, until a person decides: a mistake or a broken peer can
-empty no more than the limit.
-
-Laws: the deletes that pass in one window are never more than its limit, unless a person let them;
-what does not pass is held, never lost; after a decision counting begins anew.
+Deletes are counted in time windows, for each bucket and region. Once a window would exceed its
+limit, all further deletes are held until an operator decides. So a mistake or a broken peer deletes
+no more than the limit. A decision resets the count.
 """
 
 from collections.abc import Callable, Mapping
@@ -15,12 +12,9 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GuardLimits:
-    """How many deletes are believed.
+    """The safety limit: in each window, `count` deletes or `percent` of the objects may pass.
 
-    Attributes:
-        count: So many in a window always are; 0 switches the guard off.
-        percent: So large a part of the bucket's objects is too, 0 to 100.
-        window_seconds: Length of a window.
+    A `count` of 0 switches the guard off.
     """
 
     count: int
@@ -50,7 +44,7 @@ class Watch:
 
 
 def at(watch: Watch, limits: GuardLimits, now: float) -> Watch:
-    """Return a watch as it is at a moment: with a new window when the last one is over."""
+    """Return the count at a moment; it begins anew when its window is over."""
     is_current = 0 <= now - watch.began_at < limits.window_seconds
     return watch if is_current else replace(watch, began_at=now, deletes=0)
 
@@ -58,14 +52,9 @@ def at(watch: Watch, limits: GuardLimits, now: float) -> Watch:
 def admit(
     watch: Watch, deletes: int, limits: GuardLimits, *, now: float, objects: Callable[[], int]
 ) -> tuple[Watch, bool]:
-    """Return the watch after some deletes that came together, and whether they pass.
+    """Count a batch of deletes; return the new count and whether they pass.
 
-    Args:
-        watch: As it was.
-        deletes: How many objects they would take.
-        limits: What is believed.
-        now: Seconds since 1970.
-        objects: Returns how many objects the bucket has; called only when that matters.
+    `objects` counts the bucket's objects, and is called only when needed.
     """
     current = at(watch, limits, now)
     counted = replace(current, deletes=current.deletes + deletes)
@@ -87,7 +76,7 @@ def decide(watch: Watch, limits: GuardLimits, *, now: float, is_released: bool) 
 
 
 def limits_from_json(value: Mapping[str, Any], default: GuardLimits) -> GuardLimits:
-    """Return limits with what a bucket says of them.
+    """Return the default limits, overridden by a bucket's own.
 
     Raises:
         ValueError: A field is not known, or beyond its range; the text says which.

@@ -1,8 +1,7 @@
-"""Importing a bucket from another S3 server: what is to be done about each of its keys.
+"""Decides what an import from another S3 server does with each key.
 
-Laws: what was written or deleted here since the import began is never replaced by what its source
-holds; what the import itself brought follows the source until the import is finished. Nothing that
-the source says is believed before it was checked.
+An import never replaces what was written or deleted here since it began. Imported objects follow
+their source until the import ends. All answers of the source are validated.
 """
 
 import contextlib
@@ -47,7 +46,7 @@ class Step(StrEnum):
 
 
 class BadListing(Exception):
-    """The source lists what cannot be; the text says what."""
+    """The source's listing is invalid."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -141,11 +140,7 @@ def missing_versions(
 
 
 def check_page(page: Sequence[Listed], after: str) -> None:
-    """Refuse a listing that does not lead on from the key `after`, or names what cannot be.
-
-    Raises:
-        BadListing: It cannot be used.
-    """
+    """Raise `BadListing` if a page does not continue after the key `after`, or is invalid."""
     if len(page) > 2 * LISTED_MAX:
         raise BadListing(f"it lists {len(page)} objects where {LISTED_MAX} were asked for")
     last = after

@@ -1,8 +1,7 @@
-"""What an outage would mean: worked out from what is known now, without breaking anything.
+"""Predicts the effects of losing some members or regions.
 
-The question is a set of members and regions that are gone. The answer says which buckets refuse
-writes, which bodies are down to one copy or none, and how many seconds of writes the rest does not
-have.
+It finds the buckets that would refuse writes, the bodies left with one copy or none, and the
+seconds of writes that would be missing.
 """
 
 from collections.abc import Collection, Mapping
@@ -17,7 +16,7 @@ _SHARD_NAME = "{:03x}"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BucketFacts:
-    """What an outage asks of a bucket: its name, who confirms its writes, and since when not."""
+    """A bucket's name and write mode, as far as they matter in an outage."""
 
     name: str
     mode: ReplicationMode
@@ -110,7 +109,7 @@ class RegionFacts:
 
 
 def without_nodes(gone: Collection[str], region: RegionFacts) -> Outage:
-    """Return what it would mean that these members are gone, by their node ids."""
+    """Predict an outage of these members."""
     left = region.reachable - set(gone)
     has_majority = region.electorate.is_reached(left)
     has_all = region.electorate.current <= left
@@ -146,12 +145,7 @@ def _copies(left: frozenset[str], region: RegionFacts) -> tuple[Load, Load]:
 
 
 def without_region(backlog: Backlog, *, lasts_seconds: float) -> RegionOutage:
-    """Return what it would mean that a region cannot be reached for a while.
-
-    Args:
-        backlog: What waits for it now.
-        lasts_seconds: How long it is out of reach; 0 or more.
-    """
+    """Predict an outage of a region, given its present backlog."""
     written = backlog.written_bytes_per_second
     missing_bytes = backlog.size_bytes + int(written * lasts_seconds)
     spare = backlog.rate_bytes_per_second - written

@@ -1,9 +1,8 @@
-"""Tokens by which two regions are paired, and which of their keys is used when.
+"""Pairing tokens, and the rotation of pairing keys.
 
-A token names a node of the region that made it and holds a secret of its own. The other region
-proves that secret and gets the pairing key under it; the key itself is never shown to anybody.
-Keys are rotated without a pause: both sides accept the next key at once, and sign with it only
-after a moment, when every node of both regions has it.
+A token has a node's address and a secret. The other region signs with that secret and receives the
+pairing key encrypted with it. In a rotation both sides accept the next key at once, and sign with
+it once every node has it.
 """
 
 import base64
@@ -17,19 +16,12 @@ ENDPOINTS_MAX = 32
 
 
 class BadToken(ValueError):
-    """A text is no pairing token."""
+    """The text is not a pairing token."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PairingToken:
-    """What one region tells another to be paired with it.
-
-    Attributes:
-        invite_id: Names the invitation where it was made.
-        secret: Proves that the token was seen.
-        region: Who invites.
-        endpoint: Cluster address of the node that made it.
-    """
+    """An invitation to pair with `region`, valid at the node with the address `endpoint`."""
 
     invite_id: str
     secret: str
@@ -37,7 +29,6 @@ class PairingToken:
     endpoint: str
 
     def to_text(self) -> str:
-        """Return the token as people copy it."""
         fields = [self.invite_id, self.secret, self.region, self.endpoint]
         packed = json.dumps(fields, separators=(",", ":")).encode()
         return PREFIX + base64.urlsafe_b64encode(packed).decode().rstrip("=")
@@ -56,7 +47,7 @@ class PairingToken:
             fields = json.loads(base64.urlsafe_b64decode(packed + "=" * (-len(packed) % 4)))
             invite_id, secret, region, endpoint = map(str, fields)
         except (ValueError, TypeError):
-            raise BadToken("This is no pairing token; copy it whole.") from None
+            raise BadToken("This is not a pairing token. Copy the whole text.") from None
         return cls(invite_id=invite_id, secret=secret, region=region, endpoint=endpoint)
 
 

@@ -1,4 +1,4 @@
-"""What a rule would do, before it is saved: counted over the objects that a bucket holds."""
+"""Counts the objects that a rule would copy, before it is saved."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -43,7 +43,6 @@ class Tally:
     unmatched: list[Sample] = field(default_factory=list)
 
     def add(self, facts: Facts) -> None:
-        """Take in one object."""
         reason = self.rule.filter.mismatch(facts)
         if reason:
             self.left_out += 1
@@ -62,13 +61,7 @@ class Tally:
 
 
 def deciding(rule: Rule, others: Sequence[Rule], facts: Facts) -> Rule:
-    """Return which rule decides about an object that `rule` matches.
-
-    Args:
-        rule: The rule, as it would be.
-        others: Other rules from the same bucket to the same region.
-        facts: What is known of the object.
-    """
+    """Return the rule that wins for an object, among `rule` and the others to its region."""
     rivals = [other for other in others if other.is_enabled]
     ranked = by_rank([rule, *rivals])
     return next(one for one in ranked if one is rule or one.filter.accepts(facts))
@@ -76,14 +69,7 @@ def deciding(rule: Rule, others: Sequence[Rule], facts: Facts) -> Rule:
 
 @dataclass(slots=True)
 class Leaving:
-    """Objects that an edited rule has sent, and that no rule puts there any more.
-
-    Attributes:
-        objects: How many.
-        size_bytes: Their bytes.
-        sample: Keys of some.
-        is_complete: Whether all objects were looked at; else there may be more.
-    """
+    """Copied objects that no rule selects after an edit; there may be more unless `is_complete`."""
 
     objects: int = 0
     size_bytes: int = 0
@@ -96,7 +82,6 @@ class Leaving:
         return self.objects > 0 or not self.is_complete
 
     def add(self, facts: Facts) -> None:
-        """Take in one of them."""
         self.objects += 1
         self.size_bytes += facts.size_bytes
         if len(self.sample) < SAMPLES_MAX:

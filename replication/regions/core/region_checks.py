@@ -1,4 +1,4 @@
-"""What a connection test of a region tells: one check after the other, each with what to do."""
+"""The checks of a connection test, each with advice."""
 
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass
@@ -10,8 +10,6 @@ SKEW_FAIL_SECONDS = 300.0
 
 
 class Verdict(StrEnum):
-    """How a check ended."""
-
     OK = "ok"
     WARNING = "warning"
     FAILED = "failed"
@@ -38,7 +36,6 @@ class Check:
     advice: str = ""
 
     def to_json(self) -> dict[str, str]:
-        """Return the check as a JSON object of texts."""
         return {name: str(text) for name, text in asdict(self).items()}
 
 
@@ -49,13 +46,7 @@ def worst(verdicts: Iterable[str]) -> Verdict:
 
 
 def clock_check(ahead_seconds: float | None, where: str) -> Check:
-    """Return what a difference between clocks means.
-
-    Args:
-        ahead_seconds: How far the other clock is ahead; less than 0 when behind, None when it
-            did not say.
-        where: Whose clock.
-    """
+    """Judge how far another clock is ahead (negative: behind; None: unknown)."""
     title = f"Clock of {where}"
     if ahead_seconds is None:
         return Check(

@@ -1,10 +1,7 @@
-"""Whether a version has arrived in other regions, from how far its writer's node has sent.
+"""Derives the replication status of a version from the progress of its writer's lanes.
 
-A lane delivers in the order of the log, and what it could not deliver stands beside it. So a
-number and a few ranges say for each version of a writer whether a region has it, and every node
-that was told them can answer for versions that it did not write.
-
-Law: what is not known for certain to have arrived counts as pending.
+Lanes deliver in log order, so one number and a few ranges of exceptions cover all versions of a
+writer. A version counts as pending unless it has certainly arrived.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -16,7 +13,7 @@ Range = tuple[int, int]
 
 
 class ArrivalStatus(StrEnum):
-    """Where a version stands, in the words of `x-amz-replication-status`."""
+    """The values of `x-amz-replication-status`."""
 
     PENDING = "PENDING"
     COMPLETED = "COMPLETED"
@@ -41,7 +38,7 @@ class Progress:
     rules_at_ms: int = 0
 
     def status_of(self, seq: int, *, rule_since_ms: int) -> ArrivalStatus:
-        """Return whether a change has arrived that a rule chose which is so since a time."""
+        """Return the status of a change whose rule has selected it since `rule_since_ms`."""
         if _holds(self.failed, seq):
             return ArrivalStatus.FAILED
         is_sent = seq <= self.through and rule_since_ms <= self.rules_at_ms
@@ -49,7 +46,6 @@ class Progress:
         return ArrivalStatus.COMPLETED if is_there else ArrivalStatus.PENDING
 
     def to_json(self) -> list[Any]:
-        """Return a compact JSON array."""
         return [self.through, self.rules_at_ms, list(self.waiting), list(self.failed)]
 
     @classmethod
@@ -86,7 +82,7 @@ def overall(statuses: Iterable[ArrivalStatus]) -> ArrivalStatus | None:
 def regions_reached(
     before: Mapping[str, Mapping[int, Progress]], after: Mapping[str, Mapping[int, Progress]]
 ) -> list[str]:
-    """Return the regions that took more, as a node says now, than it said before."""
+    """Return the regions for which a node reports more progress than before."""
     return [
         region
         for region, writers in after.items()
@@ -98,7 +94,7 @@ def regions_reached(
     ]
 
 
-def told_to_json(told: Mapping[str, Mapping[int, Progress]]) -> dict[str, dict[str, Any]]:
+def report_to_json(told: Mapping[str, Mapping[int, Progress]]) -> dict[str, dict[str, Any]]:
     """Return progress by region and writer as JSON."""
     return {
         region: {str(actor): progress.to_json() for actor, progress in writers.items()}
@@ -106,8 +102,8 @@ def told_to_json(told: Mapping[str, Mapping[int, Progress]]) -> dict[str, dict[s
     }
 
 
-def told_from_json(value: object) -> dict[str, dict[int, Progress]]:
-    """Return what `told_to_json` wrote.
+def report_from_json(value: object) -> dict[str, dict[int, Progress]]:
+    """Return what `report_to_json` wrote.
 
     Raises:
         ValueError, TypeError, AttributeError: It is something else.

@@ -1,10 +1,8 @@
-"""How an event is changed on its way to another region, as far as no body has to be read.
+"""Changes the names, headers and tags of an event as its rule says.
 
-The dot, the clock and the context of an event never change, so the copy is the same change there:
-it is recognised when it arrives twice, and orders itself among what was written there. Where the
-bucket has another name there, its incarnation is another one too: the two are mapped to each other
-by one exclusive-or that both regions compute alike, so what comes back by a rule of the other side
-finds the bucket that it came from.
+Dot, clock and context never change, so the receiver recognises duplicates and resolves conflicts. A
+bucket with another name there also has another incarnation. Both regions map the two by the same
+XOR, so a reverse rule finds the original bucket.
 """
 
 import hashlib
@@ -34,7 +32,7 @@ TEXT_HEADERS = (
 )
 BODY_KINDS = ("recompress", "custom")
 ENCODINGS = ("gzip", "zstd", "identity")
-# What a delete tells of its object, so that rules can choose by it.
+# The properties of its object that a delete carries, so that rules can select it.
 _FACTS = ("size", "tags", "metadata", "content_type")
 _MEMBERS = {
     "prefix": {"from", "to"},
@@ -54,14 +52,7 @@ class BadTransform(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Passage:
-    """A bucket here and the one that it goes to.
-
-    Attributes:
-        region: This region.
-        bucket: The bucket's name here.
-        other_region: The other region.
-        other_bucket: The bucket's name there.
-    """
+    """The source and the destination of a rule."""
 
     region: str
     bucket: str
@@ -78,16 +69,11 @@ class Passage:
 
 
 def passage_of(rule: Rule, own_region: str) -> Passage:
-    """Return which bucket a rule leads to."""
     return Passage(own_region, rule.bucket, rule.region, rule.target_bucket)
 
 
 def check_rule(rule: Rule, others: Iterable[Rule]) -> None:
-    """Check a rule, alone and beside the others from its bucket to its region.
-
-    Raises:
-        ValueError: It cannot work; the message says why.
-    """
+    """Raise `ValueError` if a rule is invalid, or conflicts with others to the same region."""
     if not 0 <= rule.priority <= PRIORITY_MAX:
         raise ValueError(f"priority is a number from 0 to {PRIORITY_MAX}")
     if not 1 <= rule.compression_level <= COMPRESSION_LEVEL_MAX:
@@ -106,15 +92,7 @@ def check_rule(rule: Rule, others: Iterable[Rule]) -> None:
 
 
 def check_steps(steps: Sequence[Step], objects: ReplicationFilter) -> None:
-    """Check what a rule does to objects on their way.
-
-    Args:
-        steps: The transforms, in order.
-        objects: The filter of the rule.
-
-    Raises:
-        BadTransform: A step is not known, lacks something, or would give two keys one name.
-    """
+    """Raise `BadTransform` if a step is unknown, incomplete, or would give two keys one name."""
     if len(steps) > STEPS_MAX:
         raise BadTransform(f"a rule has at most {STEPS_MAX} transforms")
     for number, step in enumerate(steps, start=1):
@@ -218,12 +196,7 @@ def taken_away(
 
 
 def brought_back(event: ReplicationEvent, decided_hlc: int) -> ReplicationEvent:
-    """Return the event of a version as it is sent again, in case its copy was taken away.
-
-    Args:
-        event: The event that reports the version.
-        decided_hlc: Since when the copy is wanted.
-    """
+    """Return the event that restores a removed copy, which is wanted since `decided_hlc`."""
     placing = max(placed(decided_hlc, is_here=True), int(event.payload.get(PLACED, HERE)))
     return replace(event, payload={**event.payload, COPIED: True, PLACED: placing})
 
@@ -234,7 +207,7 @@ def place_of(rule: Rule, key: str) -> tuple[str, str]:
 
 
 def may_leave(former: Rule, rule: Rule) -> bool:
-    """Return whether an edited rule may be about fewer objects, or put them elsewhere."""
+    """Return whether an edited rule may select fewer objects, or put them elsewhere."""
     return _reach(former) != _reach(rule)
 
 
@@ -245,18 +218,11 @@ def _reach(rule: Rule) -> tuple[object, ...]:
 def choose_former(
     former: Iterable[Rule], ranked: Iterable[Rule], event: ReplicationEvent, *, own_region: str
 ) -> Rule | None:
-    """Return the rule that sent an object to where no rule puts it any more, None without one.
-
-    Args:
-        former: Rules as they were before each edit.
-        ranked: Rules to the same region as they are now.
-        event: The event that reports the object.
-        own_region: The region whose object it is.
-    """
+    """Return the `former` rule that put an object where none of the `ranked` rules puts it now."""
     sent_by = choose(former, event, own_region=own_region)
     if sent_by is None:
         return None
-    # What is off, or leaves old objects out, still speaks for what it has sent.
+    # A rule that is disabled or skips old objects still keeps the copies that it made.
     present = [replace(rule, is_enabled=True, since_hlc=0) for rule in ranked]
     rule = choose(present, event, own_region=own_region)
     if rule is not None and place_of(rule, event.key) == place_of(sent_by, event.key):

@@ -11,7 +11,7 @@ from replication.core.rules import OPTION_NAMES, OnExit, Rule
 from replication.regions.core.conditions import Condition, Subject, leaves
 from rs3gw.common.units import format_duration, format_rate
 
-# Each as it is, and as it is not.
+# The wording of each condition, and of its negation.
 _PHRASES = {
     Subject.KEY: ("the key starts with “{}”", "the key does not start with “{}”"),
     Subject.TAG: ("the tag {0} is “{1}”", "the tag {0} is not “{1}”"),
@@ -73,10 +73,10 @@ def notes_of(rule: Rule) -> list[str]:
     """Return what else a rule does, a sentence each; what rules do by default is left out."""
     found = {
         "Nothing is sent while it is off.": not rule.is_enabled,
-        "It is paused: what it is about waits.": rule.is_enabled and rule.is_paused,
-        "Only what is written after it was made is copied.": bool(rule.since_hlc),
+        "The rule is paused: changes wait until it is resumed.": rule.is_enabled and rule.is_paused,
+        "It copies only objects written after it was created.": bool(rule.since_hlc),
         "Deletes here leave the copy there.": not rule.delete_markers,
-        "What other regions wrote goes on from here.": rule.forwards,
+        "It also forwards objects that other regions wrote.": rule.forwards,
         "An object that no longer matches is removed there.": rule.on_exit == OnExit.REMOVE,
         f"Copies get the storage class {rule.storage_class}.": bool(rule.storage_class),
         f"Changed on the way: {_steps(rule)}.": bool(rule.transforms),
@@ -113,18 +113,17 @@ class Change:
 
 
 def content_of(value: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what a rule's register says of the rule, with defaults for what it leaves out."""
+    """Return a rule's options from its register, with defaults for missing ones."""
     plain = Rule(name="", bucket="", region="").to_json() | {"bucket": "", "region": "", SINCE: 0}
     return plain | {name: value[name] for name in plain if name in value}
 
 
 def content_of_rule(rule: Rule) -> dict[str, Any]:
-    """Return the same of a rule."""
     return {**rule.to_json(), "bucket": rule.bucket, "region": rule.region, SINCE: rule.since_hlc}
 
 
 def mark_of(content: Mapping[str, Any]) -> str:
-    """Return a short text that only this content has: who gives it back has seen this."""
+    """Return a short hash of a rule's options, to detect concurrent edits."""
     text = json.dumps(content, sort_keys=True, separators=(",", ":"))
     return hashlib.sha256(text.encode()).hexdigest()[:32]
 

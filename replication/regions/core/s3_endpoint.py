@@ -1,19 +1,10 @@
-"""What a key holds at an S3 endpoint of another kind, and what is to be done about it.
+"""Decides how to bring a key at another provider's S3 endpoint up to date.
 
-Each copy carries its source's identity in its metadata, so a copy is recognised without reading
-it: what is there already is not sent again, and an older write never replaces a newer one.
+Each copy carries its source's identity in its metadata. So nothing is sent twice, an older write
+never replaces a newer one, and this region deletes only objects that it wrote.
 
-Laws: bringing the same state twice changes nothing the second time; of two states that know of
-each other the later one stays, whoever comes last; nothing is deleted that this region did not
-write.
-
-What an S3 endpoint lacks of a bucket, from what it lists and from whose copies it holds.
-
-A listing tells size, entity tag and time. Where these are what a copy would have, nobody has to ask
-further. Where they are not, the identity in the object's metadata decides.
-
-Laws: what is lacking is only what sending would change; a copy that was just sent lacks nothing;
-only what stands where this region put it counts as its own.
+Comparisons first use size, entity tag and time from a listing. Only where those do not match do
+they read the identity.
 """
 
 import hashlib
@@ -29,7 +20,7 @@ from rs3gw.storage.core.objects import PartInfo
 IDENTITY_NAME = "rs3gw-source"
 # Says of a copy whose bytes differ from the source's how many were sent, and their entity tag.
 CONTENT_NAME = "rs3gw-sent"
-# Where an object has no room for these in its metadata, they lie in one of this name.
+# If an object's metadata has no room for these, an extra object holds them.
 ASIDE = re.compile(r"rs3gw-source/[0-9a-f]{64}")
 FORMAT = "1"
 # One request up to here; a larger body goes in pieces, which survive a restart.
@@ -90,7 +81,7 @@ def place_of(incarnation: str, key: str) -> str:
 
 
 def aside_key(key: str, etag: str) -> str:
-    """Return the name of the object that says what an object is a copy of."""
+    """Return the key of the extra object that holds a copy's identity."""
     text = f"{etag}/{key}".encode(errors="surrogatepass")
     return f"rs3gw-source/{hashlib.sha256(text).hexdigest()}"
 
@@ -141,7 +132,7 @@ class Step(StrEnum):
     DELETE = "delete"
     # Somebody knows of a later write than this node does: ask again when it has arrived here.
     WAIT = "wait"
-    # It is not ours, and only a person can say what it is worth.
+    # Somebody else wrote this object, so an operator must decide.
     ASK = "ask"
 
 
@@ -167,14 +158,7 @@ def next_step(wanted: Identity | None, found: Found | None) -> Step:
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """A part of an upload.
-
-    Attributes:
-        number: From 1.
-        start: First byte, from 0.
-        size_bytes: How many.
-        md5: In hex; "" when it is not known yet.
-    """
+    """A part of an upload; `number` counts from 1, and `md5` is "" until it is known."""
 
     number: int
     start: int
@@ -217,13 +201,7 @@ def _are_even(sizes: Sequence[int]) -> bool:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Listed:
-    """An object as a listing shows it.
-
-    Attributes:
-        etag: Without quotes.
-        size_bytes: Of its body.
-        modified_ms: When it was written there, by the clock there; in ms since 1970.
-    """
+    """An object in a listing: `etag` without quotes, `modified_ms` by the endpoint's clock."""
 
     etag: str
     size_bytes: int
@@ -231,16 +209,9 @@ class Listed:
 
 
 def shows_copy(listed: Listed, *, etag: str, size_bytes: int, written_ms: int) -> bool:
-    """Return whether a listing settles that an object is the copy of a version.
+    """Return whether a listing proves that an object is the untransformed copy of a version.
 
-    Only for a version whose bytes are not changed on the way. An object that is older than the
-    version may be the copy of an earlier one with the same bytes and other headers.
-
-    Args:
-        listed: What stands there.
-        etag: Entity tag of the version.
-        size_bytes: Its size.
-        written_ms: When it was written here, in ms since 1970.
+    An object older than the version may be an earlier copy with the same bytes but other headers.
     """
     is_later = listed.modified_ms // MS_PER_SECOND >= written_ms // MS_PER_SECOND
     return is_later and (listed.etag, listed.size_bytes) == (etag, size_bytes)
@@ -261,13 +232,7 @@ def is_lacking(wanted: Identity | None, found: Found | None) -> bool:
 
 
 def own_item(incarnation: str, key: str, identity: Identity | None) -> Item | None:
-    """Return what this region wrote at a key there, None when somebody else did.
-
-    Args:
-        incarnation: That of the bucket there.
-        key: The key there.
-        identity: What the object says of itself; None for nothing.
-    """
+    """Return the item that this region wrote at a key there, None if somebody else wrote it."""
     if identity is None or identity.place != place_of(incarnation, key):
         return None
     return Item(key, identity.version_id, identity.actor, identity.seq, "live")

@@ -1,16 +1,10 @@
-"""What paired regions have in common beside objects, and what of it takes effect in each of them.
+"""Decides which settings paired regions share, and which of them take effect.
 
-A region or a rule has a home: the region in which it was made. At home its register has a plain
-name. Elsewhere the home is part of the name, so what two regions call the same are two registers,
-and neither side can overwrite what the other one had before.
+The home of a region or rule is the region where it was made. Elsewhere the home is part of its
+register's name, so equal names in two regions never overwrite each other. A region's own settings
+win over shared ones, and the order of arrival does not matter.
 
-Laws: a register that goes to the other region and comes back is the one that it was; what a region
-has of its own stays in effect whatever others share; what is decided does not depend on the order
-in which it was heard.
-
-Whether a region or rule that somebody else wrote has the form that it must have.
-
-It may take effect much later than it arrives, so it is looked at when it arrives.
+Shared settings are validated on arrival, because they may take effect much later.
 """
 
 import re
@@ -104,7 +98,7 @@ def _is_like(name: str, value: object, example: object) -> bool:
 
 
 class Share(StrEnum):
-    """What of the control plane two regions may share."""
+    """A kind of settings that two regions can share."""
 
     USERS = "users"
     REGIONS = "regions"
@@ -126,11 +120,7 @@ HOMED: Mapping[Share, str] = {Share.REGIONS: REGION_SCOPE, Share.RULES: RULE_SCO
 
 
 def check_shares(shares: Iterable[str]) -> frozenset[Share]:
-    """Return what these names mean.
-
-    Raises:
-        ValueError: One of them means nothing, or lacks another one; the message says which.
-    """
+    """Parse kinds of settings; raises `ValueError` if one is unknown or needs another."""
     named = set(shares)
     unknown = sorted(named - set(Share))
     if unknown:
@@ -141,7 +131,7 @@ def check_shares(shares: Iterable[str]) -> frozenset[Share]:
 
 
 def wish_from(told: object) -> Wish:
-    """Return what a region said that it shares; what is not known here is left out."""
+    """Parse a region's offer, ignoring unknown kinds."""
     if isinstance(told, list):
         told = dict.fromkeys(filter(lambda name: isinstance(name, str), told), 0)
     if not isinstance(told, Mapping):
@@ -155,16 +145,13 @@ def wish_from(told: object) -> Wish:
 
 
 def renewed(former: Wish, shares: Iterable[Share], now_ms: int) -> Wish:
-    """Return a wish after it was changed: what it held before keeps its moment."""
+    """Return a changed offer; kinds that it had before keep their start time."""
     return {share.value: former.get(share, now_ms) for share in sorted(shares)}
 
 
 def agreed(ours: Wish, theirs: Wish) -> Mapping[Share, int]:
     """Return what both regions want to share, and since when; both come to the same."""
     return {Share(name): max(ours[name], theirs[name]) for name in ours if name in theirs}
-
-
-# --- the names of registers ----------------------------------------------------------------------
 
 
 def place_of(share: Share, name: str, home: str) -> tuple[str, str]:
@@ -180,7 +167,7 @@ def outside(scope: str, name: str, *, own: str) -> tuple[str, str]:
 
 
 def inside(scope: str, name: str, *, own: str) -> tuple[str, str]:
-    """Return what `outside` was given in the region that `own` names; others stay as they are."""
+    """Reverse `outside` for registers whose home is `own`; leave others unchanged."""
     kind, _, plain = name.partition("/")
     return (kind, plain) if scope == f"{SHARED_SCOPE}:{own}" else (scope, name)
 
@@ -191,17 +178,7 @@ def kind_of(scope: str, name: str) -> str:
 
 
 def share_to(scope: str, name: str, value: Mapping[str, Any] | None, *, to: str) -> Share | None:
-    """Return what must be shared with a region for it to hear of a change here.
-
-    Args:
-        scope: Scope of the register here.
-        name: Its name here.
-        value: Its new value, None where it was deleted.
-        to: The other region.
-
-    Returns:
-        None where that region never hears of it.
-    """
+    """Return the kind that must be shared for region `to` to get a change; None for never."""
     if value is not None and value.get("is_withdrawn"):
         return None
     if scope.startswith(f"{SHARED_SCOPE}:") and scope != f"{SHARED_SCOPE}:{to}":
@@ -213,17 +190,7 @@ def share_to(scope: str, name: str, value: Mapping[str, Any] | None, *, to: str)
 
 
 def share_from(scope: str, name: str, *, own: str, sender: str) -> Share | None:
-    """Return what must be shared with a region for it to change a register here.
-
-    Args:
-        scope: Scope of the register on the way.
-        name: Its name on the way.
-        own: This region.
-        sender: The other region, as its signature proves.
-
-    Returns:
-        None where that region may never do so.
-    """
+    """Return the kind that must be shared for `sender` to change a register; None for never."""
     share = SCOPES.get(kind_of(scope, name))
     if share not in HOMED:
         return share
@@ -234,14 +201,7 @@ def share_from(scope: str, name: str, *, own: str, sender: str) -> Share | None:
 def refusal(
     scope: str, name: str, value: Mapping[str, Any] | None, known: Mapping[str, Any] | None
 ) -> str:
-    """Return why another region may not write this value, for people; "" when it may.
-
-    Args:
-        scope: Scope of the register, as it is called here.
-        name: Its name here.
-        value: What it is to hold; None to delete it.
-        known: What it holds here now.
-    """
+    """Return why another region may not replace `known` by `value`; "" if it may."""
     kind = kind_of(scope, name)
     known = None if known is None or known.get("is_withdrawn") else known
     if kind == REGION_SCOPE:
@@ -251,24 +211,13 @@ def refusal(
     if kind != RULE_SCOPE or value is None:
         return ""
     if scope == RULE_SCOPE and (known is None or value.get("region") != known.get("region")):
-        return "where a rule leads is said in the region where it was made"
+        return "only the region that made a rule may change its destination"
     return rule_problem(value)
-
-
-# --- what takes effect ---------------------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Offer:
-    """A region or rule that another region shares.
-
-    Attributes:
-        share: Which of both it is.
-        name: Its name.
-        home: The region in which it was made.
-        value: What its register holds.
-        since_ms: Since when it is shared, in milliseconds since 1970.
-    """
+    """A region or rule that the region `home` has shared since `since_ms`."""
 
     share: Share
     name: str
@@ -278,7 +227,7 @@ class Offer:
 
 
 class Standing(StrEnum):
-    """What becomes of an offer in the region that hears of it."""
+    """Whether an offer takes effect in the receiving region."""
 
     IN_EFFECT = "in_effect"
     NAME_TAKEN = "name_taken"
@@ -298,10 +247,7 @@ class Decided:
 
 
 def in_turn(offers: Iterable[Offer]) -> list[Offer]:
-    """Return offers in the order in which they may take a name: the one shared first comes first.
-
-    So what is in effect is not replaced by what somebody shares later.
-    """
+    """Sort offers by when they were shared, so that a later one never displaces an earlier one."""
     return sorted(offers, key=lambda offer: (offer.since_ms, offer.home, offer.name))
 
 
@@ -310,7 +256,7 @@ def _taken(offer: Offer, own: str, by: str) -> Decided:
     if by == own:
         why = (
             f"{own} has a {kind} of its own with this name, which stays in effect here. Each "
-            f"region keeps its own; delete one of them, and the other one is that of both."
+            f"region keeps its own; delete one of them, and both regions use the other."
         )
     else:
         why = f"{by} shares a {kind} with this name, which was shared first and stays in effect."
@@ -320,13 +266,7 @@ def _taken(offer: Offer, own: str, by: str) -> Decided:
 def decide_regions(
     offers: Iterable[Offer], *, own: str, own_names: Collection[str]
 ) -> list[Decided]:
-    """Return which regions that others share take effect in this one.
-
-    Args:
-        offers: All that is shared with this region.
-        own: This region.
-        own_names: Names of its own remote regions.
-    """
+    """Decide which shared regions take effect in region `own`, which has `own_names` itself."""
     taken = {own: own, **dict.fromkeys(own_names, own)}
     decided = []
     for offer in in_turn(offers):
@@ -367,9 +307,11 @@ def _decide_rule(
 ) -> Decided:
     target = str(offer.value.get("region", ""))
     if target == own:
-        return Decided(offer, Standing.LEADS_HERE, "It leads to this region, and acts elsewhere.")
+        return Decided(
+            offer, Standing.LEADS_HERE, "It leads to this region, so only other regions apply it."
+        )
     if target not in regions:
-        why = f"It leads to {target}, which is no remote region here. Add that, and it acts here."
+        why = f"It leads to {target}, which is unknown here. Add that region to apply the rule."
         return Decided(offer, Standing.NO_REGION, why)
     if regions[target] != offer.value.get("region_home", ""):
         why = f"It leads to {target}, and the remote region of that name is another one here."

@@ -55,7 +55,7 @@ class Step:
 
 
 def is_readable(event: Json) -> bool:
-    """Return whether an event that another node tells has the form that is read here."""
+    """Return whether another node's description of an event is well-formed."""
     try:
         datetime.fromisoformat(event["written_at"])
         for told in event["destinations"]:
@@ -96,7 +96,7 @@ def _change(event: Json) -> Step:
     return Step(
         at=datetime.fromisoformat(event["written_at"]),
         what=f"{KINDS.get(str(event['kind']), 'Changed')} in {event['written_in']}",
-        detail=f"{_request(event)}it stands in the log of {event['node']}",
+        detail=f"{_request(event)}it is in the log of {event['node']}",
         node=str(event["node"]),
     )
 

@@ -1,9 +1,7 @@
-"""What the rules of several regions amount to, and what is missing or would go round.
+"""Finds gaps and harmful loops in the rules of several regions.
 
-Each region knows its own rules, and paired regions tell theirs about the buckets that they have in
-common. Rules lead from one bucket of a region to one of another. What a rule sends was written in
-its own region, unless it forwards; so rings of rules end by themselves, and a chain needs a rule
-that forwards in its middle.
+Paired regions exchange the rules of their common buckets. A rule sends only its own region's writes
+unless it forwards. So rings end by themselves, and a chain needs a forwarding rule in its middle.
 """
 
 from collections.abc import Iterable, Mapping
@@ -24,14 +22,7 @@ class Place:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Edge:
-    """A rule, as other regions may know it.
-
-    Attributes:
-        source: Where it starts.
-        target: Where it leads.
-        forwards: Whether it sends what other regions wrote, too.
-        changes_bodies: Whether it changes the bytes of objects.
-    """
+    """A rule as other regions see it; one that `forwards` also sends other regions' writes."""
 
     source: Place
     target: Place
@@ -39,7 +30,6 @@ class Edge:
     changes_bodies: bool = False
 
     def to_json(self) -> dict[str, Any]:
-        """Return the edge as regions tell it to each other."""
         return {
             "from": [self.source.region, self.source.bucket],
             "to": [self.target.region, self.target.bucket],
@@ -49,11 +39,7 @@ class Edge:
 
     @classmethod
     def from_json(cls, value: Mapping[str, Any]) -> "Edge":
-        """Return the edge that `to_json` wrote.
-
-        Raises:
-            ValueError, KeyError, TypeError: It is none.
-        """
+        """Parse an edge; raises `ValueError`, `KeyError` or `TypeError` for a malformed one."""
         (from_region, from_bucket), (to_region, to_bucket) = value["from"], value["to"]
         return cls(
             source=Place(str(from_region), str(from_bucket)),

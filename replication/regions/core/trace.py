@@ -1,4 +1,4 @@
-"""Where one key is, and why it is not somewhere, put together from what every place answers."""
+"""Combines the answers of nodes and regions about where a key is."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
@@ -39,7 +39,6 @@ class Served:
 
     @property
     def dot(self) -> tuple[int, int]:
-        """Return what names the version everywhere."""
         return self.actor, self.seq
 
     @property
@@ -52,16 +51,11 @@ class Served:
         return self.hlc, self.actor, self.seq
 
     def to_json(self) -> dict[str, Any]:
-        """Return a JSON object."""
         return asdict(self) | {"kind": self.kind.value}
 
     @classmethod
     def from_json(cls, value: Mapping[str, Any]) -> "Served":
-        """Return what `to_json` wrote.
-
-        Raises:
-            ValueError, TypeError, KeyError: It is something else.
-        """
+        """Parse a version; raises `ValueError`, `TypeError` or `KeyError` for a malformed one."""
         return cls(
             actor=int(value["actor"]),
             seq=int(value["seq"]),
@@ -130,11 +124,10 @@ class Leg:
 
     @property
     def words(self) -> str:
-        """Return why it is not there yet, as people are told."""
+        """Return why the change has not arrived yet."""
         return in_words(self.cause, self.reason).strip().rstrip(".")
 
     def to_json(self) -> dict[str, Any]:
-        """Return a JSON object."""
         return {
             "state": self.state.value,
             "attempts": self.attempts,

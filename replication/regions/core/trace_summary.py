@@ -1,10 +1,4 @@
-"""What a trace means: one sentence that says why a key is not somewhere, and a word for each place.
-
-It is made of the report of `replication.regions.tracing`, so whoever downloads that can tell it
-again.
-
-Which rules send a version, and why the others do not: each with its reason, for people.
-"""
+"""Summarises a report of `regions.tracing`: a headline, each place's state, each rule's reason."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -148,8 +142,8 @@ def newest_of(report: Json) -> Served | None:
     return max((s for s in members if s is not None), key=Served.order_key, default=None)
 
 
-def told(report: Json) -> Story:
-    """Return what a trace means, given what `replication.regions.tracing.trace` says."""
+def summarise(report: Json) -> Story:
+    """Summarise the result of `replication.regions.tracing.trace`."""
     newest = newest_of(report)
     legs = legs_of(newest, report["events"])
     nodes = tuple(_node(place, newest) for place in report["members"])

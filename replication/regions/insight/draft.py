@@ -7,7 +7,7 @@ from django.conf import settings
 
 from replication.core.rules import Rule
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
-from replication.regions.core.calls import NoMirror, mirrored, rest_call
+from replication.regions.core.rule_commands import NoMirror, mirrored, rest_call
 from replication.regions.core.rule_wording import notes_of, words_of
 from replication.regions.insight.preview import Preview, Trial, preview, try_key
 

@@ -199,7 +199,7 @@ class _Comparer:
     def _repair(self, differences: Sequence[Difference]) -> None:
         wanted = sorted({(item.actor, item.seq) for one in differences for item in one.only_there})
         # This node may have the entry in a damaged row, under another key.
-        index_repair.look_at(wanted)
+        index_repair.repair_dots(wanted)
         for dots in _chunks(wanted, DOTS_AT_ONCE):
             batch = self._request("POST", ENTRIES_PATH, json.dumps({"dots": dots}).encode())
             index_repair.join(decode_batch(batch))

@@ -31,7 +31,7 @@ def start(
     """
     nodes = {node.node_id: node for node in _peers()}
     if peer and peer not in nodes:
-        raise ControlError(f"{peer} is no other node of this region.")
+        raise ControlError(f"{peer} is not another node of this region.")
     wanted = [peer] if peer else [n for n, i in nodes.items() if i.liveness == Liveness.ALIVE]
     if not wanted:
         raise ControlError("No other node of this region is alive.")
@@ -91,7 +91,7 @@ def compare(turn: Turn[Comparison]) -> None:
     job.causes, job.sample, job.last_error = {}, [], ""
     node = cluster_selectors.member(job.peer)
     if node is None:
-        raise ControlError(f"{job.peer} is no other node of this region any more.")
+        raise ControlError(f"{job.peer} is not another node of this region any more.")
 
     def progress() -> None:
         turn.save()

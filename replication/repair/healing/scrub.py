@@ -97,7 +97,7 @@ def _read_index(turn: Turn[HealingJob], tranquility: float) -> bool:
             turn.job.cursor = f"{SUMS}0:0"
             return True
         if damaged:
-            index_repair.mend_noted(*damaged)
+            index_repair.repair_rows(*damaged)
             turn.job.damaged_bodies += len(damaged)
         turn.job.cursor = f"{ENTRIES}{last}"
         turn.rest(rest_seconds(clock.monotonic() - began_at, tranquility))

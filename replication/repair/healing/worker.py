@@ -69,7 +69,7 @@ def heal_round() -> bool:
     if lifecycle not in {Lifecycle.ACTIVE, Lifecycle.LEAVING}:
         return False
     scrub.check_suspects(clock.monotonic() + CHECK_SECONDS_MAX)
-    index_repair.mend_noted(*index_repair.waiting())
+    index_repair.repair_rows(*index_repair.waiting())
     plan = current()
     is_steady = _last_plan[0] == plan.key()
     _last_plan[0] = plan.key()

@@ -5,7 +5,7 @@ from django.urls import reverse
 
 from replication.log.publishing import put_register
 from replication.models import BucketReplicationConfig, RegionPairing
-from replication.regions import sharing
+from replication.regions import share_agreements
 from replication.regions.region_writes import S3Options, save_s3_region
 
 SHARES = "/api/regions/eu-west-1/shares/"
@@ -20,7 +20,7 @@ def asked(region, monkeypatch):
         told.append(sorted(ours))
         return {"shares": dict(ours)}
 
-    monkeypatch.setattr(sharing, "_ask", ask)
+    monkeypatch.setattr(share_agreements, "_ask", ask)
     return told
 
 

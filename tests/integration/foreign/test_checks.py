@@ -111,7 +111,7 @@ def test_an_s3_region_is_made_and_changed_by_rest_and_never_tells_its_keys(node,
     alone = operator.patch("/api/regions/archive/", {"access_key": "RSOTHER"}, **json_type)
     assert alone.status_code == 400 and "belong together" in alone.json()["message"]
     bad = operator.post("/api/regions/", {**wish, "name": "b", "endpoints": ["x"]}, **json_type)
-    assert bad.status_code == 400 and "no S3 endpoint" in bad.json()["message"]
+    assert bad.status_code == 400 and "not an S3 endpoint" in bad.json()["message"]
     events = operator.get("/api/events/").content.decode()
     assert "very secret" not in events
 

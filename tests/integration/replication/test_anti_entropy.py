@@ -304,7 +304,8 @@ def test_a_run_repairs_no_more_than_it_may(bucket, peer):
 def test_what_arrives_between_two_looks_was_on_its_way(bucket, peer, monkeypatch):
     lost = list(ObjectVersion.objects.filter(key="k3"))
     ObjectVersion.objects.filter(key="k3").delete()
-    monkeypatch.setattr(clock, "sleep", lambda _: ObjectVersion.objects.bulk_create(lost))
+    arriving = {**vars(clock), "sleep": lambda _: ObjectVersion.objects.bulk_create(lost)}
+    monkeypatch.setattr(compare, "clock", SimpleNamespace(**arriving))
     report = look(peer)
     assert report.is_equal
     assert report.keys_in_flight == 1
@@ -351,7 +352,7 @@ def test_a_comparison_with_a_node_that_is_gone_has_failed(bucket, peer):
     comparisons.work()
     run.refresh_from_db()
     assert run.state == "failed"
-    assert run.last_error == "gone is no other node of this region any more."
+    assert run.last_error == "gone is not another node of this region any more."
 
 
 def test_the_command_says_what_differs_and_repairs_it(bucket, peer, capsys):

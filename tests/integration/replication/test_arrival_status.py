@@ -16,7 +16,7 @@ from replication.models import (
     ToldArrival,
 )
 from replication.regions import region_writes, replication_status
-from replication.regions.core.replication_status import ArrivalStatus, Progress, told_to_json
+from replication.regions.core.replication_status import ArrivalStatus, Progress, report_to_json
 from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ClockShard
@@ -133,11 +133,11 @@ def test_a_member_answers_for_what_another_one_wrote(region, photos):
     assert status(entry) is PENDING
     rule_since_ms = replication_status.read_own()["eu-west-1"].popitem()[1].rules_at_ms
     word = {"eu-west-1": {MEMBER: Progress(5, rules_at_ms=rule_since_ms)}}
-    replication_status.hear("node-2", told_to_json(word))
+    replication_status.save_from_gossip("node-2", report_to_json(word))
     assert ToldArrival.objects.get().disk == MEMBER
     assert status(entry) is COMPLETED, "also after a restart"
     older = {"eu-west-1": {MEMBER: Progress(5, rules_at_ms=rule_since_ms - 1)}}
-    ToldArrival.objects.update(regions=told_to_json(older))
+    ToldArrival.objects.update(regions=report_to_json(older))
     assert status(entry) is PENDING, "it has not heard of the rule yet"
 
 
@@ -145,9 +145,11 @@ def test_a_member_speaks_only_for_itself(region, photos):
     region.add("node-2", MEMBER)
     add_rule("eu-west-1")
     other = 9 << 8
-    replication_status.hear("node-2", told_to_json({"eu-west-1": {other: Progress(99)}}))
-    replication_status.hear("node-2", {"eu-west-1": "all of it"})
-    replication_status.hear("a-stranger", {})
+    replication_status.save_from_gossip(
+        "node-2", report_to_json({"eu-west-1": {other: Progress(99)}})
+    )
+    replication_status.save_from_gossip("node-2", {"eu-west-1": "all of it"})
+    replication_status.save_from_gossip("a-stranger", {})
     assert all(not row.regions["eu-west-1"] for row in ToldArrival.objects.all())
 
 
@@ -158,7 +160,9 @@ def test_a_region_that_takes_more_from_a_member_is_tried_again(region, photos):
         links.record(link, Outcome.UNREACHABLE, "the WAN is cut")
 
     def asked_after(through):
-        replication_status.hear("node-2", told_to_json({"eu-west-1": {MEMBER: Progress(through)}}))
+        replication_status.save_from_gossip(
+            "node-2", report_to_json({"eu-west-1": {MEMBER: Progress(through)}})
+        )
         return links.get(link).permission(clock.now())
 
     assert asked_after(5) is Permission.WAIT, "it may have been so for long"

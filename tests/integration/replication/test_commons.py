@@ -17,7 +17,7 @@ from replication.regions import (
     region_writes,
     routing,
     secrets_between_regions,
-    sharing,
+    share_agreements,
 )
 from replication.regions.copying import worker
 from replication.regions.region_rows import credentials_of
@@ -107,7 +107,7 @@ def west(bucket, settings, monkeypatch):
 def share(west, *shares):
     west.shares = dict.fromkeys(shares, 5)
     there = ReplicationRegion.objects.get(name=THERE)
-    assert sharing.share_with_region(there, shares, author="olga") == ""
+    assert share_agreements.share_with_region(there, shares, author="olga") == ""
 
 
 def save_own(name="archive"):
@@ -116,7 +116,10 @@ def save_own(name="archive"):
 
 
 def standings():
-    return {each.offer.name: each.standing.value for each in sharing.sharing_with(THERE).received}
+    return {
+        each.offer.name: each.standing.value
+        for each in share_agreements.sharing_with(THERE).received
+    }
 
 
 def test_a_region_and_its_rule_are_those_of_both_until_that_ends(west):

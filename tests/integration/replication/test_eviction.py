@@ -125,15 +125,15 @@ def test_what_an_evicted_or_removed_node_sends_is_refused(three):
 
 
 def test_an_eviction_spreads_and_ends_when_the_node_has_joined_again(three):
-    eviction.hear("node-2", told(evicted={"node-3": [5, "away"]}))
+    eviction.save_from_gossip("node-2", told(evicted={"node-3": [5, "away"]}))
     assert open_ids() == {"node-3"}
-    assert eviction.say()["evicted"] == {"node-3": [5, "away"]}
-    eviction.hear("node-3", told(actor=THIRD, rejoined=4))
+    assert eviction.for_gossip()["evicted"] == {"node-3": [5, "away"]}
+    eviction.save_from_gossip("node-3", told(actor=THIRD, rejoined=4))
     assert open_ids() == {"node-3"}
-    eviction.hear("node-3", told(actor=THIRD, rejoined=6))
+    eviction.save_from_gossip("node-3", told(actor=THIRD, rejoined=6))
     assert open_ids() == set()
     assert Lane.objects.filter(destination="node-3").exists()
-    eviction.hear("node-2", told(evicted={"node-3": [5, "away"]}))
+    eviction.save_from_gossip("node-2", told(evicted={"node-3": [5, "away"]}))
     assert open_ids() == set()
 
 
@@ -151,7 +151,7 @@ def test_an_eviction_ends_with_a_new_disk_or_when_the_node_left(three):
     "section", [None, [], {"evicted": 3}, told(frontiers=[1]), told(skipped={"": [[1, 2]]})]
 )
 def test_what_has_another_form_is_ignored(three, section):
-    eviction.hear("node-2", section)
+    eviction.save_from_gossip("node-2", section)
     assert not MemberFrontier.objects.exists()
     assert not Eviction.objects.exists()
 
@@ -160,20 +160,22 @@ def test_a_word_is_stored_when_it_changed_and_not_too_often(three, monkeypatch):
     now = [1000.0]
     monkeypatch.setattr(clock, "monotonic", lambda: now[0])
     progress.forget_member("node-2")
-    eviction.hear("node-2", told())
+    eviction.save_from_gossip("node-2", told())
     first = MemberFrontier.objects.get(node_id="node-2")
     now[0] += 1
-    eviction.hear("node-2", told(settled={str(PEER): 1}))
+    eviction.save_from_gossip("node-2", told(settled={str(PEER): 1}))
     assert MemberFrontier.objects.get(pk=first.pk).settled == {}
     now[0] += 2
-    eviction.hear("node-2", told(settled={str(PEER): 1}))
+    eviction.save_from_gossip("node-2", told(settled={str(PEER): 1}))
     assert MemberFrontier.objects.get(pk=first.pk).settled == {str(PEER): 1}
-    eviction.hear("node-2", told(actor=THIRD))
+    eviction.save_from_gossip("node-2", told(actor=THIRD))
     assert MemberFrontier.objects.count() == 1
 
 
 def test_a_gap_of_ones_own_log_may_be_told_closed(three):
-    eviction.hear("node-2", told(skipped={three.own.node_id: [[PEER, 1, 3]], "": [[THIRD, 1, 3]]}))
+    eviction.save_from_gossip(
+        "node-2", told(skipped={three.own.node_id: [[PEER, 1, 3]], "": [[THIRD, 1, 3]]})
+    )
     assert progress.own_progress().frontiers[PEER] == 3
     assert THIRD not in progress.own_progress().frontiers
 
@@ -200,7 +202,7 @@ def test_a_region_beyond_its_limit_holds_the_log_no_longer(three, bucket, settin
 
 
 def hear_of_own_eviction(three):
-    eviction.hear("node-2", told(evicted={three.own.node_id: [3, "away for a week"]}))
+    eviction.save_from_gossip("node-2", told(evicted={three.own.node_id: [3, "away for a week"]}))
     cluster_selectors.forget()
 
 
@@ -213,7 +215,7 @@ def test_a_node_that_hears_of_its_eviction_joins_again_once(three):
     Eviction.objects.update(ended_at=clock.utcnow())
     Node.objects.filter(is_self=True).update(state="active", is_member=True)
     cluster_selectors.forget()
-    assert eviction.say()["rejoined"] == 3
+    assert eviction.for_gossip()["rejoined"] == 3
     hear_of_own_eviction(three)
     assert not progress.is_rejoining()
 

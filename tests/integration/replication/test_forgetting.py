@@ -287,7 +287,7 @@ def test_a_skipped_event_is_told_until_the_member_has_closed_the_gap(region, buc
         lane=lane, event=event, state=DeliveryState.PARKED, created_at=clock.utcnow()
     )
     operator_actions.skip_parked([delivery], reason="olga: broken")
-    assert eviction.say()["skipped"] == {"node-2": [[event.actor, event.seq, event.seq]]}
+    assert eviction.for_gossip()["skipped"] == {"node-2": [[event.actor, event.seq, event.seq]]}
     region.say("node-2")
     trim()
-    assert "skipped" not in eviction.say()
+    assert "skipped" not in eviction.for_gossip()

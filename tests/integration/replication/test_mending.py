@@ -78,7 +78,7 @@ def test_whatever_rots_is_as_it_was_again(member, bucket, put, column):
     member.remember(bucket)
     rot(column, entry.row_id)
     assert all_rows() != before
-    assert index_repair.mend_noted(entry.row_id)
+    assert index_repair.repair_rows(entry.row_id)
     assert all_rows() == before
     assert b"".join(bodies.open_body(selectors.find_entry(bucket, "k"))) == b"text"
     noted = DamagedBody.objects.all()
@@ -95,7 +95,7 @@ def test_a_key_that_is_no_text_any_more_is_as_it_was_again(member, bucket, put):
     member.remember(bucket)
     with connection.cursor() as cursor:
         cursor.execute("UPDATE storage_objectversion SET key = CAST(x'ff' AS TEXT)")
-    assert index_repair.mend_noted(entry.row_id)
+    assert index_repair.repair_rows(entry.row_id)
     assert all_rows() == before
 
 
@@ -107,7 +107,7 @@ def test_two_damaged_versions_of_one_key_are_mended_together(member, bucket, put
     for entry in (first, second):
         rot("etag", entry.row_id)
         rot("seq", entry.row_id)
-    assert index_repair.mend_noted(first.row_id)
+    assert index_repair.repair_rows(first.row_id)
     assert all_rows() == before
 
 
@@ -116,7 +116,7 @@ def test_a_node_alone_keeps_the_row_until_a_person_gives_it_up(region, bucket, p
     rot("etag", entry.row_id)
     before = all_rows()
     for _ in range(2):
-        assert not index_repair.mend_noted(entry.row_id)
+        assert not index_repair.repair_rows(entry.row_id)
     worker.heal_round()
     assert all_rows() == before
     with pytest.raises(EntryDamaged):
@@ -141,7 +141,7 @@ def test_what_no_member_has_is_not_removed(member, bucket, put):
     member.remember(bucket)
     entry = put("k")
     rot("size_bytes", entry.row_id)
-    assert not index_repair.mend_noted(entry.row_id)
+    assert not index_repair.repair_rows(entry.row_id)
     assert ObjectVersion.objects.filter(key="k").exists()
 
 

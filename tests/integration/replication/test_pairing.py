@@ -17,7 +17,7 @@ from replication.regions import (
     pairing_keys,
     routing,
     secrets_between_regions,
-    sharing,
+    share_agreements,
 )
 from replication.regions.core.pairing import PairingToken
 from rs3gw.common import clock
@@ -107,8 +107,8 @@ def test_users_are_shared_when_both_regions_say_so(wire, settings, monkeypatch):
     there = ReplicationRegion.objects.get(name=THERE)
     key, secret = access_keys.create_access_key(name="app")
     position = read_after(0, 0, 1000)[-1].position
-    monkeypatch.setattr(sharing, "_ask", lambda *_: {"shares": {"users": 1}})
-    sharing.share_with_region(there, ["users"])
+    monkeypatch.setattr(share_agreements, "_ask", lambda *_: {"shares": {"users": 1}})
+    share_agreements.share_with_region(there, ["users"])
     select = routing._region_selector([], THERE, pairing_keys.agreed(THERE))
     sent = [parcel for parcel in map(select, read_after(0, position, 100)) if parcel is not None]
     keys = [parcel.event for parcel in sent if parcel.event.payload["scope"] == "access_key"]
@@ -145,7 +145,7 @@ def test_a_stranger_is_refused(wire, settings):
 
 
 def test_a_token_is_tried_without_being_used(wire, settings):
-    wish = connecting.RegionWish(token=pairing.invite_region())
+    wish = connecting.RegionDraft(token=pairing.invite_region())
     settings.RS3GW_REGION = THERE
     (found,) = connecting.try_region(wish)
     assert (found.name, found.verdict) == ("invitation", "ok")

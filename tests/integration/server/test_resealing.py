@@ -17,7 +17,7 @@ from django.core.management import call_command
 from django.db import connection
 
 from replication.models import PairingInvite, Register, ReplicationEventRecord, ReplicationRegion
-from replication.regions import pairing, pairing_keys, region_rows, region_writes, sharing
+from replication.regions import pairing, pairing_keys, region_rows, region_writes, share_agreements
 from replication.regions.core.pairing import Keys
 from replication.regions.pairing import invite_secrets
 from replication.regions.region_writes import S3Options, save_s3_region
@@ -62,7 +62,7 @@ def s3(alone):
     region_writes.save_region(
         name="west", endpoints=["http://127.0.0.1:9"], pairing_key="p" * 40, author=""
     )
-    sharing.put_pairing("west", Keys("p" * 40, "n" * 40, clock.now_ms()), {}, "")
+    share_agreements.put_pairing("west", Keys("p" * 40, "n" * 40, clock.now_ms()), {}, "")
     pairing.invite_region()
     options = S3Options(access_key="a", secret_key="its secret")
     save_s3_region(name="aws", endpoints=["http://127.0.0.1:9"], options=options)

@@ -8,8 +8,8 @@ from replication.regions.core.replication_status import (
     ArrivalStatus,
     Progress,
     overall,
-    told_from_json,
-    told_to_json,
+    report_from_json,
+    report_to_json,
 )
 
 PENDING, COMPLETED, FAILED = ArrivalStatus.PENDING, ArrivalStatus.COMPLETED, ArrivalStatus.FAILED
@@ -38,7 +38,7 @@ def test_a_change_has_arrived_only_when_it_was_sent_under_the_rule(made, seq, si
 @given(progresses(), st.sampled_from(["eu-west-1", "ap-south-1"]))
 def test_what_is_told_is_heard(made, region):
     told = {region: {256: made[0]}}
-    assert told_from_json(told_to_json(told)) == told
+    assert report_from_json(report_to_json(told)) == told
 
 
 @given(st.lists(st.sampled_from([PENDING, COMPLETED, FAILED]), min_size=1))

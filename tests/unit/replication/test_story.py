@@ -6,7 +6,7 @@ import pytest
 
 from replication.regions.core.timeline import is_readable, steps
 from replication.regions.core.trace import Leg, LegState, Served, ServedKind
-from replication.regions.core.trace_summary import told
+from replication.regions.core.trace_summary import summarise
 
 OLD = Served(actor=256, seq=1, hlc=1 << 16, version_id="v1", kind=ServedKind.OBJECT)
 NEW = Served(actor=256, seq=2, hlc=2 << 16, version_id="v2", kind=ServedKind.OBJECT)
@@ -41,7 +41,7 @@ def event(leg=None, served=NEW, kind="put_object"):
 
 
 def story(west=None, leg=None, *, rules=(), members=None, problem=""):
-    return told(
+    return summarise(
         {
             "bucket": "photos",
             "members": members or [place("node-1", NEW), place("node-2", NEW)],

@@ -1,7 +1,7 @@
-"""What two paired regions share of the control plane: agreeing on it, and ending it.
+"""Agrees with a paired region on the settings that both share, and ends that agreement.
 
-Both regions must want it. Whoever says so asks the other one, so both come to the same; what each
-has then goes to the other one. When it ends, each region keeps what is in effect there, as its own.
+A kind of setting is shared while both regions offer it. When that ends, each region keeps its own
+copy of the settings that were in effect.
 """
 
 import json
@@ -38,16 +38,13 @@ ASK_SECONDS = 10.0
 def share_with_region(
     region: ReplicationRegion, shares: Collection[str], *, author: str = ""
 ) -> str:
-    """Say what of the control plane this region shares with a paired one.
-
-    What both regions share is that of both from then on. When that ends, each of them keeps what it
-    has, and goes its own way with it.
+    """Set the kinds of settings that this region offers to share with a paired one.
 
     Returns:
-        Why the other region has not heard of it, for people; "" when it has.
+        A warning if the other region could not be told, else "".
 
     Raises:
-        ControlError: It is no paired region, or cannot be shared so.
+        ControlError: The region is not paired, or the kinds are invalid.
     """
     if region.kind == RegionKind.S3 or not region.sealed_pairing_key:
         raise ControlError(f"{region.name} is not paired: only rs3gw regions share anything.")
@@ -59,23 +56,17 @@ def share_with_region(
     ours = core.renewed(ours, wanted, clock.now_ms())
     _agree(region.name, ours, theirs, author, _writer(region.name, ours, author))
     try:
-        told = _ask(region, ours)
+        message = _ask(region, ours)
     except cluster_transport.PeerError as error:
         why = error.message.rstrip(".")
-        return f"{region.name} has not heard of it: {why}. Save this again when it answers."
-    _take(region.name, told, author)
+        return f"{region.name} could not be told: {why}. Save this again when it answers."
+    _take(region.name, message, author)
     return ""
 
 
 @dataclass(frozen=True, slots=True)
 class Sharing:
-    """How things stand between this region and a paired one.
-
-    Attributes:
-        shares: What this region wants to share.
-        their_shares: What the other one does, as far as it was heard; what is in both is shared.
-        received: Its regions and rules, and what becomes of each here.
-    """
+    """The offers of both regions, and the regions and rules received from the other one."""
 
     shares: Sequence[str]
     their_shares: Sequence[str]
@@ -83,25 +74,24 @@ class Sharing:
 
 
 def sharing_with(region: str) -> Sharing:
-    """Return what this region and a paired one share."""
     ours, theirs = wishes(region)
     return Sharing(sorted(ours), sorted(theirs), shared_settings.decided_of(region))
 
 
-def take_shares(region: str, told: Mapping[str, object]) -> Mapping[str, object]:
-    """Take in what a paired region shares from now on; return the same of this region."""
-    _take(region, told, f"region {region}")
-    return _told(wishes(region)[0])
+def receive_offer(region: str, message: Mapping[str, object]) -> Mapping[str, object]:
+    """Record a paired region's offer; return this region's."""
+    _take(region, message, f"region {region}")
+    return _offer_message(wishes(region)[0])
 
 
 def leave(region: str, *, author: str) -> None:
-    """End what is shared with a region that is removed; what is in effect here stays."""
+    """Stop sharing with a region that is being removed; settings in effect here stay."""
     _, theirs = wishes(region)
     _agree(region, {}, theirs, author, _writer(region, {}, author))
 
 
 def put_pairing(region: str, keys: Keys, ours: Wish, author: str) -> None:
-    """Write down the next key of a pair of regions, and what this one shares with the other."""
+    """Save the next pairing key and this region's offer."""
     sealed = secretbox.seal_for_cluster(keys.next.encode(), purpose=pairing_keys.PURPOSE)
     value: Mapping[str, object] = {
         "next_key": sealed if keys.next else "",
@@ -112,49 +102,42 @@ def put_pairing(region: str, keys: Keys, ours: Wish, author: str) -> None:
 
 
 def wishes(region: str) -> tuple[Wish, Wish]:
-    """Return what this region wants to share with another one, and what that one does."""
+    """Return this region's offer and the other region's."""
     row = RegionPairing.objects.filter(region=region).first() or RegionPairing()
     return core.wish_from(row.shares), core.wish_from(row.their_shares)
-
-
-# --- between the regions -------------------------------------------------------------------------
 
 
 def _writer(region: str, ours: Wish, author: str) -> Callable[[], None]:
     return partial(put_pairing, region, pairing_keys.keys_of(region), ours, author)
 
 
-def _told(ours: Wish) -> Mapping[str, object]:
-    """Return what the other region hears: the clock too, so that its next word is the later one."""
+def _offer_message(ours: Wish) -> Mapping[str, object]:
+    """Return an offer with this node's clock, so that the other region's next write is later."""
     stamp = ClockShard.objects.filter(shard=CONTROL_SHARD).values_list("hlc", flat=True).first()
     return {"shares": dict(ours), "hlc": stamp or 0}
 
 
 def _ask(region: ReplicationRegion, ours: Wish) -> Mapping[str, object]:
-    """Tell a region what this one shares, and return what it answers.
-
-    Raises:
-        PeerError: It does not answer as it should.
-    """
+    """Send this region's offer and return the other region's; raises `PeerError`."""
     client = transport.reachable_client(routing.destination_of(region))
-    body = json.dumps(_told(ours)).encode()
+    body = json.dumps(_offer_message(ours)).encode()
     answer = client.request("POST", SHARES_PATH, body=body, timeout_seconds=ASK_SECONDS)
     try:
-        told = json.loads(answer.body)
+        message = json.loads(answer.body)
     except ValueError:
-        told = None
-    if not isinstance(told, dict):
-        raise cluster_transport.PeerUnreachable("It answers something else.")
-    return told
+        message = None
+    if not isinstance(message, dict):
+        raise cluster_transport.PeerUnreachable("Its answer is unreadable.")
+    return message
 
 
-def _take(region: str, told: Mapping[str, object], author: str) -> None:
-    stamp = told.get("hlc")
+def _take(region: str, message: Mapping[str, object], author: str) -> None:
+    stamp = message.get("hlc")
     skew_ms = settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000
     if isinstance(stamp, int) and hlc.drift_ms(stamp, clock.now_ms()) <= skew_ms:
         commit.run(partial(rows.observe_clock, CONTROL_SHARD, max(0, stamp)))
     ours, former = wishes(region)
-    theirs = core.wish_from(told.get("shares"))
+    theirs = core.wish_from(message.get("shares"))
     if theirs != former:
         value = {"shares": dict(theirs)}
         write = partial(
@@ -164,21 +147,18 @@ def _take(region: str, told: Mapping[str, object], author: str) -> None:
 
 
 def _agree(region: str, ours: Wish, theirs: Wish, author: str, write: Callable[[], None]) -> None:
-    """Write down a changed wish, and do what follows from it."""
+    """Save a changed offer, and start or stop sharing settings accordingly."""
     before, after = pairing_keys.agreed(region), core.agreed(ours, theirs)
     ended, begun = before.keys() - after.keys(), after.keys() - before.keys()
-    # First: nothing may be without a home for a moment.
+    # Adopt first, so that no setting is missing even for a moment.
     _adopt(region, ended, author)
     write()
     _withdraw(region, ended, author)
     _offer(begun, author)
 
 
-# --- what follows --------------------------------------------------------------------------------
-
-
 def _offer(begun: Collection[Share], author: str) -> None:
-    """Write again what is shared from now on, so that it is sent."""
+    """Write newly shared settings again, so that lanes send them."""
     scopes = [scope for scope, share in core.SCOPES.items() if share in begun]
     for row in list(Register.objects.filter(scope__in=scopes, is_deleted=False)):
         if row.scope == core.RULE_SCOPE:
@@ -188,7 +168,7 @@ def _offer(begun: Collection[Share], author: str) -> None:
 
 
 def _put_own_rule(name: str, value: Mapping[str, object], author: str) -> None:
-    """Write a rule of this region, and where the region to which it leads is at home."""
+    """Save a rule as this region's own, with the home of its destination."""
     region = ReplicationRegion.objects.filter(name=value["region"]).first()
     home = "" if region is None else shared_settings.home_of(region)
     value = {**value, "region_home": home, "saved_in": settings.RS3GW_REGION}
@@ -196,7 +176,7 @@ def _put_own_rule(name: str, value: Mapping[str, object], author: str) -> None:
 
 
 def _adopt(home: str, ended: AbstractSet[Share], author: str) -> None:
-    """Make what another region shares, and what is in effect here, this region's own."""
+    """Turn the settings that another region stops sharing into this region's own."""
     scope = f"{SHARED_SCOPE}:{home}"
     # Rules first: they would not act without the regions to which they lead.
     if Share.RULES in ended:
@@ -212,7 +192,7 @@ def _adopt(home: str, ended: AbstractSet[Share], author: str) -> None:
 
 
 def _withdraw(home: str, ended: AbstractSet[Share], author: str) -> None:
-    """Forget what another region shared: it says all of it again when it shares it again."""
+    """Withdraw another region's shared settings; it sends them again if sharing resumes."""
     for share in ended & HOMED.keys():
         found = Register.objects.filter(scope=f"{SHARED_SCOPE}:{home}", is_deleted=False)
         for row in list(found.filter(name__startswith=f"{HOMED[share]}/")):

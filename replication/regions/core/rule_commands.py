@@ -1,4 +1,4 @@
-"""A rule as a call of the REST API, to be run in a shell; and its mirror for the other region."""
+"""Writes a rule as a curl command, and builds the reverse rule for the other region."""
 
 import json
 import shlex
@@ -17,8 +17,8 @@ class NoMirror(ValueError):
     """A rule cannot lead back; the message says why."""
 
 
-def options_to_tell(rule: Rule, former: Rule | None = None) -> dict[str, Any]:
-    """Return the options of a rule that are not as in every new rule, or not as they were."""
+def changed_options(rule: Rule, former: Rule | None = None) -> dict[str, Any]:
+    """Return the options that differ from the stored rule, or from the defaults."""
     told = rule.to_json()
     plain = Rule(name=rule.name, bucket=rule.bucket, region=rule.region).to_json()
     before = plain if former is None else former.to_json()
@@ -29,17 +29,14 @@ def options_to_tell(rule: Rule, former: Rule | None = None) -> dict[str, Any]:
 
 
 def rest_call(rule: Rule, *, node: str, former: Rule | None = None) -> str:
-    """Return the command that makes a rule what it is, for people to read and run.
+    """Return a curl command that creates a rule, or changes `former` into it.
 
-    Args:
-        rule: The rule, as it would be.
-        node: Address of the node to ask, or a variable of the shell such as `$NODE`.
-        former: The rule as it is stored; None for one that is new.
+    `node` is an address, or a shell variable such as `$NODE`.
     """
     place = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
     path = "" if former is None else f"{quote(rule.name, safe='')}/"
     method = "POST" if former is None else "PUT"
-    return _curl(method, f"{node}/api/rules/{path}", place | options_to_tell(rule, former))
+    return _curl(method, f"{node}/api/rules/{path}", place | changed_options(rule, former))
 
 
 def _curl(method: str, url: str, body: Mapping[str, Any]) -> str:
