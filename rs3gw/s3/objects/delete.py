@@ -30,7 +30,9 @@ from rs3gw.storage.errors import NoSuchKey, StorageBusy
 
 # Keys in one transaction; other writers get their turn between two batches.
 BATCH_KEYS = 100
+# Together less than the 60 seconds after which most clients give up.
 WAIT_SECONDS_MAX = 10.0
+RUN_SECONDS_MAX = 40.0
 # More DeleteObjects at once would not end sooner, and would delay all other requests.
 _turns = threading.BoundedSemaphore(2)
 
@@ -101,6 +103,7 @@ def delete_objects(request: S3Request) -> HttpResponse:
 
 def _delete_all(request: S3Request, items: Sequence[xml.DeleteItem]) -> list[Delete]:
     deletes: list[Delete] = []
+    deadline = clock.monotonic() + RUN_SECONDS_MAX
     for start in range(0, len(items), BATCH_KEYS):
         batch = [_prepare(request, item) for item in items[start : start + BATCH_KEYS]]
         allowed = [delete for delete in batch if delete.result is None]
@@ -110,10 +113,11 @@ def _delete_all(request: S3Request, items: Sequence[xml.DeleteItem]) -> list[Del
             for delete in allowed:
                 delete.result = error
         deletes += batch
-        # Each further batch would wait just as long.
-        if any(isinstance(delete.result, WriteIndeterminate | StorageBusy) for delete in batch):
+        # After a time-out, each further batch would wait just as long.
+        has_timed_out = any(isinstance(d.result, WriteIndeterminate | StorageBusy) for d in batch)
+        if has_timed_out or clock.monotonic() >= deadline:
             break
-    skipped = S3Error("SlowDown", "Not deleted: earlier keys were not confirmed in time. Retry.")
+    skipped = S3Error("SlowDown", "Not deleted: the keys before this one took too long. Retry.")
     return deletes + [Delete(i.key, i.version_id, result=skipped) for i in items[len(deletes) :]]
 
 

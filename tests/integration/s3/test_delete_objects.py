@@ -55,6 +55,12 @@ def test_keys_after_an_unconfirmed_batch_are_refused_and_kept(s3, monkeypatch):
     assert left(s3) == "de"
 
 
+def test_keys_that_are_not_reached_in_time_are_refused_and_kept(s3, monkeypatch):
+    monkeypatch.setattr(delete, "RUN_SECONDS_MAX", 0)
+    assert results(s3, *"abcde") == ("abc", dict.fromkeys("de", "SlowDown"))
+    assert left(s3) == "de"
+
+
 def test_a_request_that_gets_no_turn_is_refused_and_deletes_nothing(s3, monkeypatch):
     run, waiting = object_writes.delete_objects, ["c", "b"]
 
