@@ -20,7 +20,7 @@ from replication.log.errors import WriteIndeterminate
 from replication.log.selectors import regions_by_bucket
 from replication.regions import conflicts
 from replication.regions.admin.strategies import STRATEGY_FIELDS, StrategyForm
-from rs3gw.common.admin import ServiceModelAdmin, badge, state_badge
+from rs3gw.common.admin import ServiceModelAdmin, badge, state_badge, table
 from rs3gw.storage import selectors
 from rs3gw.storage.core.names import check_bucket_name
 from rs3gw.storage.models import Bucket, BucketState
@@ -179,6 +179,15 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
     def strategy_in_force(self, bucket: Bucket) -> str:
         return str(conflicts.get_rollout(bucket))
 
+    @admin.display(description="Modes")
+    def modes(self, bucket: Bucket) -> SafeString:
+        """Show the form's values to people who may not change them."""
+        rows = [
+            (one.label, dict(getattr(one.field, "choices", ())).get(one.initial, one.initial))
+            for one in ChangeBucketForm(instance=bucket)
+        ]
+        return table(["Setting", "Value"], rows, "")
+
     def get_form(
         self,
         request: HttpRequest,
@@ -193,16 +202,12 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
         if obj is None:
             return ["name", "owner"]
-        return [
-            "name",
-            "owner",
-            *CONSISTENCY_FIELDS,
-            *STRATEGY_FIELDS,
-            *self.readonly_fields,
-        ]
+        may_change = self.has_change_permission(request, obj)
+        modes = [*CONSISTENCY_FIELDS, *STRATEGY_FIELDS] if may_change else ["modes"]
+        return [*modes, "owner", *self.readonly_fields]
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
-        return ["name", "owner", *self.readonly_fields] if obj else []
+        return ["modes", "owner", *self.readonly_fields] if obj else []
 
     def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         is_served = obj is None or obj.state in selectors.SERVED_STATES

@@ -265,7 +265,8 @@ class CopyJob(DifferingKeys, Job):
 
     def __str__(self) -> str:
         what = self.rule or "/".join(filter(None, [self.region, self.bucket, self.key]))
-        return f"{self.get_kind_display()}: {what}"
+        is_folder = self.kind == CopyKind.EMPTY and self.key
+        return f"{'Empty a folder' if is_folder else self.get_kind_display()}: {what}"
 
     def note_difference(self, cause: str, bucket: str, key: str) -> None:
         self.differing += 1

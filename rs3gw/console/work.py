@@ -180,12 +180,16 @@ def _copy(job: CopyJob) -> dict[str, Any]:
     state, advice = WorkState(job.state), imports.advice_of(job)
     # An import that has copied everything waits until somebody finishes it.
     worked_seconds = 0.0 if advice else job.worked_seconds
+    done, total, unit = job.done_bytes, job.total_bytes, "bytes"
+    if job.total_objects and not total:
+        done, total, unit = job.done_objects, job.total_objects, "objects"
     return {
         "title": f"{job}. {advice}" if advice else str(job),
         "state": state,
-        "done": job.done_bytes,
-        "total": job.total_bytes,
-        "rate_per_second": job.done_bytes / worked_seconds if worked_seconds else 0.0,
+        "done": done,
+        "total": total,
+        "unit": unit,
+        "rate_per_second": done / worked_seconds if worked_seconds else 0.0,
         "seconds_left": None if advice else job.seconds_left,
         "started_by": job.changed_by,
         "started_at": job.started_at,

@@ -287,3 +287,27 @@ def test_a_program_gets_a_user_and_a_key_that_is_replaced(photos, open_page):
     page.get_by_role("link", name="I have copied it").click()
     row = page.locator("tr", has_text=old)
     assert "Ends in 7 days" in row.inner_text()
+
+
+def test_a_job_is_paused_resumed_and_cancelled_on_its_page(lived_in, open_page):
+    page = open_page()
+    browse(page)
+    page.get_by_role("link", name="Empty a folder").click()
+    for button, state in (("Pause", "Paused"), ("Resume", "Running"), ("Cancel", "Cancelled")):
+        page.locator(".job").get_by_role("button", name=button).click()
+        page.locator(".job .chip", has_text=state).wait_for()
+
+
+def test_uploads_over_the_quota_say_so_and_can_be_tried_again(photos, open_page):
+    bucket_writes.save_quota(bucket=photos, quota=Quota(size_bytes=1))
+    page = open_page(width=390)
+    browse(page)
+    files = [{"name": name, "mimeType": "text/plain", "buffer": b"12"} for name in "abcdefg"]
+    page.set_input_files("#pick input", files)
+    page.get_by_text("7 need you").wait_for()
+    assert "may hold 1 B" in page.locator("#uploads li").first.inner_text()
+    shoot(page, "uploads-refused")
+    page.complaints.clear()
+    bucket_writes.save_quota(bucket=photos, quota=Quota())
+    page.get_by_role("button", name="Try all again").click()
+    page.get_by_text("Uploaded 7 of 7 files").wait_for()

@@ -166,6 +166,10 @@ def test_versioning_lifecycle_lock_quota_and_policy_are_set(page, s3):
     see(page, "This makes the bucket public")
     press(page, "Save")
     see(page, "0 B of 1.5 KiB")
+    press(page, "Change advanced settings")
+    see(page, "A read asks")
+    press(page, "Save")
+    see(page, "Settings of records")
     s3.put_object(Bucket="records", Key="a", Body=bytes(1536))
     assert s3.head_object(Bucket="records", Key="a")["ObjectLockMode"] == "GOVERNANCE"
     with pytest.raises(ClientError, match="QuotaExceeded"):

@@ -74,7 +74,10 @@ class SettingForm(forms.Form):
             if self.document and self.name == "policy":
                 bucket_settings.check_policy(self.bucket, self.document)
                 policy = parse_bucket_policy(self.document, bucket=self.bucket.name)
-                return {"lines": words.policy(self.document), "is_public": is_public(policy)}
+                return {
+                    "lines": words.policy(self.document, self.bucket),
+                    "is_public": is_public(policy),
+                }
             if self.document and self.name == "lifecycle":
                 rules = parse_lifecycle(self.document.encode(), new_id=secrets.token_hex)
                 lines = [words.lifecycle_rule(rule) for rule in rules]
@@ -91,6 +94,8 @@ class DocumentForm(SettingForm):
         return {"text": words.indented(setting_documents.read(self.bucket, self.name))}
 
     def written(self, given: Values) -> bytes:
+        if "::ACCOUNT-ID:" in given["text"]:
+            raise forms.ValidationError("Replace ACCOUNT-ID with the ID of the other account.")
         return str(given["text"]).replace("\r\n", "\n").encode()
 
 

@@ -1,12 +1,15 @@
 """The settings of a bucket in plain words."""
 
 import json
+from contextlib import suppress
 from typing import Any
 from xml.dom import minidom
 
 from rs3gw.common.units import format_bytes
 from rs3gw.s3 import bucket_settings, traffic
+from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import is_public_acl
+from rs3gw.s3.core.policies.documents import parse_bucket_policy
 from rs3gw.s3.core.policies.model import is_public
 from rs3gw.s3.lifecycle.core.rules import LifecycleRule
 from rs3gw.s3.lifecycle.versions import rules_of
@@ -42,14 +45,19 @@ def of(bucket: Bucket) -> dict[str, list[str]]:
         span = _count(default.days, "day") if default.days else _count(default.years, "year")
         lock = [f"New versions are locked for {span}.", f"{LOCK_MODES[default.mode]}."]
     blocks = [f"{v}." for name, v in BLOCKS.items() if getattr(config.public_access_block, name)]
-    public = "Public: anybody has access." if is_open_to_all(bucket) else "The bucket is private."
+    public = (
+        "Private. Clients can make single objects public." if _has_lists(bucket) else "Private."
+    )
     return {
         "versioning": [VERSIONING[bucket.versioning]],
         "lifecycle": [lifecycle_rule(rule) for rule in rules_of(bucket)],
         "object_lock": lock,
         "encryption": ["New objects are encrypted."] * ("encryption" in texts),
-        "public_access_block": [public, *blocks],
-        "policy": policy(texts["policy"]) if "policy" in texts else [],
+        "public_access_block": [
+            "Public: anybody has access." if is_open_to_all(bucket) else public,
+            *blocks,
+        ],
+        "policy": policy(texts["policy"], bucket) if "policy" in texts else [],
         "acl": [
             f"{grant.grantee.rpartition('/')[2]}: {grant.permission.lower().replace('_', ' ')}"
             for grant in config.acl_of(bucket).grants
@@ -66,8 +74,14 @@ def is_open_to_all(bucket: Bucket) -> bool:
     block = config.public_access_block
     if config.policy and is_public(config.policy) and not block.restrict_public_buckets:
         return True
-    has_lists = config.ownership != "BucketOwnerEnforced" and not block.ignore_public_acls
-    return has_lists and is_public_acl(config.acl_of(bucket))
+    return _has_lists(bucket) and is_public_acl(config.acl_of(bucket))
+
+
+def _has_lists(bucket: Bucket) -> bool:
+    """Return whether public access control lists have an effect."""
+    config = bucket_settings.of(bucket)
+    is_ignored = config.public_access_block.ignore_public_acls
+    return config.ownership != "BucketOwnerEnforced" and not is_ignored
 
 
 def _count(number: int | None, unit: str) -> str:
@@ -76,7 +90,9 @@ def _count(number: int | None, unit: str) -> str:
 
 def _when(step: Any) -> str:
     date = getattr(step, "date", None)
-    return f"from {date:%Y-%m-%d}" if date else f"after {_count(step.days, 'day')}"
+    return (
+        f"of any age, starting on {date:%Y-%m-%d}" if date else f"after {_count(step.days, 'day')}"
+    )
 
 
 def lifecycle_actions(rule: LifecycleRule) -> list[str]:
@@ -105,8 +121,12 @@ def lifecycle_rule(rule: LifecycleRule) -> str:
     return f"{name}: for {', '.join(which)}, {'; '.join(lifecycle_actions(rule))}."
 
 
-def policy(text: str) -> list[str]:
-    """Return a line for each statement of a valid policy."""
+def policy(text: str, bucket: Bucket) -> list[str]:
+    """Return a line for each statement of a policy."""
+    try:
+        parse_bucket_policy(text, bucket=bucket.name)
+    except S3Error as error:
+        return [f"This node cannot read the policy, and denies all access. {error.message}"]
 
     def listed(value: Any) -> str:
         items = list(value.values()) if isinstance(value, dict) else value
@@ -129,4 +149,6 @@ def indented(document: str) -> str:
     """Return a document of this node with one value on each line."""
     if document.startswith("<"):
         return minidom.parseString(document).toprettyxml("  ").partition("\n")[2]  # noqa: S318
-    return document and json.dumps(json.loads(document.encode()), indent=2, ensure_ascii=False)
+    with suppress(ValueError):
+        return json.dumps(json.loads(document.encode()), indent=2, ensure_ascii=False)
+    return document

@@ -1,6 +1,7 @@
 """The page of a bucket's settings, and the pages that change one of them."""
 
 import hashlib
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 from django.contrib import messages
@@ -135,8 +136,9 @@ def change(request: HttpRequest) -> HttpResponse:
         return HttpResponseRedirect(back_url)
     templates = BUCKET_TEMPLATES if name == "policy" else {}
     if (template := request.GET.get("template", "")) in templates:
-        former = form.initial["text"]
-        form.initial["text"] = bucket_policy_text(template, bucket.name, former)
+        # A policy that cannot be read is shown as it is.
+        with suppress(ValueError, LookupError, TypeError):
+            form.initial["text"] = bucket_policy_text(template, bucket.name, form.initial["text"])
     context = {
         **SETTINGS[name]._asdict(),
         "form": form,

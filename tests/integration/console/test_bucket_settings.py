@@ -4,6 +4,7 @@ from datetime import timedelta
 
 import pytest
 
+from replication.log import bucket_writes
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
 from rs3gw.people import services as people
@@ -84,6 +85,9 @@ def test_the_preview_says_what_a_rule_would_delete(console, bucket, put_object, 
 def test_templates_add_to_a_policy_that_is_checked(console, s3):
     for name in BUCKET_TEMPLATES:
         text = console.get(f"{FORM}policy&template={name}").context["form"].initial["text"]
+        if "ACCOUNT-ID" in text:
+            assert "Replace ACCOUNT-ID" in console.post(FORM + "policy", {"text": text}).text
+            text = text.replace("ACCOUNT-ID", "alice")
         assert "makes the bucket public" in console.post(PREVIEW + "policy", {"text": text}).text
         assert console.post(FORM + "policy", {"text": text}).status_code == 302
     assert "Allow everybody: s3:GetObject" in console.get(PAGE).text
@@ -106,9 +110,17 @@ def test_rest_sets_and_removes_documents(api, s3):
 
 def test_a_viewer_sees_every_setting_and_changes_none(client, bucket):
     client.force_login(people.make_person(username="vera", role=Role.VIEWER))
-    for page in (PAGE, "/admin/usage/", f"/admin/storage/bucket/{bucket.pk}/change/"):
+    assert "keep the newest" in client.get(f"/admin/storage/bucket/{bucket.pk}/change/").text
+    for page in (PAGE, "/admin/usage/"):
         assert client.get(page).status_code == 200
     for name in SETTINGS:
         assert ">Save<" not in client.get(FORM + name).text
         assert client.post(FORM + name, {"is_on": "on"}).status_code == 403
     assert client.put(REST + "policy/").status_code == 403
+
+
+def test_a_policy_that_cannot_be_read_can_be_removed(console, bucket):
+    bucket_writes.put_bucket_setting(bucket=bucket, name="policy", value="{broken")
+    assert "cannot read the policy" in console.get(PAGE).text
+    assert "{broken" in console.get(FORM + "policy&template=Only over HTTPS").text
+    assert "cannot read" not in console.post(FORM + "policy", {"text": ""}, follow=True).text

@@ -1,11 +1,14 @@
 """Size and traffic over time, and access logs."""
 
+import json
 import shlex
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from botocore.exceptions import ClientError
 
+from cluster import selectors, transport
 from replication.log import bucket_writes, object_writes
 from rs3gw.common import clock
 from rs3gw.s3 import traffic
@@ -138,3 +141,18 @@ def test_logs_never_reach_another_account(api, s3):
     for target in ("logs", "missing"):
         with pytest.raises(ClientError, match="InvalidTargetBucketForLogging"):
             log_into(s3, target)
+
+
+def test_counts_of_other_nodes_are_taken_once_and_never_lowered(api, s3, monkeypatch):
+    spool.count("photos", "root", 0, 0)
+    work()
+    own = UsageDay.objects.filter(requests=1).values().get()
+    pages = [[own | {"source": 7, "requests": count}] for count in (3, 5, 5, 4)] + [[own], []]
+
+    def answer(*_, **__):
+        return SimpleNamespace(body=json.dumps({"source": 7, "rows": pages.pop(0)}, default=str))
+
+    monkeypatch.setattr(selectors, "routable", lambda: [SimpleNamespace(node_id="node-2")])
+    monkeypatch.setattr(transport, "client", lambda _: SimpleNamespace(request=answer))
+    history.update()
+    assert report(api, "requests") == [(6,)]
