@@ -18,9 +18,10 @@ settings.register_profile(
 settings.load_profile("same")
 
 
-def pytest_collection_finish():
-    # Modules and tests stay until the run ends: the garbage collector need not walk them.
-    gc.freeze()
+def pytest_sessionstart():
+    # Hypothesis must see the objects that the apps froze. Collecting rarely saves as much time.
+    gc.unfreeze()
+    gc.set_threshold(20_000, 10, 20)
 
 
 @pytest.fixture(autouse=True, scope="session")
