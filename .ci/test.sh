@@ -1,55 +1,70 @@
 #!/usr/bin/env bash
-# All that CI runs, in lanes beside each other. Real nodes often wait for each other; the other lanes
-# are `nice` and take what these leave of the processor. A lane that runs on PostgreSQL is a process
-# of its own, because Django reads its settings once.
+# Runs everything that CI runs, in parallel lanes. Real nodes often wait for each other, so they get
+# the processor first, and the other lanes fill the gaps.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-pytest=(.venv/bin/python -m pytest)
+pytest=(.venv/bin/python -m pytest -q --durations 5)
+pytest_newest=(.venv-3.14/bin/python -m pytest -q --durations 5)
 logs=$(mktemp -d)
 names=()
 declare -A lanes
 trap 'kill "${lanes[@]}" 2>/dev/null || true; wait; rm -rf "$logs"' EXIT
 
-# Begin a lane: its name, and the command that it runs.
+elapsed() { printf '%d min %d s' $((SECONDS / 60)) $((SECONDS % 60)); }
+
+# begin NAME NICENESS COMMAND...
 begin() {
-    local name=$1
-    shift
+    local name=$1 niceness=$2
+    shift 2
     (
         result=failed
-        # A lane ends with this subshell.
-        setpriv --pdeathsig TERM nice -n 5 "$@" >"$logs/$name" 2>&1 && result=passed
-        printf '\n%s: %s after %d min %d s\n' "$name" "$result" $((SECONDS / 60)) $((SECONDS % 60))
+        # A lane ends with this subshell. Bash would make it ignore SIGINT, which tests send.
+        setpriv --pdeathsig TERM nice -n "$niceness" env --default-signal=INT,QUIT "$@" \
+            >"$logs/$name" 2>&1 && result=passed
+        echo "$name: $result after $(elapsed)"
         [[ $result == passed ]]
     ) &
     names+=("$name")
     lanes[$name]=$!
 }
 
-# Where the advisories cannot be fetched, nothing is known; that breaks no build.
-known_holes() {
-    .venv/bin/python -m tests.audit --offline || test $? -eq 77
+show_progress() {
+    local name percent line=
+    for name in "${names[@]}"; do
+        kill -0 "${lanes[$name]}" 2>/dev/null || continue
+        percent=$(grep -oE '[0-9]+%\]$' "$logs/$name" | tail -n 1) || percent=running
+        line+=" | $name ${percent%]}"
+    done
+    echo "$(elapsed)$line"
 }
-export -f known_holes
 
-begin "Known holes in dependencies" bash -c known_holes
-begin "Static checks" make --no-print-directory lint
-# The newest Python, and what has SQL of its own. `make integration-postgres` runs all on PostgreSQL.
-begin "PostgreSQL, Python 3.14" .venv-3.14/bin/python -m pytest -q --database postgres \
+# Status 77: the advisories cannot be fetched, which breaks no build.
+begin "Vulnerabilities" 5 bash -c '.venv/bin/python -m tests.audit --offline || test $? -eq 77'
+begin "Static checks" 5 make --no-print-directory lint
+# -v undoes -q: few tests, so a percentage for each file.
+begin "Shared cluster" 0 "${pytest[@]}" -v tests/probe -m "shared_cluster and not slow"
+begin "Other nodes" 0 "${pytest[@]}" -v tests/probe -m "not shared_cluster and not slow"
+begin "SQLite" 2 "${pytest[@]}" tests --ignore=tests/{browser,chaos,probe,property,simulation}
+# Code with SQL of its own. `make integration-postgres` runs all tests on PostgreSQL.
+begin "PostgreSQL" 5 "${pytest_newest[@]}" --database postgres \
     tests/integration/{backup,copying,healing,replication,storage} \
     tests/integration/console/test_{admin_pages,metrics,overview}.py \
     tests/integration/s3/test_{lifecycle_walk,model,multipart,reading,versions}.py
-begin "SQLite and pure code" "${pytest[@]}" -q tests \
-    --ignore=tests/browser --ignore=tests/chaos --ignore=tests/probe
+begin "Properties and simulations" 5 "${pytest_newest[@]}" tests/{property,simulation}
+
+for ((ticks = 1; $(jobs -rp | wc -l); ticks++)); do
+    sleep 1
+    ((ticks % 30)) || show_progress
+done
 
 failed=0
-printf 'Real nodes:\n'
-"${pytest[@]}" tests/probe -m "not slow" || failed=$?
 for name in "${names[@]}"; do
-    lines=2
+    lines=7
     wait "${lanes[$name]}" || failed=$? lines=400
     unset "lanes[$name]"
     printf '\n%s:\n' "$name"
     tail -n "$lines" "$logs/$name"
 done
+printf '\nTo run one test: .venv/bin/pytest FILE -k NAME [--database postgres]\n'
 exit "$failed"

@@ -12,11 +12,26 @@ import shutil
 import signal
 import sys
 import tempfile
-from pathlib import Path
 
-from tests.servers import PostgresServer
+from tests.servers import SCRATCH, PostgresServer, scratch_directory
 
-DATA_DIR = Path(tempfile.mkdtemp(prefix="rs3gw-tests-"))
+MEMORY, MEMORY_BYTES_MIN = "/dev/shm", 6 * 2**30
+
+
+def _can_use_memory():
+    """Return whether there is a large tmpfs with extended attributes (Linux 6.6 or newer)."""
+    try:
+        with tempfile.TemporaryFile(dir=MEMORY) as file:
+            os.setxattr(file.fileno(), "user.test", b"1")
+    except OSError:
+        return False
+    return shutil.disk_usage(MEMORY).free > MEMORY_BYTES_MIN
+
+
+# Syncs cost nothing in memory. Tests of crashes and failing disks stay on the disk.
+if _can_use_memory():
+    os.environ.setdefault(SCRATCH, MEMORY)
+DATA_DIR = scratch_directory("rs3gw-tests-")
 # How many schedules and hostile inputs are tried: of this run, not of the product.
 KEPT = {"RS3GW_SIM_SCHEDULES", "RS3GW_FUZZ_RUNS"}
 # AWS clients without keys would ask the machine's cloud for some.

@@ -7,6 +7,7 @@ walks through the model that botocore ships and fails for what is not described.
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from string import Template
 from typing import Any
@@ -353,6 +354,7 @@ def members() -> dict[str, Mapping[str, str | None]]:
     return found
 
 
+@cache
 def model() -> ServiceModel:
     """Return Amazon's own description of S3."""
     return botocore.session.get_session().get_service_model("s3")

@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 
 START_SECONDS = 30
+SCRATCH = "TESTS_SCRATCH_DIR"
 # What waits for the processor waits for the disk and for other processes too.
 PATIENCE = 2
 # A run that is killed takes its servers with it.
@@ -41,6 +42,11 @@ def write_empty_database(path):
     path.parent.mkdir(parents=True, exist_ok=True)
     path.touch(mode=0o600, exist_ok=False)
     path.write_bytes(_migrated_sqlite())
+
+
+def scratch_directory(prefix):
+    """Make a directory for a node's data: in memory under pytest, on disk for benchmarks."""
+    return Path(tempfile.mkdtemp(prefix=prefix, dir=os.environ.get(SCRATCH)))
 
 
 def free_port():
@@ -79,7 +85,7 @@ class _Server:
 
     def __init__(self):
         self.port = free_port()
-        self.directory = Path(tempfile.mkdtemp(prefix="rs3gw-server-"))
+        self.directory = scratch_directory("rs3gw-server-")
         self._process = None
 
     def _launch(self, command):

@@ -40,6 +40,9 @@ def secret_in(name: str) -> str:
 class ReportCommand(BaseCommand):
     """A command that prints tables or JSON, and expected errors without a traceback."""
 
+    # Only checks of settings: Django's own import every page, a third of a command's start.
+    requires_system_checks = ["cluster", "server", "storage"]
+
     def execute(self, *args: Any, **options: Any) -> Any:
         try:
             return super().execute(*args, **options)

@@ -19,7 +19,7 @@ from botocore.exceptions import ClientError
 
 from rs3gw.server.devcluster import control, state
 from rs3gw.server.devcluster.calls import call
-from tests.servers import patience, write_empty_database
+from tests.servers import patience, scratch_directory, write_empty_database
 
 ROOT = Path(__file__).resolve().parents[2]
 MANAGE = ROOT / "manage.py"
@@ -115,7 +115,7 @@ class DevCluster:
         self.settings = settings or {}
         # Of the release that nodes are started with from now on.
         self.manage_file = manage
-        self.directory = Path(tempfile.mkdtemp(prefix="rs3gw-probe-"))
+        self.directory = scratch_directory("rs3gw-probe-")
         self.options = ["--topology", topology, "--mode", mode, "--database", database]
         self.options += words
         self.node_count = sum(int(part.rpartition(":")[2]) for part in topology.split(","))

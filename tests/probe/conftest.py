@@ -33,6 +33,7 @@ ORDER = [
     "test_behind",
     "test_both_sides",
     "test_catch_up",
+    "test_celery",
     "test_foreign",
     "test_throttle",
     "test_real_servers",
@@ -73,6 +74,8 @@ def pytest_collection_modifyitems(items):
     for index, item in zip(places, ordered, strict=True):
         item.add_marker(pytest.mark.probe)
         item.add_marker(pytest.mark.timeout(TEST_SECONDS_MAX))
+        if "cluster" in item.fixturenames:
+            item.add_marker(pytest.mark.shared_cluster)
         if Path(item.path).stem in SLOW:
             item.add_marker(pytest.mark.slow)
         items[index] = item
@@ -105,10 +108,28 @@ def clusters():
     found.end()
 
 
+@pytest.fixture(autouse=True, scope="module")
+def _no_idle_cluster(request):
+    """End the running cluster before a file whose tests use none."""
+    tests = [item for item in request.session.items if item.path == request.path]
+    if not any("clusters" in item.fixturenames for item in tests):
+        request.getfixturevalue("clusters").end()
+
+
 @pytest.fixture
 def cluster(clusters):
     """The cluster that most tests share."""
     return clusters.get()
+
+
+@pytest.fixture(scope="module")
+def pair(clusters):
+    """Two nodes in async mode."""
+    # A busy machine may need long for what a test does while nothing arrives.
+    patient = {"RS3GW_CATCH_UP_WAIT": "1h"}
+    running = clusters.get(topology="us-east-1:2", mode="async", settings=patient)
+    running.wait_healthy()
+    return running
 
 
 @pytest.fixture

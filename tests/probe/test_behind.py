@@ -14,13 +14,6 @@ SETTLE_SECONDS = 60
 ASKED = re.compile(r'^rs3gw_missing_asked_total\{.*what="key"\} (\S+)', re.MULTILINE)
 
 
-@pytest.fixture(scope="module")
-def pair(clusters):
-    running = clusters.get(topology="us-east-1:2", mode="async")
-    running.wait_healthy()
-    return running
-
-
 def questions(cluster, node):
     """Return how often a node has asked others for a key."""
     page = cluster.request(node, "GET", "/metrics")

@@ -10,13 +10,6 @@ from tests.probe.objects import read
 AGREE_SECONDS = 60
 
 
-@pytest.fixture(scope="module")
-def pair(clusters):
-    running = clusters.get(topology="us-east-1:2", mode="async")
-    running.wait_healthy()
-    return running
-
-
 @pytest.fixture
 def apart(pair):
     """A function that makes a bucket on both nodes and then lets neither send anything."""

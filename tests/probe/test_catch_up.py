@@ -33,15 +33,6 @@ def refusal(call, **arguments):
     return caught.value.response
 
 
-@pytest.fixture(scope="module")
-def pair(clusters):
-    # A busy machine may need long for what the test does while nothing arrives.
-    patient = {"RS3GW_CATCH_UP_WAIT": "1h"}
-    running = clusters.get(topology="us-east-1:2", mode="async", settings=patient)
-    running.wait_healthy()
-    return running
-
-
 def two_buckets(pair, name):
     """Make two buckets with objects that both nodes have; reads of the second ask a majority."""
     buckets = [f"{name}-local", f"{name}-careful"]

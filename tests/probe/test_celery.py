@@ -7,17 +7,17 @@ import sys
 
 import pytest
 
-from tests.probe.cluster import ROOT, DevCluster, is_running, wait_until
+from tests.probe.cluster import ROOT, is_running, wait_until
 
 
 @pytest.fixture
-def region():
-    with DevCluster(topology="us-east-1:2", mode="async") as cluster:
-        yield cluster
+def region(pair, clusters):
+    yield pair
+    clusters.end()  # One of its nodes has no worker now.
 
 
 def test_celery_workers_and_beat_stand_in_for_the_worker(region):
-    first, second = region.nodes
+    first, second = region.status()["nodes"]
     worker = first["pids"]["worker"]
     os.kill(worker, signal.SIGTERM)
     wait_until(lambda: not is_running(worker), 40, "the worker ends")
@@ -30,8 +30,8 @@ def test_celery_workers_and_beat_stand_in_for_the_worker(region):
         region.s3(first).create_bucket(Bucket="photos")
         region.s3(first).put_object(Bucket="photos", Key="a", Body=b"x" * 100_000)
         there = region.s3(second)
-        wait_until(lambda: there.list_buckets()["Buckets"], 60, "the bucket arrives")
-        wait_until(lambda: there.list_objects_v2(Bucket="photos")["KeyCount"], 30, "it arrives")
+        wait_until(lambda: region.waiting_events(first) == 0, 60, "the workers send everything")
+        assert there.list_objects_v2(Bucket="photos")["KeyCount"] == 1
         assert there.get_object(Bucket="photos", Key="a")["Body"].read() == b"x" * 100_000
     finally:
         for process in processes:

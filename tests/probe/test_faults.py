@@ -19,11 +19,11 @@ CLIENTS = 8
 DETECTION_SECONDS = 30.0
 WRITING_SECONDS = 5.0
 OBJECT_BYTES = 4 * 1024
-PAUSE_SECONDS = 0.02
+PAUSE_SECONDS = 0.1
 
 
 class Writers:
-    """Clients that write without pause, and remember what was acknowledged and what failed."""
+    """Clients that keep writing, and remember what was acknowledged and what failed."""
 
     def __init__(self, clients, bucket):
         self.acknowledged = {}

@@ -14,7 +14,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.crash.node import CrashNode
-from tests.servers import ENDS_WITH_US, free_port, wait_until
+from tests.servers import ENDS_WITH_US, free_port, scratch_directory, wait_until
 
 PROGRAMS = Path(__file__).resolve().parents[3] / ".venv-foreign" / "bin"
 START_SECONDS = 90
@@ -43,7 +43,7 @@ class NodeServer:
     """A node of ours; all that is known of it is its URL and its keys."""
 
     def __init__(self):
-        self._node = CrashNode(tempfile.mkdtemp(prefix="rs3gw-foreign-"))
+        self._node = CrashNode(scratch_directory("rs3gw-foreign-"))
         self._node.migrate()
         self._node.start()
         self.url = f"http://127.0.0.1:{self._node.port}"

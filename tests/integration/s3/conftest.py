@@ -5,7 +5,6 @@ import shutil
 import ssl
 import subprocess
 import sys
-import tempfile
 import urllib.request
 from pathlib import Path
 
@@ -13,7 +12,13 @@ import boto3
 import pytest
 from botocore.config import Config
 
-from tests.servers import free_port, python_path, wait_until, write_empty_database
+from tests.servers import (
+    free_port,
+    python_path,
+    scratch_directory,
+    wait_until,
+    write_empty_database,
+)
 
 ROOT = Path(__file__).resolve().parents[3]
 ACCESS_KEY, SECRET_KEY = "RSTESTACCESSKEY", "test-secret-key-of-the-run"
@@ -27,13 +32,13 @@ class Node:
     """
 
     def __init__(self, certificate=None, *, uses_lane_database=False):
-        self.directory = Path(tempfile.mkdtemp(prefix="rs3gw-s3-"))
+        self.directory = scratch_directory("rs3gw-s3-")
         self.port = free_port()
         self.certificate = certificate
         self.url = f"{'https' if certificate else 'http'}://127.0.0.1:{self.port}"
         own = f"sqlite:///{self.directory}/rs3gw.sqlite3"
         self.database = {} if uses_lane_database else {"RS3GW_DATABASE_URL": own}
-        if not uses_lane_database:
+        if not (uses_lane_database and "RS3GW_DATABASE_URL" in os.environ):
             write_empty_database(self.directory / "rs3gw.sqlite3")
         self._trust = certificate and ssl.create_default_context(cafile=certificate.ca)
         self.process = None
