@@ -51,7 +51,8 @@ begin "PostgreSQL" 5 "${pytest_newest[@]}" --database postgres \
     tests/integration/{backup,copying,healing,replication,storage} \
     tests/integration/console/test_{admin_pages,metrics,overview}.py \
     tests/integration/s3/test_{lifecycle_walk,model,multipart,reading,versions}.py
-begin "Properties and simulations" 5 "${pytest_newest[@]}" tests/{property,simulation}
+begin "Properties" 5 "${pytest[@]}" tests/property
+begin "Simulations" 5 "${pytest_newest[@]}" tests/simulation
 
 for ((ticks = 1; $(jobs -rp | wc -l); ticks++)); do
     sleep 1

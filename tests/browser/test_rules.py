@@ -12,6 +12,7 @@ from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import ClockShard
 from rs3gw.storage.selectors import get_bucket
+from tests.answers import peers_answer
 from tests.browser.test_console import overflow, shoot
 
 pytestmark = pytest.mark.browser
@@ -22,7 +23,7 @@ EVIL = "important/<img src=x onerror=alert(1)>\u202egpj.exe"
 @pytest.fixture
 def rule(busy_node, monkeypatch):
     """A rule for a bucket that holds objects of all sorts."""
-    monkeypatch.setattr(preview, "_ask_for_space", lambda _: 5 * 2**40)
+    peers_answer(monkeypatch, preview.SPACE_PATH, lambda _: 5 * 2**40)
     # The log of this node was written by hand; what comes now stands behind it.
     ClockShard.objects.update(seq=1000, position=1000)
     bucket = get_bucket("photos")

@@ -11,7 +11,7 @@ import socket
 import threading
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -185,10 +185,19 @@ def require_allowed(endpoint: str) -> None:
     addresses.allowed(url.hostname or "", url.port or 443, called=endpoint)
 
 
+_session = cache(boto3.session.Session)
+_session_lock = threading.Lock()
+
+
+def _new_client(**options: Any) -> Any:
+    """Create clients from one session: each session parses and keeps the whole model of S3."""
+    with _session_lock:
+        return _session().client("s3", **options)
+
+
 @lru_cache(maxsize=CLIENTS_MAX)
 def _client(access: Access) -> Any:
-    client = boto3.session.Session().client(
-        "s3",
+    client = _new_client(
         endpoint_url=access.endpoint,
         aws_access_key_id=access.access_key,
         aws_secret_access_key=access.secret_key,

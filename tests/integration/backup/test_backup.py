@@ -157,7 +157,7 @@ def test_a_file_is_there_only_when_it_is_whole(node, tmp_path, monkeypatch):
     assert summary.totals.damaged == 1
     with (tmp_path / "second").open("rb") as file:
         assert backup.verify(file, KEY).totals.damaged == 1
-    monkeypatch.setattr(backup, "_bodies", lambda _: 1 / 0)
+    monkeypatch.setattr(backup.Writer, "body", lambda *_: 1 / 0)
     with pytest.raises(ZeroDivisionError):
         backup.create_file(tmp_path / "third", KEY, has_bodies=True)
     assert sorted(p.name for p in tmp_path.iterdir()) == sorted([path.name, "second"])

@@ -204,7 +204,8 @@ def test_a_malformed_introduction_is_refused(seeded, make, changes):
 def test_who_asks_too_often_has_to_wait(seeded, make, monkeypatch):
     seeded()
     new = Newcomer(make())
-    monkeypatch.setattr(join_requests, "_allowance", join_requests.Allowance(1))
+    strict, take = join_requests.Allowance(1), join_requests.Allowance.take
+    monkeypatch.setattr(join_requests.Allowance, "take", lambda _, who, now: take(strict, who, 0))
 
     assert new.ask().status_code == 200
     assert new.ask().status_code == 429

@@ -41,7 +41,6 @@ from replication.models import (
 from replication.regions import region_writes
 from replication.regions.insight import topology
 from rs3gw.common import clock
-from rs3gw.console import overview
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.tasks import measure_buckets
 
@@ -124,9 +123,10 @@ def test_what_is_refused_for_one_reason_is_sent_again_together(console, make_eve
 
 def test_a_worker_that_rests_is_said_first(console, lane, monkeypatch):
     assert link_history.write_samples(clock.utcnow() - timedelta(minutes=10))
-    monkeypatch.setattr(overview, "_started_at", clock.monotonic())
+    later = clock.monotonic() + 3600
+    monkeypatch.setattr(clock, "monotonic", lambda: 0.0)  # The node has just started.
     assert "worker" not in live(console)["verdict"]
-    monkeypatch.setattr(overview, "_started_at", clock.monotonic() - 3600)
+    monkeypatch.setattr(clock, "monotonic", lambda: later)
     assert "Replication stopped: the worker has been down since" in live(console)["verdict"]
 
 

@@ -16,6 +16,7 @@ from replication.models import BucketReplicationConfig, RegisterRevision
 from replication.regions import region_writes, rule_history
 from replication.regions.insight import preview
 from rs3gw.s3.replication_rules.core.documents import parse_replication
+from tests.answers import peers_answer
 
 NAME = "replication_bucketreplicationconfig"
 LINES = {
@@ -29,7 +30,7 @@ LINES = {
 
 @pytest.fixture
 def rule(bucket, region, monkeypatch):
-    monkeypatch.setattr(preview, "_ask_for_space", lambda _: None)
+    peers_answer(monkeypatch, preview.SPACE_PATH, lambda _: None)
     return region_writes.save_rule(
         name="out",
         bucket="photos",

@@ -10,6 +10,7 @@ from replication.models import CopyJob, Delivery, Lane, ReplicationEventRecord
 from replication.regions import tracing
 from rs3gw.common import request_ids
 from rs3gw.common.admin import trace_url
+from tests.answers import peers_answer
 
 KEY = 'a/"<b>\u202e'
 
@@ -18,7 +19,7 @@ KEY = 'a/"<b>\u202e'
 def traced(bucket, region, put_object, monkeypatch):
     from replication.regions import region_writes
 
-    monkeypatch.setattr(tracing, "_ask_region", lambda *_: {"served": None})
+    peers_answer(monkeypatch, tracing.TRACE_PATH, lambda *_: {"served": None})
     region_writes.save_rule(name="out", bucket="photos", region=region, is_enabled=False)
     put_object(bucket, KEY)
     return trace_url("photos", KEY)

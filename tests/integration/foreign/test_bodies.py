@@ -26,6 +26,7 @@ from rs3gw.storage.blobs import open_held
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown, BodyStoreRefused
 from rs3gw.storage.models import ObjectVersion
+from tests.answers import watch_s3
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.crash.node import CrashNode
 from tests.integration.foreign.servers import client_of
@@ -179,7 +180,7 @@ def test_nobody_asks_the_endpoint_for_small_objects(at_endpoint, put, monkeypatc
     def ask(*_):
         raise AssertionError("a request")
 
-    monkeypatch.setattr(at_endpoint._client, "_make_api_call", ask)
+    watch_s3(monkeypatch, before=ask)
     assert bodies.has_body(small.sha256)
     assert walk.verdict_of(small.sha256, 5) == Verdict.KEEP
     assert b"".join(open_held(small.sha256).read(1, 3)) == b"mal"
@@ -242,7 +243,6 @@ def test_an_endpoint_that_is_away_refuses_large_objects_only(at_endpoint, put, s
 
 def test_a_body_that_breaks_off_is_read_on(at_endpoint, put, monkeypatch):
     entry = put()
-    really_get = s3_endpoint.S3Endpoint._get
     starts = []
 
     class Breaking:
@@ -258,14 +258,14 @@ def test_a_body_that_breaks_off_is_read_on(at_endpoint, put, monkeypatch):
         def close(self):
             self.stream.close()
 
-    def get(endpoint, sha256, start, length):
-        starts.append(start)
-        answer = really_get(endpoint, sha256, start, length)
-        return {**answer, "Body": Breaking(answer["Body"])}
-
-    monkeypatch.setattr(s3_endpoint.S3Endpoint, "_get", get)
+    watch_s3(
+        monkeypatch,
+        "GetObject",
+        before=lambda request: starts.append(request["headers"]["Range"].partition("-")[0]),
+        after=lambda answer: answer.update(Body=Breaking(answer["Body"])),
+    )
     assert read(entry) == DATA
-    assert starts == [0, 120_000, 240_000]
+    assert starts == ["bytes=0", "bytes=120000", "bytes=240000"]
 
 
 def test_a_damaged_body_is_set_aside_and_asked_for(at_endpoint, put, place):

@@ -8,10 +8,10 @@ from botocore.exceptions import EndpointConnectionError
 from replication.log import multipart_uploads
 from replication.models import ForeignUpload
 from replication.regions.core import s3_endpoint as core
-from replication.regions.s3_endpoints import uploads
 from rs3gw.storage import blobs
 from rs3gw.storage import uploads as uploads_service
 from rs3gw.storage.core.objects import ObjectHeaders
+from tests.answers import watch_s3
 from tests.integration.foreign.servers import rclone
 from tests.servers import wait_until
 
@@ -65,32 +65,26 @@ def test_another_client_finds_the_same_bytes_there(far, server):
 def test_an_upload_goes_on_where_it_stopped_after_the_server_restarts(far, server, monkeypatch):
     data = os.urandom(17 * MIB)
     far.put("big", data)
-    sent = []
-    put_piece = uploads._put_piece
+    sent, parts_max = [], 2
 
-    def put_two(there, made, upload_id, piece):
-        if len(sent) == 2:
+    def count(request):
+        if len(sent) == parts_max:
             raise EndpointConnectionError(endpoint_url=server.url)
-        sent.append(piece.number)
-        return put_piece(there, made, upload_id, piece)
+        sent.append(request["query_string"]["partNumber"])
 
-    monkeypatch.setattr(uploads, "_put_piece", put_two)
+    watch_s3(monkeypatch, "UploadPart", before=count)
     far.send()
     assert sent == [1, 2]
     assert far.head("big") is None
     server.stop()
     server.start()
 
-    def put_rest(there, made, upload_id, piece):
-        sent.append(piece.number)
-        return put_piece(there, made, upload_id, piece)
-
     def arrives():
         # The region is left alone for a moment after it did not answer.
         far.send()
         return far.head("big") is not None
 
-    monkeypatch.setattr(uploads, "_put_piece", put_rest)
+    parts_max = None
     wait_until(arrives, seconds=60, what="the rest arrives")
     assert sent == [1, 2, 3, 4]
     assert far.read("big") == data
@@ -101,14 +95,8 @@ def test_an_upload_goes_on_where_it_stopped_after_the_server_restarts(far, serve
 @pytest.mark.usefixtures("small_pieces")
 def test_an_upload_that_a_later_write_overtook_is_given_up(far, monkeypatch):
     far.put("big", os.urandom(11 * MIB))
-    put_piece = uploads._put_piece
-
-    def write_meanwhile(*arguments):
-        monkeypatch.setattr(uploads, "_put_piece", put_piece)
-        far.put("big", b"small now")
-        return put_piece(*arguments)
-
-    monkeypatch.setattr(uploads, "_put_piece", write_meanwhile)
+    later = [b"small now"]
+    watch_s3(monkeypatch, "UploadPart", before=lambda _: later and far.put("big", later.pop()))
     far.send()
     far.retry()
     assert far.read("big") == b"small now"

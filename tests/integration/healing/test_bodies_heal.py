@@ -96,15 +96,11 @@ def test_what_the_fewest_nodes_have_is_fetched_first(region, put, monkeypatch):
     two.take(common[:2])
     lose(common[0])
     lose(rare[0])
-    seen = []
-    monkeypatch.setattr(transfers, "_fetch_batch", lambda _, batch: _note_and_forget(seen, batch))
+    monkeypatch.setattr(transfers, "WORKERS", 1)
+    two.asked = one.asked
     run(JobKind.REBUILD)
-    assert seen == [rare[0], rare[0], common[0]]
-
-
-def _note_and_forget(seen, batch):
-    seen += [item.sha256 for item in batch]
-    HealingItem.objects.all().delete()
+    fetched = [name for path in one.asked for name in (common[0], rare[0]) if name in path]
+    assert fetched == [rare[0], common[0]]
 
 
 def test_a_copy_that_belongs_elsewhere_is_handed_over_and_dropped(region, put, monkeypatch):

@@ -22,14 +22,9 @@ def lane(db):
     return Lane.objects.create(destination_kind=DestinationKind.REGION, destination="west", shard=0)
 
 
-def as_another_process(monkeypatch):
-    monkeypatch.setattr(lanes, "_PROCESS", "another!")
-    monkeypatch.setattr(lanes, "_in_use", set())
-
-
-def test_a_lane_that_a_dead_worker_held_is_free_after_the_first_sweep(lane, monkeypatch):
+def test_a_lane_that_a_dead_worker_held_is_free_after_the_first_sweep(lane):
     assert lanes.take_lease(lane.pk, clock.utcnow()) is not None
-    as_another_process(monkeypatch)
+    Lane.objects.update(lease_token="of another process")
     sweep()
     assert lanes.take_lease(lane.pk, clock.utcnow()) is not None
 

@@ -17,6 +17,7 @@ from replication.regions.tracing import Question, entry_of, served_of
 from rs3gw.common import clock
 from rs3gw.common.signing import PeerRequest, body_sha256, sign
 from rs3gw.storage.models import ClockShard
+from tests.answers import peers_answer
 
 MEMBER = 7 << 8
 PAIRING_KEY = "k" * 40
@@ -49,12 +50,12 @@ def west(monkeypatch):
         served = None
         asked = None
 
-        def answer(self, destination, body):
-            self.asked = json.loads(body)
+        def answer(self, request):
+            self.asked = request
             return {"served": self.served}
 
     made = West()
-    monkeypatch.setattr(tracing, "_ask_region", made.answer)
+    peers_answer(monkeypatch, tracing.TRACE_PATH, made.answer, address="127.0.0.1:1")
     return made
 
 

@@ -65,6 +65,5 @@ def test_the_setting_says_which_requests_get_a_line(settings, wanted, status, is
 
 def test_a_node_that_fails_all_the_time_does_not_fill_its_disk(settings, monkeypatch):
     monkeypatch.setattr(access_log.clock, "monotonic", lambda: 7.0)
-    monkeypatch.setattr(access_log, "_failures", access_log._Failures())
     written = [access_log.is_wanted(503, is_change=True) for _ in range(1000)]
     assert sum(written) == access_log.FAILURES_PER_SECOND

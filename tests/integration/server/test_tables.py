@@ -8,7 +8,7 @@ from rs3gw.server import tables
 
 
 def test_it_gives_up_with_a_word_on_what_to_do(monkeypatch):
-    monkeypatch.setattr(tables, "_are_there", lambda: False)
+    monkeypatch.setattr(tables, "pending", lambda: ["a migration"])
     monkeypatch.setattr(tables, "WAIT_SECONDS_MAX", -1)
 
     with pytest.raises(tables.TablesMissing, match="serve --init"):

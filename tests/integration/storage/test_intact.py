@@ -75,8 +75,8 @@ def test_a_disk_without_attributes_does_as_well(path, monkeypatch):
     os.removexattr(path, file_sums.ATTRIBUTE)
     monkeypatch.setattr(file_sums, "ATTRIBUTE", "nowhere.sums")
     hashed = []
-    sum_up = file_sums._sum_up
-    monkeypatch.setattr(file_sums, "_sum_up", lambda *args: hashed.append(1) or sum_up(*args))
+    summing = file_sums.Summing
+    monkeypatch.setattr(file_sums, "Summing", lambda: hashed.append(1) or summing())
     assert (read(), read(1, 5), read(7 * 2**20, 5)) == (DATA, DATA[1:6], DATA[7 * 2**20 :][:5])
     assert hashed == [1]
     flip(path, 0)
