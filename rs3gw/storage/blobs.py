@@ -10,6 +10,7 @@ checked against the whole hash at the end.
 """
 
 import contextlib
+import errno
 import fcntl
 import hashlib
 import os
@@ -22,8 +23,9 @@ from typing import IO
 
 from django.conf import settings
 
+from rs3gw.common import clock
 from rs3gw.common.private_file import sync_directory
-from rs3gw.storage import file_sums, rows, s3_bodies
+from rs3gw.storage import disk_reserve, file_sums, rows, s3_bodies
 from rs3gw.storage.core import sealed
 from rs3gw.storage.core.block_sums import Summing
 from rs3gw.storage.core.checksums import Digests
@@ -131,6 +133,8 @@ def _stage(chunks: Iterable[bytes], digests: Digests, size_max_bytes: int) -> St
         head += chunk
         if len(head) > settings.RS3GW_INLINE_BODY_MAX_BYTES:
             return _stage_file(head, iterator, digests, size_max_bytes)
+    if not disk_reserve.has_room_in_database(int(clock.monotonic() * 10)):
+        raise StorageFull.because("The body cannot be written", disk_reserve.no_room())
     return StagedBody(*digests.finish(), inline=bytes(head))
 
 
@@ -153,6 +157,8 @@ def _stage_file(
                 size_bytes += _write_all(file, chunk)
                 if size_bytes > size_max_bytes:
                     raise EntityTooLarge
+            if not disk_reserve.has_room():
+                raise disk_reserve.no_room()
             file_sums.keep_sums(file, summing.result())
             # A failed sync fails the request; it is never tried again on the same file.
             os.fsync(file.fileno())
@@ -361,6 +367,8 @@ def receive_rest(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
             if found_bytes < start:
                 raise BodyMismatch(f"Only {found_bytes} bytes of the body are here. Begin there.")
             file.truncate(start)
+            if not disk_reserve.has_room():
+                raise disk_reserve.no_room()
             if _write(file, chunks) != sha256:
                 path.unlink(missing_ok=True)
                 raise BodyMismatch
@@ -372,6 +380,8 @@ def receive_rest(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
     except OSError as error:
         if isinstance(error, ConnectionError | TimeoutError):
             raise
+        if error.errno == errno.ENOSPC:
+            _remove(path)
         raise StorageFull.because("The body cannot be written", error) from error
 
 

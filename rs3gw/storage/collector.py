@@ -8,7 +8,6 @@ arrival and the commit of its row.
 
 import fcntl
 import os
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from datetime import timedelta
@@ -17,15 +16,14 @@ from pathlib import Path
 from django.conf import settings
 
 from rs3gw.common import clock, database
-from rs3gw.storage import blobs, rows, s3_bodies
+from rs3gw.storage import blobs, disk_reserve, rows, s3_bodies
 from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import InlineBody
 
 BATCH_ROWS = 500
 # On a full disk, a body goes after twice this time: twice as long as a write waits for its commit.
 FULL_DISK_GRACE_SECONDS = 60.0
-FULL_DISK_FREE_BYTES = 2**30
-FULL_DISK_FREE_SHARE = 0.05
+FULL_DISK_RESERVES = 4
 LOCK_NAME = "collector.lock"
 _IS_NAMED = (
     "SELECT 1 FROM storage_objectversion WHERE sha256 = %s "
@@ -64,8 +62,7 @@ def collect(*, now: float, grace_seconds: float) -> int:
 
 def make_room(*, now: float) -> int:
     """If the disk is nearly full, sweep its files with a short grace period."""
-    disk = shutil.disk_usage(settings.RS3GW_DATA_DIR)
-    if disk.free >= min(FULL_DISK_FREE_BYTES, FULL_DISK_FREE_SHARE * disk.total):
+    if disk_reserve.has_room(FULL_DISK_RESERVES):
         return 0
     grace_seconds = min(FULL_DISK_GRACE_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
     with _locked(fcntl.LOCK_EX | fcntl.LOCK_NB) as is_ours:

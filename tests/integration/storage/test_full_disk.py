@@ -1,14 +1,15 @@
 """A full disk gets the space of deleted objects back early."""
 
-import errno
 import os
 import shutil
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
+from django.db import connection
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, collector
+from rs3gw.storage import blobs, collector, disk_reserve
 from rs3gw.storage.errors import StorageFull
 
 
@@ -25,11 +26,13 @@ def test_an_unused_body_goes_early_only_there(db, monkeypatch, free_bytes, age_s
     assert blobs.has_file(body.sha256_hex) == stays
 
 
-def test_the_refusal_says_when_there_is_room_again(db, monkeypatch):
-    def full(_):
-        raise OSError(errno.ENOSPC, "No space left on device")
-
-    blobs.incoming_directory()
-    monkeypatch.setattr(os, "fsync", full)
-    with pytest.raises(StorageFull, match="within 3 minutes"):
-        blobs.stage([os.urandom(100_000)])
+@pytest.mark.parametrize("size_bytes", [1, 100_000])
+def test_uploads_leave_room_for_deletes(db, monkeypatch, request, size_bytes):
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=2**20, total=2**40))
+    disk_reserve.has_room_in_database.cache_clear()
+    request.addfinalizer(disk_reserve.has_room_in_database.cache_clear)
+    # PostgreSQL keeps small objects on a disk of its own.
+    is_elsewhere = size_bytes == 1 and connection.vendor != "sqlite"
+    with nullcontext() if is_elsewhere else pytest.raises(StorageFull, match="within 3 minutes"):
+        blobs.stage([bytes(size_bytes)])
+    assert list(blobs.incoming_directory().iterdir()) == []

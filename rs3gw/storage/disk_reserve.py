@@ -1,0 +1,34 @@
+"""Keep some of the data disk free of objects: the database needs room to record a delete."""
+
+import errno
+import shutil
+from functools import lru_cache
+
+from django.conf import settings
+from django.db import connection
+
+from rs3gw.storage import rows
+
+RESERVE_BYTES = 256 * 2**20
+RESERVE_SHARE = 0.05
+_UNUSED = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size"
+
+
+def no_room() -> OSError:
+    return OSError(errno.ENOSPC, "the disk of this node is full")
+
+
+def has_room(reserves: float = 1, *, more_bytes: int = 0) -> bool:
+    """Return whether the disk has so many times its reserve free."""
+    disk = shutil.disk_usage(settings.RS3GW_DATA_DIR)
+    return disk.free + more_bytes >= reserves * min(RESERVE_BYTES, RESERVE_SHARE * disk.total)
+
+
+@lru_cache(maxsize=1)
+def has_room_in_database(_moment: int) -> bool:
+    """Return whether small objects fit; the answer is kept while `_moment` stays the same."""
+    if has_room() or connection.vendor != "sqlite":
+        return True
+    # SQLite's file does not shrink, but the pages of deleted objects are used again.
+    row = rows.fetch_one(_UNUSED, ())
+    return has_room(more_bytes=int(row[0]) if row else 0)
