@@ -119,5 +119,7 @@ def _check_name(scope: str, name: str) -> None:
             raise ControlError("The limit of a node has no name: it holds for each node alike.")
     elif scope not in known:
         raise ControlError(f"A limit is for one of {', '.join(LimitScope.values)}.")
+    elif not name:
+        raise ControlError(f"Enter the name of the {scope}.")
     elif not known[scope].exists():
         raise ControlError(f"There is no {scope} {name!r}.")

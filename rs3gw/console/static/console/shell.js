@@ -37,3 +37,10 @@ for (const choice of document.querySelectorAll("select[data-zone]")) {
   if (![...choice.options].some((option) => option.value === zone)) choice.add(new Option(zone));
   if (choice.dataset.zone === "local") choice.value = zone;
 }
+
+// Browsers word their own complaints about a field in their own language.
+document.addEventListener("invalid", ({ target: field }) => {
+  const wrong = field.type === "email" ? "Write an address such as name@example.com." : "Check this value.";
+  field.setCustomValidity(field.validity.valueMissing ? "This field is required." : field.title || wrong);
+  document.addEventListener("input", () => field.setCustomValidity(""), { once: true, capture: true });
+}, true);

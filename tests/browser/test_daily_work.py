@@ -1,0 +1,285 @@
+"""An operator's daily tasks on real nodes: in a German browser, 390 px wide, by keyboard.
+
+The tasks build on each other, and find their way from the overview by the words on the screen.
+"""
+
+import re
+import socketserver
+import subprocess
+import sys
+import threading
+
+import pytest
+
+from tests.browser.axe import violations
+from tests.browser.conftest import PASSWORD
+from tests.browser.test_console import overflow, shoot
+from tests.browser.test_journey import read
+from tests.browser.test_people import code_of
+from tests.probe.cluster import MANAGE, DevCluster, wait_until
+from tests.probe.test_join import Newcomer
+
+pytestmark = [pytest.mark.browser, pytest.mark.timeout(600)]
+SECONDS = 90
+
+
+class Operator:
+    def __init__(self, page, name, password):
+        self.page, self._login = page, {"Username": name, "Password": password}
+
+    def log_in(self):
+        self.fill(self._login)
+        self.press("Log in")
+
+    def open(self, section, *links):
+        self.page.goto("/admin/")
+        self.press("Sections")
+        self.page.locator("#sections").get_by_role("link", name=section).press("Enter")
+        self.page.wait_for_url(lambda url: not url.endswith("/admin/"))
+        for name in links:
+            self.press(name)
+
+    def press(self, name):
+        self.page.wait_for_load_state()
+        name = re.compile(rf"^\W*{name}\s*$")
+        link, button = (self.page.get_by_role(role, name=name) for role in ("link", "button"))
+        link.or_(button).first.press("Enter")
+
+    def field(self, label):
+        return self.page.locator("#content").get_by_label(re.compile(rf"^\s*{label}:?\s*$")).first
+
+    def fill(self, values):
+        for label, text in values.items():
+            field = self.field(label)
+            is_choice = field.evaluate("field => field.tagName") == "SELECT"
+            self.page.wait_for_load_state()
+            if not is_choice:
+                field.press("Control+A")
+            field.press_sequentially(text)
+
+    def sees(self, text, picture=""):
+        self.page.locator("main").get_by_text(text).locator("visible=true").first.wait_for()
+        self.page.wait_for_load_state()
+        assert overflow(self.page) <= 0
+        for scheme in ("dark", "light") if picture else ():
+            self.page.evaluate("scrollTo(0, 0)")
+            self.page.emulate_media(color_scheme=scheme, reduced_motion="reduce")
+            shoot(self.page, f"task-{picture}-{scheme}")
+            assert violations(self.page) == []
+
+
+class MailServer(socketserver.StreamRequestHandler):
+    def handle(self):
+        self.wfile.write(b"220 ready\r\n")
+        for line in self.rfile:
+            if line.upper().startswith(b"DATA"):
+                self.wfile.write(b"354 go on\r\n")
+                self.server.mails.append(b"".join(iter(self.rfile.readline, b".\r\n")).decode())
+            self.wfile.write(b"250 ok\r\n")
+
+
+@pytest.fixture(scope="module")
+def smtp():
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), MailServer) as server:
+        server.mails = []
+        threading.Thread(target=server.serve_forever).start()
+        yield server
+        server.shutdown()
+
+
+@pytest.fixture(scope="module")
+def world():
+    with DevCluster(topology="us-east-1:2,eu-west-1:1") as cluster:
+        cluster.s3(cluster.nodes[0]).create_bucket(Bucket="photos")
+        yield cluster
+
+
+@pytest.fixture
+def visit(chromium, world):
+    contexts, errors = [], []
+
+    def log_in(node, name="admin", password=None):
+        context = chromium.new_context(
+            base_url=node["s3_url"],
+            locale="de-DE",
+            timezone_id="Europe/Berlin",
+            viewport={"width": 390, "height": 844},
+            bypass_csp=True,
+        )
+        contexts.append(context)
+        context.set_default_timeout(SECONDS * 1000)
+        person = Operator(context.new_page(), name, password or world.report["admin_password"])
+        person.page.on("pageerror", lambda error: errors.append(str(error)))
+        person.page.goto("/admin/")
+        person.log_in()
+        person.page.wait_for_url(lambda url: "/login/" not in url)
+        return person
+
+    yield log_in
+    for context in contexts:
+        context.close()
+    assert errors == []
+
+
+@pytest.fixture
+def me(visit, world):
+    return visit(world.nodes[0])
+
+
+def test_a_rule_is_made_although_the_session_ends(me, world):
+    me.open("Rules", "(Add|New) .*rule")
+    assert me.field("Bucket").input_value() == ""
+    me.fill(
+        {"Name": "to-eu", "Bucket": "photos", "Destination region": "eu", "RPO target": "1,5 h"}
+    )
+    me.page.locator(".lines input").first.press_sequentially("eu/")
+    me.sees("starts with “eu/”")
+    me.page.context.clear_cookies(name=re.compile("session"))
+    me.press("Save")
+    me.sees("What you typed is kept", "session-ended")
+    me.log_in()
+    me.sees("Here is what you typed", "rule")
+    me.press("Save")
+    me.sees("was added")
+    rule = world.api(world.nodes[0], "GET", "/api/rules/to-eu/")
+    assert (rule["filter"], rule["rpo_seconds"]) == ({"prefix": "eu/"}, 5400)
+
+
+def test_a_change_of_the_rule_is_found_and_undone(me, world):
+    world.api(world.nodes[0], "PATCH", "/api/rules/to-eu/", {"bandwidth_bytes_per_second": 2**20})
+    me.open("Audit log")
+    me.sees("Created rule “to-eu”", "audit")
+    me.page.get_by_role("row", name="Changed rule “to-eu”").get_by_role("link").press("Enter")
+    me.sees("1 MiB/s", "audit-entry")
+    me.open("Rules", "to-eu", "History", "Go back to this")
+    me.page.locator(".messagelist .success").wait_for()
+    assert not world.api(world.nodes[0], "GET", "/api/rules/to-eu/")["bandwidth_bytes_per_second"]
+
+
+def test_less_bandwidth_in_office_hours(me, world):
+    me.open("Bandwidth", "(Add|New) .*limit")
+    me.fill({"Limits at certain hours": "Sat 1.500 MB/s"})
+    me.sees("Write 1500 or 1.5")
+    me.fill({"Limits at certain hours": "Sat 1,5 MB/s"})
+    me.press("Mon 08:00")
+    for key in ["ArrowRight"] * 4 + ["ArrowDown"] * 9 + ["Enter"]:
+        me.page.keyboard.press(key)
+    me.page.get_by_role("button", name="Fri 17:00 10 MiB/s", pressed=True).wait_for()
+    me.sees("Time zone", "week")
+    me.press("Save")
+    me.sees("Mon-Fri 08:00-18:00, 10 MiB/s (Europe/Berlin)", "limits")
+
+
+def test_mail_is_set_up_and_tested(me, smtp):
+    me.open("Alerts", "Add mail")
+    me.fill({"Name": "team", "Addresses": "ops@example.com"})
+    me.press("Save")
+    me.fill({"Server": "127.0.0.1", "Encryption": "None", "Port": "9"})
+    me.fill({"Sender address": "s3@example.com", "Send a test to": "ops@example.com"})
+    me.press("Save")
+    me.sees("did not accept the mail", "mail")
+    me.fill({"Port": str(smtp.server_address[1])})
+    me.press("Save")
+    me.sees("It accepted the test")
+    me.press("Changes arrive late")
+    me.fill({"Fires above": "5 s", "Ends at": "0", "Fires after": "0"})
+    me.sees("fires above", "alert-rule")
+    me.press("Save")
+    me.sees("on every node")
+
+
+def test_replication_is_paused_and_goes_on_by_itself(me, visit, world, smtp):
+    first, second, west = world.nodes
+    me.press("Pause all replication")
+    me.fill({"Until": "03/04/2027 06:00", "Reason": "New router"})
+    me.press("Pause")
+    me.sees("could be the month", "pause")
+    me.fill({"Until": "tomorrow 06:00"})
+    me.press("Pause")
+    other = visit(second)
+    other.sees("“New router”")
+    for key in ("eu/1", "tmp/1"):
+        world.s3(second).put_object(Bucket="photos", Key=key, Body=b"waits")
+    other.sees("is paused: 1 change waiting", "paused")
+    late = wait_until(lambda: [m for m in smtp.mails if "has waited" in m], SECONDS, "a mail comes")
+    assert f"{first['s3_url']}/admin/alerts/" in late[0]
+    assert read(world.s3(west), "eu/1") is None
+    other.page.goto("/admin/trace/?bucket=photos&key=eu/1")
+    other.sees("paused", "trace")
+    me.press("Change the pause")
+    me.fill({"Until": "in 5 s"})
+    me.press("Pause")
+    wait_until(lambda: read(world.s3(west), "eu/1"), SECONDS, "the pause ends")
+
+
+def test_a_secret_is_typed_once(me, world):
+    me.open("Regions", "Connect a region")
+    me.page.get_by_role("radio", name="S3 endpoint").press("Space")
+    me.fill({"Name": "Not A Name", "Endpoints": world.nodes[2]["s3_url"], "Access key": "WRONG"})
+    me.fill({"Secret key": world.report["secret_key"]})
+    me.press("Test the connection")
+    me.sees("keep what you entered before")
+    me.fill({"Name": "archive"})
+    me.press("Test the connection")
+    me.sees("does not work", "wrong-key")
+    me.fill({"Access key": world.report["access_key"]})
+    me.press("Test again")
+    me.sees(re.compile("needs works|It works"))
+    assert world.report["secret_key"] not in me.page.content()
+
+
+def test_a_colleague_needs_a_second_factor_on_every_node(me, visit, world):
+    first, second, _ = world.nodes
+    me.open("People", "(Add|New) .*")
+    me.fill({"Username": "vera", "Password": PASSWORD, "Password confirmation": PASSWORD})
+    me.field("Require a second factor").press("Space")
+    me.sees("Viewer", "person")
+    me.press("Save")
+    me.sees("Required, not set up")
+    wait_until(
+        lambda: world.api(second, "GET", "/api/people/")["count"] == 2, SECONDS, "she arrives"
+    )
+    vera = visit(second, "vera", PASSWORD)
+    vera.sees("You need a second factor", "second-factor")
+    vera.fill({"Password": PASSWORD})
+    vera.press("Confirm")
+    secret = vera.page.locator("#authenticator_secret").input_value()
+    vera.page.fill("[name=code]", code_of(secret))
+    vera.press("Activate")
+    wait_until(
+        lambda: world.api(first, "GET", "/api/people/vera/")["has_second_factor"],
+        SECONDS,
+        "it arrives",
+    )
+    vera = visit(first, "vera", PASSWORD)
+    vera.page.fill("[name=code]", code_of(secret))
+    vera.press("Sign In")
+    vera.sees("Needs you")
+    vera.page.goto("/admin/pause/")
+    vera.sees("Your role is viewer", "forbidden")
+
+
+def test_a_node_is_added_and_lost_for_good(me, visit, world):
+    me.open("Nodes", "Replace a disk, back up, upgrade")
+    me.sees("rs3gw check --upgrade", "maintenance")
+    me.open("Nodes", "Add a node", "Save")
+    me.sees("Copy it now", "join")
+    shown, command, token = me.page.locator(".secrets code").all_inner_texts()
+    new = Newcomer(world, "newcomer", token)
+    new.env = dict(re.findall(r"(\w+)=(.*)", shown)) | new.env
+    new.env["RS3GW_DATA_DIR"] += "/empty"
+    del new.env["RS3GW_SECRET_KEY"]
+    words = [sys.executable, MANAGE, *command.split()[1:]]
+    new.processes["join"] = subprocess.Popen(words, env=new.env)
+    try:
+        me.open("Nodes", "Approve")
+        assert new.processes["join"].wait(SECONDS) == 0
+        new.start()
+        wait_until(new.is_ready, SECONDS, "the node is ready")
+        visit(new.node).sees("Needs you")
+    finally:
+        new.stop()
+    me.open("Nodes", "Remove", "Remove newcomer")
+    me.sees("Removed newcomer")
+    me.page.goto("/admin/")
+    me.sees("No further node may fail", "lost")
