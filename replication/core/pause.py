@@ -35,8 +35,12 @@ class Pause:
         return self.until is not None and self.until <= now
 
     def __str__(self) -> str:
+        return f"Paused{self.details}."
+
+    @property
+    def details(self) -> str:
         who = f" by {self.author}" if self.author else ""
         since = f" since {self.since:%d %b %H:%M} UTC" if self.since else ""
         until = f"{self.until:%d %b %H:%M} UTC" if self.until else "somebody resumes it"
         reason = f": “{self.reason}”" if self.reason else ""
-        return f"Paused{who}{since} until {until}{reason}."
+        return f"{who}{since} until {until}{reason}"

@@ -33,7 +33,7 @@ from replication.models import (
     ReplicationEventRecord,
     ReplicationRegion,
 )
-from replication.regions import replication_status, routing
+from replication.regions import pauses, replication_status, routing
 from replication.regions.core.rewriting import new_key, passage_of
 from replication.regions.core.timeline import is_readable
 from replication.regions.core.trace import (
@@ -183,10 +183,13 @@ def _leg(
     if lane.destination_kind == DestinationKind.REGION:
         own = settings.RS3GW_REGION
         there = [rule for rule in rules if rule.region == lane.destination]
-        if not (
-            choose(there, event, own_region=own) or choose_leaving(there, event, own_region=own)
-        ):
+        rule = choose(there, event, own_region=own) or choose_leaving(there, event, own_region=own)
+        if rule is None:
             return Leg(state=LegState.NOT_MEANT)
+        if lane.pauses.filter(rule__name=rule.name, position__lt=position).exists():
+            return Leg(state=LegState.WAITING, reason=f"the rule {rule.name} is paused")
+        if position > lane.cursor and (pause := pauses.current().get(lane.destination)):
+            return Leg(state=LegState.WAITING, reason=f"replication is paused{pause.details}")
     if position <= lane.cursor:
         return Leg(state=LegState.DELIVERED)
     return Leg(

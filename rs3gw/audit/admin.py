@@ -13,7 +13,7 @@ TONES = {"done": "ok", "refused": "bad", "failed": "warn"}
 @admin.register(AuditEntry)
 class AuditEntryAdmin(ReadOnlyModelAdmin):
     list_title = "audit log"
-    list_display = ["at", "person", "what", "result", "via", "address"]
+    list_display = ["what", "person", "at", "result", "via", "address"]
     list_filter = ["outcome", "via", "who", "at"]
     search_fields = ["who", "action", "address", "changes"]
     search_help_text = "Search by person, name of what changed, or address"

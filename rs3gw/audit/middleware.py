@@ -45,6 +45,9 @@ class AuditMiddleware:
             return has_changes
         if request.path == LOGIN:
             return request.user.is_authenticated or self._has_room()
+        if response.get("Location", "").startswith(f"{LOGIN}?"):
+            # The session had ended, and nothing was done.
+            return has_changes
         return has_changes or not request.path.rstrip("/").endswith(QUESTIONS)
 
     def _has_room(self) -> bool:
@@ -69,7 +72,7 @@ class AuditMiddleware:
                     via="api" if request.path.startswith("/api/") else "page",
                     address=request.META.get("REMOTE_ADDR", ""),
                     action=f"{request.method} {request.path}",
-                    outcome=_outcome(status, is_refused=is_refused),
+                    outcome="refused" if is_refused else _outcome(response),
                     status=status,
                     changes=changes,
                 )
@@ -79,7 +82,7 @@ class AuditMiddleware:
             log.exception("No entry in the audit log for %s %r", request.method, request.path)
 
 
-def _outcome(status: int, *, is_refused: bool) -> str:
-    if is_refused:
-        return "refused"
-    return "failed" if status >= 400 else "done"
+def _outcome(response: HttpResponse) -> str:
+    shown = getattr(response, "context_data", None) or {}
+    has_errors = shown.get("errors") or getattr(shown.get("form"), "errors", None)
+    return "failed" if has_errors or response.status_code >= 400 else "done"

@@ -53,7 +53,7 @@ from rs3gw.console.risks import risks
 from rs3gw.console.states import link_facts, node_facts, told_links
 from rs3gw.console.tiles import overview_tiles
 
-LIVE_PARTS = ("verdict", "steps", "tiles", "needs", "map", "lag", "work", "links")
+LIVE_PARTS = ("pause", "verdict", "steps", "tiles", "needs", "map", "lag", "work", "links")
 # How far back the chart of lag may look.
 SPANS = ((900, "15 min"), (3600, "1 h"), (86_400, "24 h"))
 HOUR_SECONDS = 3600
@@ -99,7 +99,8 @@ def show(request: HttpRequest) -> HttpResponse:
     )
     context = {
         "title": "Overview",
-        "has_regions": bool(regions),
+        "is_sending": any(region.is_enabled for region in regions),
+        "paused": [region.name for region in regions if region.pause],
         "verdict": headline,
         "steps": first_steps(has_others=len(nodes) > 1, has_regions=bool(regions)),
         "tiles": overview_tiles(links, worries, last_hour),

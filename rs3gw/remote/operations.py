@@ -86,7 +86,11 @@ OPERATIONS: Sequence[Operation] = (
         *("regions test", "POST", "/api/regions/{name}/test/", "Test the connection to a region."),
         seconds=180,
     ),
-    *_steps("regions", "/api/regions/{name}/", _PAUSE),
+    Operation(
+        *("regions pause", "POST", "/api/regions/{name}/pause/", _PAUSE["pause"]),
+        takes="until reason",
+    ),
+    Operation("regions resume", "POST", "/api/regions/{name}/resume/", _PAUSE["resume"]),
     Operation("jobs", "GET", "/api/jobs/", "List copying and comparing jobs.", columns=_JOB),
     Operation("jobs show", "GET", "/api/jobs/{name}/", "Show a job."),
     Operation(

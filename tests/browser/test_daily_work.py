@@ -205,7 +205,8 @@ def test_replication_is_paused_and_goes_on_by_itself(me, visit, world, smtp):
     assert f"{first['s3_url']}/admin/alerts/" in late[0]
     assert read(world.s3(west), "eu/1") is None
     other.page.goto("/admin/trace/?bucket=photos&key=eu/1")
-    other.sees("paused", "trace")
+    other.sees("replication is paused by admin", "trace")
+    me.sees("Resume all replication")
     me.press("Change the pause")
     me.fill({"Until": "in 5 s"})
     me.press("Pause")

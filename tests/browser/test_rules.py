@@ -111,3 +111,12 @@ def test_the_form_of_a_rule_fits_a_telephone(rule, open_page, scheme):
     page.locator("#rule-samples li").first.wait_for()
     shoot(page, f"rule-narrow-{scheme}")
     assert overflow(page) <= 0
+
+
+@pytest.mark.parametrize("scheme", ["light", "dark"])
+def test_hours_are_chosen_by_dragging_over_the_week(busy_node, open_page, scheme):
+    page = open_page("/admin/replication/bucketreplicationconfig/add/", scheme=scheme, width=1440)
+    page.get_by_label("Thu 12:00").drag_to(page.get_by_label("Tue 09:00"))
+    page.get_by_role("button", name="Wed 10:00 10 MiB/s", pressed=True).wait_for()
+    assert page.input_value("#id_schedule") == "Tue-Thu 09:00-13:00, 10 MiB/s"
+    shoot(page, f"rule-week-{scheme}")

@@ -203,3 +203,34 @@ def test_a_region_in_use_is_upgraded_without_a_failed_request(region):
         assert read(reader, BUCKET, "before/a") == b"new"
         body = {"configuration": configuration}
         assert region.api(node, "POST", "/api/config/plan/", body)["changes"] == []
+
+
+@pytest.mark.slow
+def test_people_schedules_and_pauses_do_no_harm_beside_an_older_node(clusters, tmp_path):
+    clusters.end()
+    manage = code_of(RELEASED, tmp_path / "code")
+    with DevCluster(topology="us-east-1:2", manage=manage) as region:
+        new, old = region.nodes
+        region.manage_file = MANAGE
+        region.restart(new["node_id"])
+        vera = {"username": "vera", "role": "viewer", "password": "open sesame 42"}
+        region.api(new, "POST", "/api/people/", vera)
+        region.api(new, "POST", "/api/regions/", {"name": "far", "endpoints": ["127.0.0.1:9"]})
+        region.api(new, "POST", "/api/replication/pause", {"reason": "New router"})
+        hours = {"days": ["mon"], "from": "09:00", "to": "18:00", "bytes_per_second": 2048}
+        limit = {"bytes_per_second": 0, "schedule": [hours | {"zone": "Asia/Tokyo"}]}
+        region.api(new, "PUT", "/api/bandwidth", limit)
+
+        there = wait_until(
+            lambda: region.api(old, "GET", "/api/bandwidth")["limits"], 60, "a limit"
+        )
+        assert there[0]["schedule"] == [hours | {"from": "00:00", "to": "09:00"}]
+        assert not region.api(old, "GET", "/api/regions/far/")["is_enabled"]
+        assert not region.api(new, "GET", "/api/people/vera/")["is_shared"]
+
+        region.restart(old["node_id"])
+        wait_until(lambda: region.api(old, "GET", "/api/people/")["count"] == 2, 60, "vera arrives")
+        region.api(new, "POST", "/api/people/admin/share/")
+        wait_until(
+            lambda: region.api(old, "GET", "/api/people/admin/")["is_shared"], 60, "one admin"
+        )

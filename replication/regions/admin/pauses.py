@@ -46,6 +46,7 @@ def pause(request: HttpRequest) -> HttpResponse:
     if form.is_valid():
         try:
             pauses.pause(**form.cleaned_data, author=request.user.get_username())
+            messages.success(request, "Paused replication. Changes wait, and none is lost.")
             return redirect("admin:index")
         except Rs3gwError as error:
             form.add_error(None, error.message)

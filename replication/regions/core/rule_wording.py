@@ -3,11 +3,14 @@
 import hashlib
 import json
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
+from replication.core import schedule_text
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, OnExit, Rule
+from replication.core.schedule import BadLimit, parse_schedule
 from replication.regions.core.conditions import Condition, Subject, leaves
 from rs3gw.common.units import format_duration, format_rate
 
@@ -94,6 +97,9 @@ def shown_option(name: str, value: Any) -> str:
         return words_of(ReplicationFilter.from_json(value)) or "all objects"
     if name == "bandwidth_bytes_per_second":
         return format_rate(value) if value else "no limit"
+    if name == "schedule":
+        with suppress(BadLimit):
+            return "; ".join(map(schedule_text.in_words, parse_schedule(value))) or "none"
     if name == "rpo_seconds":
         return format_duration(value) if value else "none"
     if isinstance(value, bool) or name == "since_hlc":

@@ -188,15 +188,6 @@ def rounded(measure: Measure, value: float) -> float:
     return max(0.0, value // grain * grain)
 
 
-def time_text(seconds: float) -> str:
-    """Return a configured duration such as `5 min` or `1 day`."""
-    for unit, length_seconds in (("day", 86_400), ("h", 3600), ("min", 60)):
-        count = seconds / length_seconds
-        if count >= 1 and count.is_integer():
-            return f"{count:.0f} {unit}{'s' if unit == 'day' and count > 1 else ''}"
-    return format_duration(seconds) if seconds else "0 s"
-
-
 def written(unit: Unit, value: float) -> str:
     if unit is Unit.SECONDS:
         return format_duration(value) if value else "0 s"
@@ -205,8 +196,3 @@ def written(unit: Unit, value: float) -> str:
     if unit is Unit.STATE:
         return "yes" if value else "no"
     return f"{value:,.0f}"
-
-
-def told(measure: Measure, *, node: str, about: str, value: float) -> str:
-    parts = {"node": node, "about": about, "value": written(measure.unit, value)}
-    return measure.sentence.format(**parts)

@@ -2,12 +2,12 @@
 
 import hashlib
 import hmac
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from typing import Any
 
 from rs3gw.alerts.core.decisions import Standing, Step, Word
-from rs3gw.alerts.core.measures import told
+from rs3gw.alerts.core.measures import written
 from rs3gw.alerts.core.rules import Rule
 
 # A message that could not be delivered for so long is given up.
@@ -26,7 +26,8 @@ class Sender:
 
 
 def sentence(rule: Rule, standing: Standing) -> str:
-    return told(rule.watched, node=standing.node, about=standing.about, value=standing.value)
+    value = written(rule.watched.unit, standing.value)
+    return rule.watched.sentence.format(node=standing.node, about=standing.about, value=value)
 
 
 def document(rule: Rule, step: Step, sender: Sender, now: float) -> dict[str, Any]:
@@ -35,9 +36,7 @@ def document(rule: Rule, step: Step, sender: Sender, now: float) -> dict[str, An
         "kind": str(word),
         "text": f"{_OPENINGS[word]}{sentence(rule, standing)}",
         "at": moment(now),
-        "region": sender.region,
-        "node": sender.node,
-        "page": sender.page,
+        **asdict(sender),
         "alert": {
             "rule": rule.name,
             "title": rule.title,
@@ -59,9 +58,7 @@ def test_document(sender: Sender, now: float) -> dict[str, Any]:
         "kind": "test",
         "text": f"Test: {sender.node} reaches this channel",
         "at": moment(now),
-        "region": sender.region,
-        "node": sender.node,
-        "page": sender.page,
+        **asdict(sender),
         "alert": None,
     }
 

@@ -1,11 +1,12 @@
 """Alert rules: threshold, duration, severity and reminders; and the built-in ones."""
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum
 from functools import partial
 
-from rs3gw.alerts.core.measures import MEASURES, Measure, Unit, time_text, written
+from rs3gw.alerts.core.measures import MEASURES, Measure, Unit, written
+from rs3gw.common.units import exact_duration
 
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
 NAME_ALLOWED = (
@@ -38,7 +39,7 @@ class BadRule(ValueError):
         self.field = field
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True)
 class Rule:
     """An alert rule.
 
@@ -54,6 +55,7 @@ class Rule:
     name: str
     title: str
     measure: str
+    _: KW_ONLY
     threshold: float = 0.0
     clears_at: float = 0.0
     for_seconds: float = 300.0
@@ -61,7 +63,7 @@ class Rule:
     repeat_seconds: float = float(DAY_SECONDS)
     is_enabled: bool = True
     muted_until: float = 0.0
-    channels: tuple[str, ...] = field(default=())
+    channels: tuple[str, ...] = ()
 
     @property
     def watched(self) -> Measure:
@@ -72,9 +74,9 @@ class Rule:
         """Return in words when the rule fires."""
         unit = self.watched.unit
         if unit is Unit.STATE:
-            return f"after {time_text(self.for_seconds)}" if self.for_seconds else "at once"
-        wait = f" for {time_text(self.for_seconds)}" if self.for_seconds else ""
-        limit = time_text if unit is Unit.SECONDS else partial(written, unit)
+            return f"after {exact_duration(self.for_seconds)}" if self.for_seconds else "at once"
+        wait = f" for {exact_duration(self.for_seconds)}" if self.for_seconds else ""
+        limit = exact_duration if unit is Unit.SECONDS else partial(written, unit)
         return f"above {limit(self.threshold)}{wait}"
 
 
@@ -99,135 +101,80 @@ def check(rule: Rule) -> None:
 
 
 _MINUTE, _HOUR = 60.0, 3600.0
+_critical = partial(Rule, severity=Severity.CRITICAL, repeat_seconds=4 * _HOUR)
+_info = partial(Rule, severity=Severity.INFO, repeat_seconds=7.0 * DAY_SECONDS)
 
 # The same names, thresholds and severities as in docker/prometheus/alerts.yml.
 DEFAULTS = (
+    _critical("Rs3gwNodeFailed", "A node has failed", "node_failed", for_seconds=_MINUTE),
+    _critical("Rs3gwNoQuorum", "A node cannot reach a majority", "no_quorum", for_seconds=_MINUTE),
+    Rule("Rs3gwNodeEvicted", "A node must join again", "node_evicted"),
+    Rule("Rs3gwCertificateEnds", "A certificate expires soon", "certificate_ends"),
     Rule(
-        name="Rs3gwNodeFailed",
-        title="A node has failed",
-        measure="node_failed",
-        for_seconds=_MINUTE,
-        severity=Severity.CRITICAL,
-        repeat_seconds=4 * _HOUR,
-    ),
-    Rule(
-        name="Rs3gwNoQuorum",
-        title="A node cannot reach a majority",
-        measure="no_quorum",
-        for_seconds=_MINUTE,
-        severity=Severity.CRITICAL,
-        repeat_seconds=4 * _HOUR,
-    ),
-    Rule(name="Rs3gwNodeEvicted", title="A node must join again", measure="node_evicted"),
-    Rule(
-        name="Rs3gwCertificateEnds", title="A certificate expires soon", measure="certificate_ends"
-    ),
-    Rule(
-        name="Rs3gwReplicationLate",
-        title="Changes arrive late",
-        measure="oldest_waiting",
+        "Rs3gwReplicationLate",
+        "Changes arrive late",
+        "oldest_waiting",
         threshold=60.0,
         clears_at=30.0,
     ),
-    Rule(
-        name="Rs3gwTargetMissed",
-        title="A rule misses its RPO target",
-        measure="target_missed",
-        for_seconds=_MINUTE,
-        severity=Severity.CRITICAL,
-        repeat_seconds=4 * _HOUR,
+    _critical(
+        "Rs3gwTargetMissed", "A rule misses its RPO target", "target_missed", for_seconds=_MINUTE
     ),
-    Rule(name="Rs3gwEventsParked", title="A destination refuses changes", measure="parked"),
+    Rule("Rs3gwEventsParked", "A destination refuses changes", "parked"),
+    Rule("Rs3gwPeerLeftAlone", "Sending to a destination has stopped", "left_alone"),
     Rule(
-        name="Rs3gwPeerLeftAlone",
-        title="Sending to a destination has stopped",
-        measure="left_alone",
+        "Rs3gwLanesGivenUp", "A region needs a new copy", "lanes_given_up", for_seconds=10 * _MINUTE
     ),
+    _critical("Rs3gwDeletesHeld", "Deletes wait for approval", "held_deletes", for_seconds=_MINUTE),
     Rule(
-        name="Rs3gwLanesGivenUp",
-        title="A region needs a new copy",
-        measure="lanes_given_up",
-        for_seconds=10 * _MINUTE,
-    ),
-    Rule(
-        name="Rs3gwDeletesHeld",
-        title="Deletes wait for approval",
-        measure="held_deletes",
-        for_seconds=_MINUTE,
-        severity=Severity.CRITICAL,
-        repeat_seconds=4 * _HOUR,
-    ),
-    Rule(
-        name="Rs3gwConflictsWait",
-        title="Conflicts wait for a decision",
-        measure="open_conflicts",
+        "Rs3gwConflictsWait",
+        "Conflicts wait for a decision",
+        "open_conflicts",
         for_seconds=15 * _MINUTE,
     ),
-    Rule(
-        name="Rs3gwBodiesLost",
-        title="Objects without a readable copy",
-        measure="bodies_lost",
-        for_seconds=_HOUR,
-        severity=Severity.CRITICAL,
-        repeat_seconds=4 * _HOUR,
+    _critical(
+        "Rs3gwBodiesLost", "Objects without a readable copy", "bodies_lost", for_seconds=_HOUR
     ),
     Rule(
-        name="Rs3gwPlacementBroken",
-        title="Too few copies of objects",
-        measure="placement_broken",
+        "Rs3gwPlacementBroken",
+        "Too few copies of objects",
+        "placement_broken",
         for_seconds=30 * _MINUTE,
     ),
     Rule(
-        name="Rs3gwRebuildWithheld",
-        title="Lost copies are not rebuilt",
-        measure="rebuild_withheld",
+        "Rs3gwRebuildWithheld",
+        "Lost copies are not rebuilt",
+        "rebuild_withheld",
         for_seconds=30 * _MINUTE,
     ),
-    Rule(name="Rs3gwQuarantine", title="Objects in quarantine", measure="quarantined"),
+    Rule("Rs3gwQuarantine", "Objects in quarantine", "quarantined"),
     Rule(
-        name="Rs3gwTombstonesHeld",
-        title="Records of deletes are not cleaned up",
-        measure="tombstones_held",
+        "Rs3gwTombstonesHeld",
+        "Records of deletes are not cleaned up",
+        "tombstones_held",
         for_seconds=float(DAY_SECONDS),
         severity=Severity.INFO,
         repeat_seconds=7.0 * DAY_SECONDS,
     ),
-    Rule(
-        name="Rs3gwScrubLate",
-        title="The check of stored data is overdue",
-        measure="scrub_age",
+    _info(
+        "Rs3gwScrubLate",
+        "The check of stored data is overdue",
+        "scrub_age",
         threshold=30.0 * DAY_SECONDS,
         clears_at=30.0 * DAY_SECONDS,
         for_seconds=_HOUR,
-        severity=Severity.INFO,
-        repeat_seconds=7.0 * DAY_SECONDS,
+    ),
+    _critical(
+        "Rs3gwDiskFull", "A disk is nearly full", "disk_used", threshold=90.0, clears_at=85.0
+    ),
+    Rule("Rs3gwChannelFails", "Alerts cannot be sent", "channel_fails", for_seconds=_MINUTE),
+    Rule(
+        "Rs3gwQuotaLow", "A quota is nearly used up", "quota_used", threshold=80.0, clears_at=78.0
     ),
     Rule(
-        name="Rs3gwDiskFull",
-        title="A disk is nearly full",
-        measure="disk_used",
-        threshold=90.0,
-        clears_at=85.0,
-        severity=Severity.CRITICAL,
-        repeat_seconds=4 * _HOUR,
-    ),
-    Rule(
-        name="Rs3gwChannelFails",
-        title="Alerts cannot be sent",
-        measure="channel_fails",
-        for_seconds=_MINUTE,
-    ),
-    Rule(
-        name="Rs3gwQuotaLow",
-        title="A quota is nearly used up",
-        measure="quota_used",
-        threshold=80.0,
-        clears_at=78.0,
-    ),
-    Rule(
-        name="Rs3gwQuotaFull",
-        title="A quota is used up",
-        measure="quota_used",
+        "Rs3gwQuotaFull",
+        "A quota is used up",
+        "quota_used",
         threshold=95.0,
         clears_at=93.0,
         severity=Severity.CRITICAL,

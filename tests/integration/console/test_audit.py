@@ -115,3 +115,13 @@ def test_a_password_that_django_changes_leaves_an_entry(node):
     with logged(["changepassword", "olga"]):
         pass
     assert AuditEntry.objects.get().action == "changepassword"
+
+
+def test_entries_are_in_words_and_only_what_was_saved_is_done(console):
+    path = "/admin/replication/bandwidthlimit/add/"
+    for client, rate in ((Client(), "1 MB/s"), (console, "fast"), (console, "2 MB/s")):
+        client.post(path, {"scope": "node", "bytes_per_second": rate})
+    saved, wrong = AuditEntry.objects.all()
+    assert (str(wrong), wrong.outcome) == ("Bandwidth limit › add", "failed")
+    assert (str(saved), saved.outcome) == ("Created bandwidth “node”", "done")
+    assert "2 MiB/s" in console.get(f"/admin/audit/auditentry/{saved.pk}/change/").text
