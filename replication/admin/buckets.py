@@ -21,6 +21,7 @@ from replication.log.selectors import regions_by_bucket
 from replication.regions import conflicts
 from replication.regions.admin.strategies import STRATEGY_FIELDS, StrategyForm
 from rs3gw.common.admin import ServiceModelAdmin, badge, state_badge, table
+from rs3gw.common.form_fields import CountField
 from rs3gw.storage import selectors
 from rs3gw.storage.core.names import check_bucket_name
 from rs3gw.storage.models import Bucket, BucketState
@@ -79,7 +80,7 @@ class ChangeBucketForm(StrategyForm):
             ("quorum", "most nodes: sees every quorum write (quorum)"),
         ],
     )
-    degrade_after_seconds = forms.IntegerField(
+    degrade_after_seconds = CountField(
         label="If a node is down, keep accepting writes after",
         min_value=0,
         max_value=DEGRADE_SECONDS_MAX,

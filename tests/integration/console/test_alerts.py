@@ -153,12 +153,13 @@ def test_a_webhook_cannot_be_pointed_at_the_machine_itself(node, receiver, setti
             services.save_webhook("other", url=url, author="olga")
 
 
-def test_what_a_node_knows_of_itself_is_measured(node, lane, make_events, park):
+def test_what_a_node_knows_of_itself_is_measured(node, lane, make_events, park, monkeypatch):
+    monkeypatch.setattr("cluster.services.disk_space.measure", lambda: (25, 100))
     park(make_events(3, age_seconds=500))
     found = measuring.take()
     assert found["parked", "node-2"] == 3
     assert found["oldest_waiting", "node-2"] >= 490
-    assert set(found) >= {("disk_used", "")}
+    assert found["disk_used", ""] == 75
     tasks.watch()
     assert Reading.objects.filter(is_current=True).count() == len(found)
 
