@@ -39,8 +39,7 @@ class MatrixView(APIView):
         """Return which nodes hear and reach each other, as reported to the answering node."""
         names, rows = reachability.matrix()
         one_way = [list(pair) for pair in reachability.asymmetric(rows)]
-        found = {"nodes": names, "views": rows, "one_way": one_way}
-        return found
+        return {"nodes": names, "views": rows, "one_way": one_way}
 
 
 class NodeView(APIView):

@@ -6,7 +6,7 @@ A peer that hangs blocks one thread until its timeout, and gets no further reque
 import json
 import logging
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 
 from cluster.transport import PeerClient, PeerError, PeerUnreachable
@@ -15,8 +15,6 @@ from rs3gw.common.database import release_connections
 
 logger = logging.getLogger(__name__)
 THREADS_MAX = 16
-
-Ask = Callable[[], object]
 
 
 class FanOut:

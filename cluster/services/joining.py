@@ -38,7 +38,6 @@ logger = logging.getLogger(__name__)
 STEPS_MAX = 8
 JOIN_TIMEOUT_SECONDS = 2.0
 PATH_JOIN = "/_cluster/join"
-PATH_LEAVE = "/_cluster/leave"
 
 
 def start() -> NodeInfo:

@@ -1,6 +1,5 @@
 """`/api/bandwidth`: current bandwidth and its limits."""
 
-from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -12,6 +11,7 @@ from replication.log.api.viewsets import ModelSerializer, Serializer
 from replication.log.bandwidth import LIFT_SECONDS_DEFAULT, LIFT_SECONDS_MAX, NodeBandwidth
 from replication.models import BandwidthLimit
 from rs3gw.common import clock
+from rs3gw.common.api_operations import Data, operation
 
 SCOPES = "node, region, bucket or rule."
 
@@ -83,7 +83,7 @@ class LiftSerializer(Serializer):
 class BandwidthView(APIView):
     """Bandwidth between regions."""
 
-    @extend_schema(operation_id="bandwidth_read", responses=BandwidthSerializer)
+    @operation("bandwidth_read", answer=BandwidthSerializer)
     def get(self, request: Request) -> Response:
         """Return this node's current bandwidth, and every limit."""
         tracker = NodeBandwidth()
@@ -95,24 +95,16 @@ class BandwidthView(APIView):
             }
         )
 
-    @extend_schema(
-        operation_id="bandwidth_limit", request=NewLimitSerializer, responses=LimitSerializer
-    )
-    def put(self, request: Request) -> Response:
+    @operation("bandwidth_limit", body=NewLimitSerializer, answer=LimitSerializer)
+    def put(self, request: Request, data: Data) -> object:
         """Limit what each node sends to other regions, to one region, or of one bucket."""
-        form = NewLimitSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        limit = bandwidth.save_limit(**form.validated_data, author=request.user.get_username())
-        return Response(LimitSerializer(limit).data)
+        return bandwidth.save_limit(**data, author=request.user.get_username())
 
 
 class LiftView(APIView):
     """Lifted limits."""
 
-    @extend_schema(operation_id="bandwidth_lift", request=LiftSerializer, responses=LimitSerializer)
-    def post(self, request: Request) -> Response:
+    @operation("bandwidth_lift", body=LiftSerializer, answer=LimitSerializer)
+    def post(self, request: Request, data: Data) -> object:
         """Lift a limit for some time; it comes back by itself."""
-        form = LiftSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        limit = bandwidth.lift_limit(**form.validated_data, author=request.user.get_username())
-        return Response(LimitSerializer(limit).data)
+        return bandwidth.lift_limit(**data, author=request.user.get_username())

@@ -1,6 +1,5 @@
 """`/api/failures/`: changes that are not delivered, why, and what to do."""
 
-from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -9,6 +8,7 @@ from rest_framework.views import APIView
 from replication.log import operator_actions
 from replication.log.api.viewsets import Serializer
 from replication.log.failures import Failure, failures
+from rs3gw.common.api_operations import Data, operation
 
 
 class FailureSerializer(Serializer):
@@ -67,7 +67,7 @@ class CountSerializer(Serializer):
 class FailuresView(APIView):
     """Changes that the answering node cannot deliver."""
 
-    @extend_schema(operation_id="failures_list", responses=FailuresSerializer)
+    @operation("failures_list", answer=FailuresSerializer)
     def get(self, request: Request) -> Response:
         """Return what is not delivered: where, since when, why, and what to do."""
         found: list[Failure] = failures()
@@ -77,27 +77,17 @@ class FailuresView(APIView):
 class RetryFailuresView(APIView):
     """Retry changes that failed for one reason."""
 
-    @extend_schema(
-        operation_id="failures_retry", request=RetrySerializer, responses=CountSerializer
-    )
-    def post(self, request: Request) -> Response:
+    @operation("failures_retry", body=RetrySerializer, answer=CountSerializer)
+    def post(self, request: Request, data: Data) -> Response:
         """Send these changes again now."""
-        form = RetrySerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        return Response({"count": operator_actions.retry_failures(**form.validated_data)})
+        return Response({"count": operator_actions.retry_failures(**data)})
 
 
 class SkipFailuresView(APIView):
     """Skip changes that failed for one reason."""
 
-    @extend_schema(
-        operation_id="failures_skip", request=GiveUpSerializer, responses=CountSerializer
-    )
-    def post(self, request: Request) -> Response:
+    @operation("failures_skip", body=GiveUpSerializer, answer=CountSerializer)
+    def post(self, request: Request, data: Data) -> Response:
         """Skip the parked changes; the reason is saved with them."""
-        form = GiveUpSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        author = str(request.user.get_username())
-        return Response(
-            {"count": operator_actions.skip_failures(**form.validated_data, author=author)}
-        )
+        author = request.user.get_username()
+        return Response({"count": operator_actions.skip_failures(**data, author=author)})

@@ -1,6 +1,5 @@
 """`/api/cluster/links`: links to other nodes and regions, and how to hold one open or closed."""
 
-from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.exceptions import NotFound
 from rest_framework.request import Request
@@ -14,6 +13,7 @@ from replication.log.links import breaker_of
 from replication.log.operator_actions import FORCE_SECONDS_DEFAULT, FORCE_SECONDS_MAX
 from replication.models import LinkTraffic, PeerLink
 from rs3gw.common import clock
+from rs3gw.common.api_operations import Data, operation
 
 
 class LinkSerializer(ModelSerializer):
@@ -79,33 +79,28 @@ class ForceSerializer(Serializer):
 class LinksView(APIView):
     """The links of the answering node."""
 
-    @extend_schema(operation_id="cluster_links_list", responses=LinksSerializer)
+    @operation("cluster_links_list", answer=LinksSerializer)
     def get(self, request: Request) -> Response:
         """Return every link with its state, the cause, and the next probe."""
         return Response({"links": LinkSerializer(PeerLink.objects.all(), many=True).data})
 
-    @extend_schema(
-        operation_id="cluster_links_force", request=ForceSerializer, responses=LinkSerializer
-    )
-    def post(self, request: Request) -> Response:
+    @operation("cluster_links_force", body=ForceSerializer, answer=LinkSerializer)
+    def post(self, request: Request, data: Data) -> object:
         """Hold a link open or closed for some time, release it, or probe it now."""
-        form = ForceSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        given = form.validated_data
-        named = {name: given[name] for name in ("kind", "destination", "traffic")}
+        named = {name: data[name] for name in ("kind", "destination", "traffic")}
         link = PeerLink.objects.filter(**named).first()
         if link is None:
             raise NotFound("No such link; GET this address for those there are.")
-        if given["wish"] == "probe":
+        if data["wish"] == "probe":
             operator_actions.probe_link(link)
-        elif given["wish"] == "free":
+        elif data["wish"] == "free":
             operator_actions.free_link(link)
         else:
             operator_actions.force_link(
                 link,
-                is_open=given["wish"] == BreakerState.OPEN,
-                seconds=given["seconds"],
+                is_open=data["wish"] == BreakerState.OPEN,
+                seconds=data["seconds"],
                 author=request.user.get_username(),
             )
         link.refresh_from_db()
-        return Response(LinkSerializer(link).data)
+        return link

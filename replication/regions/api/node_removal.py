@@ -38,5 +38,4 @@ class EffectsView(APIView):
     @operation("cluster_nodes_effects", query=StepQuerySerializer, answer=ProspectSerializer)
     def get(self, request: Request, data: Data, node_id: str) -> object:
         """Return what would happen if the node left, resumed, was filled up or was removed."""
-        found = node_removal.prospect(node_id, Step(data["step"]))
-        return found
+        return node_removal.prospect(node_id, Step(data["step"]))

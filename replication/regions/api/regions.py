@@ -203,8 +203,7 @@ class RegionViewSet(NamedViewSet):
     @action(detail=True, methods=["post"])
     def test(self, request: Request, name: str) -> Any:
         """Use the region as replication does, and tell what works and what does not."""
-        test = run_region_test(self.get_object(), author=self.author())
-        return test
+        return run_region_test(self.get_object(), author=self.author())
 
 
 class TriedRegionSerializer(Serializer):
@@ -287,12 +286,12 @@ class PauseRegionView(APIView):
 
 
 class ResumeRegionView(APIView):
-    @extend_schema(operation_id="regions_resume", request=None, responses=RegionSerializer)
-    def post(self, request: Request, name: str) -> Response:
+    @operation("regions_resume", answer=RegionSerializer)
+    def post(self, request: Request, name: str) -> object:
         """Send what has waited, and go on."""
         region = get_object_or_404(ReplicationRegion, name=name)
         pauses.resume([region], author=request.user.get_username())
-        return Response(RegionSerializer(ReplicationRegion.objects.get(name=name)).data)
+        return ReplicationRegion.objects.get(name=name)
 
 
 class PauseAllView(APIView):

@@ -177,13 +177,12 @@ class RuleRestoreView(APIView):
     @operation("rules_restore", body=RestoreSerializer, answer=RuleSerializer)
     def post(self, request: Request, data: Data, name: str) -> object:
         """Restore an earlier revision of a rule."""
-        rule = rule_history.restore_rule(
+        return rule_history.restore_rule(
             get_object_or_404(self.queryset, name=name),
             data["revision"],
             left=data.get("left"),
             author=request.user.get_username(),
         )
-        return rule
 
 
 class RuleViewSet(MarkedRules, NamedViewSet):

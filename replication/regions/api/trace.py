@@ -137,10 +137,9 @@ class CopyView(APIView):
     @operation("trace_copy", body=CopyOnceSerializer, answer=CopyJobSerializer, status=202)
     def post(self, request: Request, data: Data) -> object:
         """Copy an object to a region once, whatever the rules say; answers with the job."""
-        job = single_object.copy_once(
+        return single_object.copy_once(
             bucket=get_bucket(data["bucket"]),
             key=data["key"],
             region=data["region"],
             author=request.user.get_username(),
         )
-        return job

@@ -72,6 +72,6 @@ class ComparisonViewSet(JobViewSet):
         """Let the worker compare this node with one peer, or with every one that is alive."""
         wish = ComparisonWishSerializer(data=request.data)
         wish.is_valid(raise_exception=True)
-        made = comparisons.start(**wish.validated_data, author=str(request.user.get_username()))
+        made = comparisons.start(**wish.validated_data, author=request.user.get_username())
         answer = ComparisonSerializer(made, many=True)
         return Response(answer.data, status=status.HTTP_202_ACCEPTED)

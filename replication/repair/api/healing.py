@@ -15,6 +15,7 @@ from replication.log.core.body_placement import Load, Plan
 from replication.log.placement import current
 from replication.models import DamagedBody, HealingJob, JobKind
 from replication.repair.healing import report, worker
+from rs3gw.common.api_operations import Data, operation
 
 STARTED_BY_HAND = (JobKind.AUDIT.value, JobKind.SCRUB.value)
 
@@ -143,7 +144,7 @@ class HealingJobViewSet(mixins.CreateModelMixin, JobViewSet):
         """Begin a look at all bodies (`audit`), or a reading of all (`scrub`)."""
         form = StartSerializer(data=request.data)
         form.is_valid(raise_exception=True)
-        author = str(request.user.get_username())
+        author = request.user.get_username()
         if form.validated_data["kind"] == JobKind.SCRUB:
             job = worker.start_scrub("asked for", author=author)
         else:
@@ -163,7 +164,7 @@ class DamagedViewSet(ReadOnlyViewSet):
 class HealingView(APIView):
     """How the bodies of this node do."""
 
-    @extend_schema(responses=HealingSerializer, operation_id="cluster_healing")
+    @operation("cluster_healing", answer=HealingSerializer)
     def get(self, request: Request) -> Response:
         """Return what is missing, damaged or cannot be placed as it should."""
         counts = {name: asdict(load) for name, load in report.counts().items()}
@@ -173,16 +174,10 @@ class HealingView(APIView):
 class PlacementView(APIView):
     """What a change of the members would move, before it is made."""
 
-    @extend_schema(
-        parameters=[PlanQuerySerializer],
-        responses=PlacementSerializer,
-        operation_id="cluster_placement",
-    )
-    def get(self, request: Request) -> Response:
+    @operation("cluster_placement", query=PlanQuerySerializer, answer=PlacementSerializer)
+    def get(self, request: Request, data: Data) -> Response:
         """Return the placement of bodies now, and after `node` left or had another weight."""
-        query = PlanQuerySerializer(data=request.query_params)
-        query.is_valid(raise_exception=True)
-        found = report.preview(_plan(query.validated_data))
+        found = report.preview(_plan(data))
         moved = Load()
         for move in found.moves:
             moved = moved.plus(move.load)

@@ -20,6 +20,7 @@ from rs3gw.alerts.api.serializers import (
     moment,
 )
 from rs3gw.alerts.errors import NoSuchAlert
+from rs3gw.common.api_operations import Data, operation
 
 
 def _state_of(name: str) -> Response:
@@ -30,13 +31,12 @@ def _state_of(name: str) -> Response:
 
 
 class AlertsView(APIView):
-    @extend_schema(operation_id="alerts_list", responses=AlertsSerializer)
-    def get(self, request: Request) -> Response:
+    @operation("alerts_list", answer=AlertsSerializer)
+    def get(self, request: Request) -> object:
         """Return firing alerts of the region, and every rule with its value on this node."""
         rules = selectors.rules()
         firing = selectors.firing(rules)
-        found = {"firing": firing, "rules": selectors.states(rules, firing)}
-        return Response(AlertsSerializer(found).data)
+        return {"firing": firing, "rules": selectors.states(rules, firing)}
 
 
 class PreviewView(APIView):
@@ -61,7 +61,7 @@ class PreviewView(APIView):
 
 
 class RuleView(APIView):
-    @extend_schema(operation_id="alerts_read", responses=AlertRuleStateSerializer)
+    @operation("alerts_read", answer=AlertRuleStateSerializer)
     def get(self, request: Request, name: str) -> Response:
         """Return a rule with its value on this node."""
         selectors.rule_of(name)
@@ -79,22 +79,17 @@ class RuleView(APIView):
         services.save_rule(rule, author=request.user.get_username())
         return _state_of(name)
 
-    @extend_schema(operation_id="alerts_delete", responses={204: None})
-    def delete(self, request: Request, name: str) -> Response:
+    @operation("alerts_delete", status=204)
+    def delete(self, request: Request, name: str) -> None:
         """Delete a rule; a built-in rule is reset to its default."""
         services.delete_rule(name, author=request.user.get_username())
-        return Response(status=status.HTTP_204_NO_CONTENT)
 
 
 class MuteView(APIView):
-    @extend_schema(
-        operation_id="alerts_mute", request=AlertMuteSerializer, responses=AlertRuleStateSerializer
-    )
-    def post(self, request: Request, name: str) -> Response:
+    @operation("alerts_mute", body=AlertMuteSerializer, answer=AlertRuleStateSerializer)
+    def post(self, request: Request, data: Data, name: str) -> Response:
         """Notify nobody of a rule for a while; it is still watched."""
-        form = AlertMuteSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        seconds = form.validated_data["seconds"]
+        seconds = data["seconds"]
         services.mute(name, seconds=seconds, author=request.user.get_username())
         return _state_of(name)
 
@@ -109,33 +104,27 @@ class ChannelsView(APIView):
 
 
 class ChannelView(APIView):
-    @extend_schema(
-        operation_id="alert_channels_save",
-        request=AlertChannelSerializer,
-        responses=SavedAlertChannelSerializer,
+    @operation(
+        "alert_channels_save", body=AlertChannelSerializer, answer=SavedAlertChannelSerializer
     )
-    def put(self, request: Request, name: str) -> Response:
+    def put(self, request: Request, data: Data, name: str) -> Response:
         """Create or change a channel on every node of the region."""
-        form = AlertChannelSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        given, author = form.validated_data, request.user.get_username()
+        given, author = data, request.user.get_username()
         secret = services.save_channel(name, given["kind"], given, author=author)
         found = next(s for s in selectors.channel_states() if s.channel.name == name)
         return Response({**AlertChannelStateSerializer(found).data, "secret": secret})
 
-    @extend_schema(operation_id="alert_channels_delete", responses={204: None})
-    def delete(self, request: Request, name: str) -> Response:
+    @operation("alert_channels_delete", status=204)
+    def delete(self, request: Request, name: str) -> None:
         """Delete a channel and the messages that wait for it."""
         services.delete_channel(name, author=request.user.get_username())
-        return Response(status=status.HTTP_204_NO_CONTENT)
 
 
 class ChannelTestView(APIView):
-    @extend_schema(operation_id="alert_channels_test", request=None, responses={204: None})
-    def post(self, request: Request, name: str) -> Response:
+    @operation("alert_channels_test", status=204)
+    def post(self, request: Request, name: str) -> None:
         """Send a test to a channel and wait until it is accepted."""
         services.test_channel(name)
-        return Response(status=status.HTTP_204_NO_CONTENT)
 
 
 class MailServerView(APIView):

@@ -10,6 +10,7 @@ from rest_framework.response import Response
 
 from replication.log import bucket_writes
 from replication.regions import conflicts, held_deletes
+from rs3gw.common.api_operations import operation
 from rs3gw.console.api.parsers import BoundedJsonParser
 from rs3gw.storage.core.preferences import RULE_CHARS_MAX
 from rs3gw.storage.core.resolution import ConflictResolution
@@ -47,7 +48,7 @@ class BackpressureMixin:
         author = request.user.get_username()
         return Response(bucket_writes.put_backpressure(bucket, request.data, author=author))
 
-    @extend_schema(request=None, responses={204: None})
+    @operation(status=204)
     @backpressure.mapping.delete
     def delete_backpressure(self: Any, request: Request, name: str) -> Response:
         """Let the bucket follow the cluster's limits again."""
@@ -92,7 +93,7 @@ class DeleteGuardMixin:
             held_deletes.put_delete_guard(self.get_object(), request.data, author=author)
         )
 
-    @extend_schema(request=None, responses={204: None})
+    @operation(status=204)
     @delete_guard.mapping.delete
     def delete_delete_guard(self: Any, request: Request, name: str) -> Response:
         """Let the bucket follow the cluster's limits again."""
@@ -153,7 +154,7 @@ class ResolutionMixin:
                 bucket=self.get_object(),
                 kind=wanted.pop("strategy"),
                 **wanted,
-                author=str(request.user.get_username()),
+                author=request.user.get_username(),
             )
         return Response(_told(self.get_object()))
 

@@ -16,6 +16,7 @@ from replication.log import consistency as consistency_now
 from replication.log.core.consistency import DEGRADE_SECONDS_MAX, ReadMode
 from replication.log.core.consistency import make as make_consistency
 from replication.repair import reads
+from rs3gw.common.api_operations import Data, operation
 from rs3gw.console.api.bucket_settings import BackpressureMixin, DeleteGuardMixin, ResolutionMixin
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.names import check_bucket_name
@@ -170,13 +171,11 @@ class BucketViewSet(
             )
         serializer.instance = selectors.get_bucket(bucket.name)
 
-    @extend_schema(request=QuotaSerializer, responses=BucketSerializer)
-    def partial_update(self, request: Request, name: str) -> Response:
+    @operation(body=QuotaSerializer, answer=BucketSerializer)
+    def partial_update(self, request: Request, data: Data, name: str) -> Response:
         """Set how much a bucket may hold."""
         bucket = self.get_object()
-        form = QuotaSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        quota = wanted_quota(bucket, dict(form.validated_data))
+        quota = wanted_quota(bucket, data)
         if quota is not None:
             bucket_writes.save_quota(bucket=bucket, quota=quota, author=request.user.get_username())
         return Response(self.get_serializer(self.get_object()).data)

@@ -3,7 +3,6 @@
 from typing import Any
 
 from django.conf import settings
-from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -13,6 +12,7 @@ from cluster import selectors as cluster
 from cluster.conf import cluster_id, is_enabled
 from replication.log import selectors as replication
 from replication.log.api.lanes import LaneSerializer
+from rs3gw.common.api_operations import operation
 
 
 class HealthSerializer(serializers.Serializer[Any]):
@@ -72,7 +72,7 @@ class ReplicationSerializer(serializers.Serializer[Any]):
 
 
 class StatusView(APIView):
-    @extend_schema(responses=StatusSerializer, operation_id="cluster_status")
+    @operation("cluster_status", answer=StatusSerializer)
     def get(self, request: Request) -> Response:
         """Return the state of this node's region."""
         own, health = cluster.self_info(), cluster.health()
@@ -99,7 +99,7 @@ class StatusView(APIView):
 
 
 class ReplicationView(APIView):
-    @extend_schema(responses=ReplicationSerializer, operation_id="cluster_replication")
+    @operation("cluster_replication", answer=ReplicationSerializer)
     def get(self, request: Request) -> Response:
         """Return counts, lag and lanes of this node."""
         statuses = replication.lanes_overview()

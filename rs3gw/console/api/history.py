@@ -3,13 +3,13 @@
 from typing import Any
 
 from django.conf import settings
-from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.log import link_history
+from rs3gw.common.api_operations import Data, operation
 
 SIGNIFICANT_DIGITS = 4
 
@@ -64,16 +64,10 @@ class HistorySerializer(serializers.Serializer[Any]):
 
 
 class HistoryView(APIView):
-    @extend_schema(
-        operation_id="cluster_history",
-        parameters=[HistoryQuerySerializer],
-        responses=HistorySerializer,
-    )
-    def get(self, request: Request) -> Response:
+    @operation("cluster_history", query=HistoryQuerySerializer, answer=HistorySerializer)
+    def get(self, request: Request, data: Data) -> Response:
         """Return lag, backlog and rate over time, in total and for the slowest links."""
-        query = HistoryQuerySerializer(data=request.query_params)
-        query.is_valid(raise_exception=True)
-        found = link_history.read(query.validated_data["seconds"])
+        found = link_history.read(data["seconds"])
         return Response(
             {
                 "step_seconds": found.step_seconds,

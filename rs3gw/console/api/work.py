@@ -8,6 +8,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
+from rs3gw.common.api_operations import operation
 from rs3gw.console import work
 from rs3gw.console.work import WorkState
 
@@ -41,7 +42,7 @@ class WorkListView(APIView):
 
 
 class WorkActionView(APIView):
-    @extend_schema(operation_id="work_steer", request=None, responses=WorkSerializer)
-    def post(self, request: Request, work_id: str, action: str) -> Response:
+    @operation("work_steer", answer=WorkSerializer)
+    def post(self, request: Request, work_id: str, action: str) -> object:
         """Run one of the job's `actions`: `pause`, `resume`, `finish` or `cancel`."""
-        return Response(WorkSerializer(work.steer(work_id, action, user=request.user)).data)
+        return work.steer(work_id, action, user=request.user)

@@ -7,7 +7,6 @@ from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.db.models import QuerySet
 from drf_spectacular.extensions import OpenApiAuthenticationExtension
-from drf_spectacular.utils import extend_schema
 from rest_framework import exceptions, mixins, serializers, status, viewsets
 from rest_framework.decorators import action
 from rest_framework.permissions import AllowAny
@@ -16,6 +15,7 @@ from rest_framework.response import Response
 from rest_framework.throttling import AnonRateThrottle
 from rest_framework.views import APIView
 
+from rs3gw.common.api_operations import Data, operation
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role
 from rs3gw.people.models import ApiToken
@@ -84,23 +84,18 @@ class LoginView(APIView):
     permission_classes = (AllowAny,)
     throttle_classes = (LoginThrottle,)
 
-    @extend_schema(
-        request=CredentialsSerializer, responses=SecretTokenSerializer, operation_id="token_create"
-    )
-    def post(self, request: Request) -> Response:
+    @operation("token_create", body=CredentialsSerializer, answer=SecretTokenSerializer)
+    def post(self, request: Request, data: Data) -> Response:
         """Exchange a staff user's name and password for a new token."""
-        form = CredentialsSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        given = form.validated_data
         try:
             user = services.check_login(
-                request._request, given["username"], given["password"], given["code"]
+                request._request, data["username"], data["password"], data["code"]
             )
         except services.LoginRefusedError as error:
             raise exceptions.AuthenticationFailed(error.message, code=error.code) from None
         if not user.is_staff:
             raise exceptions.AuthenticationFailed(services.LoginRefusedError.default_message)
-        _, clear = services.make_token(user, **_wish(given))
+        _, clear = services.make_token(user, **_wish(data))
         return Response({"token": clear})
 
 
@@ -117,12 +112,10 @@ class TokenViewSet(
             return ApiToken.objects.none()
         return ApiToken.objects.filter(user=cast(User, self.request.user))
 
-    @extend_schema(request=TokenWishSerializer, responses={201: SecretTokenSerializer})
-    def create(self, request: Request) -> Response:
+    @operation(body=TokenWishSerializer, answer=SecretTokenSerializer, status=201)
+    def create(self, request: Request, data: Data) -> Response:
         """Create another token."""
-        form = TokenWishSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        wish = _wish(form.validated_data)
+        wish = _wish(data)
         _, clear = services.make_token(cast(User, request.user), **wish)
         return Response({"token": clear}, status=status.HTTP_201_CREATED)
 
@@ -201,37 +194,30 @@ class PersonViewSet(
     lookup_field = "username"
     lookup_value_regex = "[^/]+"
 
-    @extend_schema(request=NewPersonSerializer, responses={201: PersonSerializer})
-    def create(self, request: Request) -> Response:
+    @operation(body=NewPersonSerializer, answer=PersonSerializer, status=201)
+    def create(self, request: Request, data: Data) -> object:
         """Create a person; without a password they can only use single sign-on."""
-        form = NewPersonSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        given = form.validated_data
-        if User.objects.filter(username=given["username"]).exists():
+        if User.objects.filter(username=data["username"]).exists():
             raise serializers.ValidationError({"username": ["This user name is taken."]})
         user = services.make_person(
-            username=given["username"],
-            role=Role(given["role"]),
-            password=given.get("password", ""),
-            email=given.get("email", ""),
+            username=data["username"],
+            role=Role(data["role"]),
+            password=data.get("password", ""),
+            email=data.get("email", ""),
         )
-        services.demand_second_factor(user, is_needed=given.get("needs_second_factor", False))
-        return Response(PersonSerializer(user).data, status=status.HTTP_201_CREATED)
+        services.demand_second_factor(user, is_needed=data.get("needs_second_factor", False))
+        return user
 
-    @extend_schema(request=ChangePersonSerializer, responses=PersonSerializer)
-    def partial_update(self, request: Request, username: str) -> Response:
+    @operation(body=ChangePersonSerializer, answer=PersonSerializer)
+    def partial_update(self, request: Request, data: Data, username: str) -> object:
         """Change a person's role, e-mail address or password, or block their logins."""
-        form = ChangePersonSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        user = services.change_person(self.get_object(), **form.validated_data)
-        return Response(PersonSerializer(user).data)
+        return services.change_person(self.get_object(), **data)
 
-    @extend_schema(request=None, responses={204: None})
+    @operation(status=204)
     @action(detail=True, methods=["post"])
-    def share(self, request: Request, username: str) -> Response:
+    def share(self, request: Request, username: str) -> Any:
         """Let this person replace those of the same name on the other nodes of the region."""
         services.use_on_all_nodes(self.get_object())
-        return Response(status=status.HTTP_204_NO_CONTENT)
 
     def perform_destroy(self, instance: User) -> None:
         services.remove_person(instance)

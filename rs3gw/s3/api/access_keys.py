@@ -1,11 +1,11 @@
 """Access keys by REST. The secret is in the answer to a create and nowhere else."""
 
-from drf_spectacular.utils import extend_schema
 from rest_framework import mixins, serializers, status, viewsets
 from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from rs3gw.common.api_operations import Data, operation
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts.access_keys import OVERLAP_SECONDS_MAX
 from rs3gw.s3.api.serializers import Serializer, author_of
@@ -86,23 +86,17 @@ class AccessKeyViewSet(
     lookup_value_regex = "[^/]+"
     filterset_fields = ["owner", "is_enabled"]
 
-    @extend_schema(request=NewAccessKeySerializer, responses={201: CreatedAccessKeySerializer})
-    def create(self, request: Request) -> Response:
+    @operation(body=NewAccessKeySerializer, answer=CreatedAccessKeySerializer, status=201)
+    def create(self, request: Request, data: Data) -> Response:
         """Make a key, with a random id and secret unless they are given."""
-        form = NewAccessKeySerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        key, secret = access_keys.create_access_key(
-            **form.validated_data, author=author_of(self.request)
-        )
+        key, secret = access_keys.create_access_key(**data, author=author_of(self.request))
         answer = {**AccessKeySerializer(key).data, "secret_key": secret}
         return Response(answer, status=status.HTTP_201_CREATED)
 
-    @extend_schema(request=ChangeAccessKeySerializer, responses=AccessKeySerializer)
-    def partial_update(self, request: Request, access_key_id: str) -> Response:
+    @operation(body=ChangeAccessKeySerializer, answer=AccessKeySerializer)
+    def partial_update(self, request: Request, data: Data, access_key_id: str) -> object:
         """Disable a key, enable it again, or say when it ends."""
-        form = ChangeAccessKeySerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        key, wanted = self.get_object(), form.validated_data
+        key, wanted = self.get_object(), data
         if "ends_at" in wanted:
             access_keys.end_access_key(key, wanted["ends_at"], author=author_of(self.request))
         if "is_enabled" in wanted:
@@ -110,15 +104,13 @@ class AccessKeyViewSet(
             change = access_keys.enable_access_key if is_on else access_keys.disable_access_key
             change(key, author=author_of(self.request))
         key.refresh_from_db()
-        return Response(AccessKeySerializer(key).data)
+        return key
 
-    @extend_schema(request=RotationSerializer, responses={201: CreatedAccessKeySerializer})
+    @operation(body=RotationSerializer, answer=CreatedAccessKeySerializer, status=201)
     @action(detail=True, methods=["post"])
-    def rotate(self, request: Request, access_key_id: str) -> Response:
+    def rotate(self, request: Request, data: Data, access_key_id: str) -> Response:
         """Make a new key for the same user; the old one ends after a time for both."""
-        form = RotationSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        overlap_seconds = form.validated_data["overlap_seconds"]
+        overlap_seconds = data["overlap_seconds"]
         key, secret = access_keys.rotate_access_key(
             self.get_object(), overlap_seconds=overlap_seconds, author=author_of(self.request)
         )

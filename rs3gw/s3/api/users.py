@@ -6,6 +6,7 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from rs3gw.common.api_operations import Data, operation
 from rs3gw.s3.accounts import users
 from rs3gw.s3.api.serializers import Serializer, author_of
 from rs3gw.s3.models import S3User
@@ -84,23 +85,17 @@ class S3UserViewSet(
     lookup_value_regex = "[^/]+"
     filterset_fields = ["account_id", "email", "is_enabled"]
 
-    @extend_schema(request=NewS3UserSerializer, responses={201: S3UserSerializer})
-    def create(self, request: Request) -> Response:
+    @operation(body=NewS3UserSerializer, answer=S3UserSerializer, status=201)
+    def create(self, request: Request, data: Data) -> object:
         """Make an account, or a user of one."""
-        form = NewS3UserSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        user = users.create_user(**form.validated_data, author=author_of(self.request))
-        return Response(S3UserSerializer(user).data, status=status.HTTP_201_CREATED)
+        return users.create_user(**data, author=author_of(self.request))
 
-    @extend_schema(request=ChangeS3UserSerializer, responses=S3UserSerializer)
-    def partial_update(self, request: Request, user_id: str) -> Response:
+    @operation(body=ChangeS3UserSerializer, answer=S3UserSerializer)
+    def partial_update(self, request: Request, data: Data, user_id: str) -> object:
         """Change the display name, e-mail address or quota, disable or enable."""
-        form = ChangeS3UserSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        user, fields = self.get_object(), dict(form.validated_data)
+        user, fields = self.get_object(), data
         quota = wanted_quota(user, fields)
-        changed = users.update_user(user, **fields, quota=quota, author=author_of(self.request))
-        return Response(S3UserSerializer(changed).data)
+        return users.update_user(user, **fields, quota=quota, author=author_of(self.request))
 
     def perform_destroy(self, instance: S3User) -> None:
         """Remove a user that owns nothing, on every node."""

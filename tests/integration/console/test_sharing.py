@@ -7,6 +7,7 @@ from replication.log.publishing import put_register
 from replication.models import BucketReplicationConfig, RegionPairing
 from replication.regions import share_agreements
 from replication.regions.region_writes import S3Options, save_s3_region
+from tests.answers import peers_answer
 
 SHARES = "/api/regions/eu-west-1/shares/"
 
@@ -16,11 +17,11 @@ def asked(region, monkeypatch):
     """What the other region was told; it wants the same."""
     told = []
 
-    def ask(_, ours):
-        told.append(sorted(ours))
-        return {"shares": dict(ours)}
+    def ask(request):
+        told.append(sorted(request["shares"]))
+        return {"shares": request["shares"]}
 
-    monkeypatch.setattr(share_agreements, "_ask", ask)
+    peers_answer(monkeypatch, share_agreements.SHARES_PATH, ask)
     return told
 
 

@@ -135,8 +135,7 @@ def test_what_a_killed_worker_had_not_noted_is_sent_once_more(
         killed.setattr(drain.LeasedLane, "close", lambda _: None)
         drain_and_stay()
     assert lane().cursor == 0
-    monkeypatch.setattr(lanes, "_PROCESS", "another!")
-    monkeypatch.setattr(lanes, "_in_use", set())
+    Lane.objects.exclude(lease_token="").update(lease_token="of another process")
     lanes._free_lanes_of_the_dead.cache_clear()
     lanes.free_abandoned_lanes()
     drain_and_stay()
@@ -178,13 +177,13 @@ def held(transactional_db, monkeypatch):
 
 
 def test_changes_go_on_while_the_row_of_their_lane_waits_for_other_writers(held, monkeypatch):
-    others_are_done, write = threading.Event(), drain._write
+    others_are_done, write = threading.Event(), lanes.update_leased
 
-    def write_late(*words):
+    def write_late(*words, **fields):
         assert others_are_done.wait(WAIT_SECONDS)
-        return write(*words)
+        return write(*words, **fields)
 
-    monkeypatch.setattr(drain, "_write", write_late)
+    monkeypatch.setattr(lanes, "update_leased", write_late)
     held.advance(1, 1)
     held.advance(2, 1)
     assert lane().cursor == 0

@@ -23,6 +23,7 @@ from replication.regions.core.pairing import PairingToken
 from rs3gw.common import clock
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.models import AccessKey
+from tests.answers import peers_answer
 from tests.integration.cluster.test_peer_views import PeerCaller
 
 HERE, THERE = "us-east-1", "eu-west-1"
@@ -35,7 +36,7 @@ def wire(settings, monkeypatch):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
 
     class Client:
-        def __init__(self, address, *, scope, secret):
+        def __init__(self, address, *, scope, secret, **_):
             self.scope, self.secret = scope, secret
 
         def request(self, method, path, *, body=b"", **_):
@@ -107,7 +108,7 @@ def test_users_are_shared_when_both_regions_say_so(wire, settings, monkeypatch):
     there = ReplicationRegion.objects.get(name=THERE)
     key, secret = access_keys.create_access_key(name="app")
     position = read_after(0, 0, 1000)[-1].position
-    monkeypatch.setattr(share_agreements, "_ask", lambda *_: {"shares": {"users": 1}})
+    peers_answer(monkeypatch, share_agreements.SHARES_PATH, lambda *_: {"shares": {"users": 1}})
     share_agreements.share_with_region(there, ["users"])
     select = routing._region_selector([], THERE, pairing_keys.agreed(THERE))
     sent = [parcel for parcel in map(select, read_after(0, position, 100)) if parcel is not None]

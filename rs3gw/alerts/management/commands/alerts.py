@@ -8,10 +8,8 @@ from django.core.management.base import CommandError
 from rs3gw.alerts import selectors, services
 from rs3gw.alerts.selectors import RuleState
 from rs3gw.common.env import parse_duration
-from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json
 
-AUTHOR = "command line"
 COLUMNS = ("RULE", "STATE", "NOW", "ABOUT", "FIRES", "LAST 7 DAYS")
 
 
@@ -31,10 +29,7 @@ class Command(ReportCommand):
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        try:
-            self._act(options)
-        except Rs3gwError as error:
-            raise CommandError(error.message) from None
+        self._act(options)
         rules = selectors.rules()
         firing = selectors.firing(rules)
         states = selectors.states(rules, firing)

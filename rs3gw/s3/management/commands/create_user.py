@@ -5,7 +5,6 @@ from typing import Any
 from django.core.management.base import CommandError, CommandParser
 
 from rs3gw.common import identity
-from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.report import ReportCommand, add_json, secret_in
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.models import AccessKey, S3User
@@ -42,12 +41,9 @@ class Command(ReportCommand):
             options["secret_key"] = secret_in(options["secret_key_file"])
         if options["secret_key"] is not None and options["access_key"] is None:
             raise CommandError("A secret key needs the --access-key that it belongs to.")
-        try:
-            identity.load()
-            user, is_new = _ensure_user(options)
-            key, secret = _ensure_key(user, options["access_key"], options["secret_key"])
-        except Rs3gwError as error:
-            raise CommandError(error.message) from error
+        identity.load()
+        user, is_new = _ensure_user(options)
+        key, secret = _ensure_key(user, options["access_key"], options["secret_key"])
         facts = {
             "user_id": user.user_id,
             "account_id": user.account_id,
