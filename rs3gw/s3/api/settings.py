@@ -10,6 +10,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
+from rs3gw.common.api_operations import Data, operation
 from rs3gw.s3 import setting_documents
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.documents import parse_lifecycle
@@ -54,17 +55,15 @@ class SettingsView(APIView):
 class SettingView(APIView):
     """One S3 setting of a bucket."""
 
-    @extend_schema(
-        operation_id="buckets_settings_update",
-        request=SettingDocumentSerializer,
-        responses=SettingDocumentSerializer,
+    @operation(
+        "buckets_settings_update", body=SettingDocumentSerializer, answer=SettingDocumentSerializer
     )
-    def put(self, request: Request, name: str, setting: str) -> Response:
+    def put(self, request: Request, data: Data, name: str, setting: str) -> Response:
         """Set a setting such as lifecycle or policy; an empty document removes it."""
         if setting not in PARAMETERS:
             raise S3Error("InvalidArgument", f"The settings are {', '.join(PARAMETERS)}.")
         bucket, author = selectors.get_bucket(name), request.user.get_username()
-        setting_documents.write(bucket, setting, _document(request), author=author)
+        setting_documents.write(bucket, setting, data["document"], author=author)
         return Response({"document": setting_documents.read(selectors.get_bucket(name), setting)})
 
 

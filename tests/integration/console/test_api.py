@@ -320,7 +320,7 @@ def test_a_consistency_that_there_is_not_is_refused(api, bucket, wanted):
 def test_comparisons_are_asked_for_and_shown(api):
     refused = send(api, "post", "/api/comparisons/", {"peer": "nobody"})
     assert refused.status_code == 400
-    assert "no other node" in refused.json()["message"]
+    assert "not another node" in refused.json()["message"]
     run = Comparison.objects.create(peer="east-2", created_at=clock.utcnow())
     listed = api.get("/api/comparisons/").json()["results"]
     assert [(row["peer"], row["state"]) for row in listed] == [("east-2", "waiting")]
