@@ -1,8 +1,8 @@
 """How many functions of ours, in how many files, a request or an event passes: `make trips`.
 
 Two nodes run as always, with a counter in each thread. Each request is sent some times, one after
-the other. Some of them also open a connection or renew a cache, so of those with the fewest
-statements the one in the middle is printed. `--steps` lists its functions and statements.
+the other. Some S3 requests also open a connection or renew a cache, so only those with the fewest
+statements count. The trip in the middle is printed; `--steps` lists its functions and statements.
 """
 
 import json
@@ -42,14 +42,16 @@ def _drive(cluster):
         "DELETE object": lambda number: s3.delete_object(Bucket="trips", Key=str(number + 1)),
         "GET bucket": lambda _: s3.list_objects_v2(Bucket="trips"),
     }
-    s3.put_object(Bucket="trips", Key=str(TIMES), Body=BODY)
     periods = {}
-    for name, call in calls.items():
-        started = time.time()
-        for number in range(TIMES):
-            call(number)
-            time.sleep(PAUSE_SECONDS)
-        periods[name] = (started, time.time())
+    # With pauses each event travels alone. Without them one thread serves all requests.
+    for pause_seconds in (PAUSE_SECONDS, 0):
+        s3.put_object(Bucket="trips", Key=str(TIMES), Body=BODY)
+        for name, call in calls.items():
+            started = time.time()
+            for number in range(TIMES):
+                call(number)
+                time.sleep(pause_seconds)
+            periods[name] = (started, time.time())
     region = {"name": "elsewhere", "endpoints": ["http://127.0.0.1:9"], "kind": "rs3gw"}
     cluster.api(node, "POST", "/api/regions/", region)
     for number in range(TIMES):
