@@ -141,10 +141,7 @@ class _Cache:
 
 
 _cache = _Cache()
-
-
-def snapshot() -> Snapshot:
-    return _cache.get()
+snapshot = _cache.get
 
 
 def read() -> Snapshot:

@@ -41,6 +41,8 @@ class RequestIds:
 
 
 _current: ContextVar[RequestIds | None] = ContextVar("request_ids", default=None)
+# Returns the current ids; None outside of requests and tasks.
+current = _current.get
 
 
 def begin(trace_parent: str = "", *, task: str = "") -> RequestIds:
@@ -64,7 +66,7 @@ def go_on(trace_parent: str) -> None:
 
 def begin_batch() -> None:
     """Give the next batch its own request id within the current trace."""
-    found = _current.get()
+    found = current()
     made = begin()
     if found is not None:
         _current.set(replace(found, request_id=made.request_id))
@@ -74,20 +76,15 @@ def end() -> None:
     _current.set(None)
 
 
-def current() -> RequestIds | None:
-    """Return the current ids; None outside of requests and tasks."""
-    return _current.get()
-
-
 def trace_parent() -> str:
     """Return the `traceparent` header for a call to another node; "" outside of requests."""
-    found = _current.get()
+    found = current()
     return f"00-{found.trace_id}-{found.request_id.lower()}-01" if found else ""
 
 
 def new_event_id() -> str:
     """Return the id of an event of this request: a UUID that ends in the request's id."""
-    found = _current.get()
+    found = current()
     digits = _uuid7() if found is None else found.trace_id
     if found is not None and not digits.endswith(own := found.request_id.lower()):
         # Only half of a client's trace id fits. The version digit of the UUID marks this case.

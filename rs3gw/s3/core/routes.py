@@ -184,7 +184,7 @@ def operation_of(
         S3Error: NotImplemented or MethodNotAllowed; InvalidArgument for a version id that the
             operation does not take.
     """
-    chosen = sorted(set(query) & SUB_RESOURCES)
+    chosen = sorted(SUB_RESOURCES.intersection(query))
     if not target.bucket:
         if method not in SERVICE or chosen:
             raise S3Error(
