@@ -50,6 +50,7 @@ from replication.models import (
     UpkeepCount,
 )
 from replication.repair import eviction
+from replication.repair.anti_entropy import index_sums
 from rs3gw.common import clock, hlc
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import commit, conflicts, resolution, rows, versions
@@ -242,7 +243,10 @@ def _forget_buckets(common: CommonProgress) -> int:
         if not step.is_last:
             BucketFarewell.objects.filter(pk=step.pk).update(mark=here, is_last=True)
             continue
-        removed += commit.run(partial(_remove_bucket, bucket))
+        commit.run(partial(_remove_entries, bucket))
+        # Taking entries out of the sums of the index needs the row of their bucket.
+        if index_sums.fold():
+            removed += commit.run(partial(_remove_bucket, bucket))
     return removed
 
 
@@ -255,13 +259,20 @@ def _may_be_named_again(bucket: Bucket) -> bool:
     return has_rules or is_remote or renamed.exists()
 
 
-def _remove_bucket(bucket: Bucket) -> int:
-    name = bucket_state.base_name(bucket)
+def _remove_entries(bucket: Bucket) -> bool:
+    """Lock a deleted bucket and delete its entries; return False if it is in use again."""
     still = Bucket.objects.select_for_update().filter(pk=bucket.pk, state=BucketState.DELETED)
     if not still.exists():
-        return 0
+        return False
     held = ObjectVersion.objects.filter(bucket=bucket).values_list("pk", flat=True)
     rows.delete_versions(list(held))
+    return True
+
+
+def _remove_bucket(bucket: Bucket) -> int:
+    name = bucket_state.base_name(bucket)
+    if not _remove_entries(bucket):
+        return 0
     conflicts.drop_of(bucket)
     BucketFarewell.objects.filter(pk=bucket.pk).delete()
     Register.objects.filter(scope=f"bucket:{bucket.incarnation}").delete()
