@@ -174,6 +174,8 @@ class ReplicationFilter:
                 the message names it.
         """
         _check_members(value, depth)
+        if not value:
+            return cls()
         inner = {
             name: tuple(cls.from_json(part, depth=depth + 1) for part in value.get(name, []))
             for name in _LISTS

@@ -1,7 +1,5 @@
 """Writes registers on this node and sends them to all others of the region."""
 
-from collections.abc import Mapping
-
 from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
@@ -13,20 +11,16 @@ from rs3gw.storage import commit, rows
 CONTROL_SHARD = 0
 
 
-def put_register(*, scope: str, name: str, value: Mapping[str, object], author: str = "") -> None:
-    """Set a register here and on every node of the region; it holds here at once."""
-    _change_register(scope, name, value, author)
-
-
 def delete_register(*, scope: str, name: str, author: str = "") -> None:
-    _change_register(scope, name, None, author)
+    put_register(scope=scope, name=name, value=None, author=author)
 
 
-def _change_register(scope: str, name: str, value: registers.Value, author: str) -> None:
+def put_register(*, scope: str, name: str, value: registers.Value, author: str = "") -> None:
+    """Set a register here and on every node of the region; it holds here at once."""
     engine.require_open()
     kind = EventKind.DELETE_REGISTER if value is None else EventKind.PUT_REGISTER
 
-    def change() -> ReplicationEvent:
+    def change() -> None:
         stamp, position = rows.take_stamp(CONTROL_SHARD, clock.now_ms())
         registers.write(scope, name, value, stamp=stamp, author=author)
         event = ReplicationEvent(
@@ -42,7 +36,6 @@ def _change_register(scope: str, name: str, value: registers.Value, author: str)
             created_at_ms=hlc.physical_ms(stamp.hlc),
         )
         outbox.append(event, shard=CONTROL_SHARD, position=position)
-        return event
 
     commit.run(change)
     # Settings never wait for a quorum: an operator must be able to act while nodes are down.

@@ -38,15 +38,16 @@ class Unsent:
 
 
 class Counter:
-    """Counts by the rules as they are now."""
+    """Counts by the rules as they are now, of one bucket or of all."""
 
-    def __init__(self) -> None:
+    def __init__(self, bucket: str = "") -> None:
         rows = BucketReplicationConfig.objects.filter(is_enabled=True).select_related("region")
+        rows = rows.filter(bucket=bucket) if bucket else rows
         self._rows = {row.name: row for row in rows}
         self._ranked: dict[str, list[Rule]] = defaultdict(list)
         for rule in by_rank(row.to_rule() for row in rows):
             self._ranked[rule.region].append(rule)
-        self._sharing = other_regions.known().with_shared_settings()
+        self._sharing = () if bucket else other_regions.known().with_shared_settings()
 
     def by_rule(self, lane: Lane, paused_at: Mapping[str, int] | None = None) -> dict[str, Unsent]:
         """Return what each rule selects after a lane's cursor, or after where it was paused."""
@@ -104,7 +105,7 @@ def _may_select(rule: Rule) -> Q:
     return Q(bucket=rule.bucket) & origin & (Q(key="") | objects)
 
 
-def of_rules() -> dict[str, Unsent]:
+def of_rules(bucket: str = "") -> dict[str, Unsent]:
     """Return what each rule has to send from this node, apart from changes that failed before."""
     paused_at: dict[int, dict[str, int]] = defaultdict(dict)
     for lane_id, name, position in RulePause.objects.values_list("lane", "rule__name", "position"):
@@ -117,6 +118,6 @@ def of_rules() -> dict[str, Unsent]:
     for lane in Lane.objects.filter(
         Exists(later) | Q(pk__in=list(paused_at)), destination_kind="region"
     ):
-        for name, waits in counter().by_rule(lane, paused_at[lane.pk]).items():
+        for name, waits in counter(bucket).by_rule(lane, paused_at[lane.pk]).items():
             found[name] += waits
     return found

@@ -38,7 +38,8 @@ class RuleState:
 
 def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
     """Return the status of each rule, by its id; `region` must be loaded."""
-    behind = unsent.of_rules()
+    rules = list(rules)
+    behind = unsent.of_rules(rules[0].bucket if len(rules) == 1 else "")
     beside, failing = _beside(), _failing()
     now = clock.utcnow()
     found = {}
