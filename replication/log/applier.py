@@ -55,6 +55,9 @@ _SAVE = (
     "is_remote = known.is_remote OR excluded.is_remote, "
     "region = CASE WHEN excluded.is_remote THEN excluded.region ELSE known.region END"
 )
+_OTHER_LANE = (
+    "SELECT 1 FROM replication_lane WHERE destination_kind = 'member' OR destination <> %s"
+)
 _NOTE_SETTLED = (
     "UPDATE replication_appliedactor SET settled = %s "
     "WHERE actor = %s AND is_remote AND settled < %s"
@@ -112,8 +115,10 @@ def apply_batch(batch: Batch, sender: Sender) -> list[ItemResult]:
         applied, shards = commit.run(
             lambda: _apply_all(accepted, _BatchState(batch, sender), has_savepoints=True)
         )
-    for shard in shards:
-        doorbell.ring(shard)
+    # A lane back to the sender only skips these events, which can wait for the sweep.
+    if shards and rows.fetch_one(_OTHER_LANE, (sender.region,)):
+        for shard in shards:
+            doorbell.ring(shard)
     has_retries = False
     for result in applied:
         results[result.actor, result.seq] = result

@@ -163,7 +163,8 @@ def log_arrived(
 def _write(message: str, events: Sequence[ReplicationEvent], started: float, **known: Any) -> None:
     if not events:
         return
-    spans.of_batch(f"changes {message}", [event.event_id for event in events], started, known)
+    if spans.exporter() is not None:
+        spans.of_batch(f"changes {message}", [event.event_id for event in events], started, known)
     if not access_log.has_changes() or not logger.isEnabledFor(logging.INFO):
         return
     known["duration_ms"] = round((clock.monotonic() - started) * 1000, 2)

@@ -51,7 +51,7 @@ from replication.models import Delivery, DeliveryState, DestinationKind, Lane
 from rs3gw.common import clock, identity, request_ids, stopping
 from rs3gw.common.database import release_connections
 from rs3gw.common.log_lines import fields
-from rs3gw.storage import rows
+from rs3gw.storage import commit, rows
 
 SAVE_SECONDS = 0.25
 WATCH_SECONDS = 0.5
@@ -173,7 +173,8 @@ def _write(lane: Lane, progress: dict[str, object]) -> bool:
 
 def _write_in_thread(lane: Lane, progress: dict[str, object]) -> bool:
     try:
-        return _write(lane, progress)
+        # A commit of its own would keep all writers out until the disk has synced it.
+        return commit.run(partial(_write, lane, progress))
     finally:
         release_connections()
 

@@ -9,6 +9,7 @@ import threading
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime
+from operator import itemgetter
 
 from django.conf import settings
 
@@ -117,7 +118,7 @@ class _Rows:
     """The breakers as this process knows them, with the results that it has counted itself."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._read_at = -CACHE_SECONDS
         self._rows: dict[LinkKey, Breaker] = {}
         self._counted: dict[LinkKey, Breaker] = {}
@@ -139,12 +140,11 @@ class _Rows:
             with self._lock:
                 self._rows = found
         with self._lock:
-            return self._with_counts(key, self._rows.get(key, Breaker()))
+            return self.with_counts(key, self._rows.get(key, Breaker()))
 
     def put(self, key: LinkKey, breaker: Breaker) -> None:
-        is_steady = breaker.state is BreakerState.CLOSED and not any(
-            has_failed for _, has_failed in breaker.recent
-        )
+        has_failed = any(map(itemgetter(1), breaker.recent))
+        is_steady = breaker.state is BreakerState.CLOSED and not has_failed
         with self._lock:
             self._rows[key] = breaker
             self._counted[key] = breaker
@@ -153,10 +153,7 @@ class _Rows:
     def with_counts(self, key: LinkKey, breaker: Breaker) -> Breaker:
         """Return a breaker from its row together with the results that this process has counted."""
         with self._lock:
-            return self._with_counts(key, breaker)
-
-    def _with_counts(self, key: LinkKey, breaker: Breaker) -> Breaker:
-        counted = self._counted.get(key)
+            counted = self._counted.get(key)
         if counted is None or counted.state is not breaker.state:
             return breaker
         return replace(breaker, failures=counted.failures, recent=counted.recent)
@@ -171,10 +168,7 @@ class _Rows:
 _rows = _Rows()
 _probing: set[LinkKey] = set()
 forget = _rows.forget
-
-
-def get(key: LinkKey) -> Breaker:
-    return _rows.get(key)
+get = _rows.get
 
 
 def permission(key: LinkKey) -> Permission:
