@@ -9,7 +9,7 @@ from django.test.utils import CaptureQueriesContext
 
 from cluster import transport as cluster_transport
 from replication.log import drain, lanes, links, wakeup
-from replication.log.core.envelope import ItemResult
+from replication.log.core.envelope import EVENTS_MAX, ItemResult
 from replication.log.transport import PeerSender
 from replication.models import BucketReplicationConfig, Lane, LaneState
 from replication.regions import region_writes, routing
@@ -106,6 +106,12 @@ def test_retries_count_towards_the_size_of_a_batch(region, bucket, taker, monkey
         region.put(bucket, f"k{number}")
     drain.drain(lane().pk)
     assert max(sizes) == 5
+
+
+def test_a_batch_leaves_room_for_the_objects_behind_changed_tags(taker):
+    assert routing.region_route("eu").events_max == EVENTS_MAX
+    BucketReplicationConfig.objects.update(filter={"tags": {"copy": "yes"}})
+    assert 2 * routing.region_route("eu").events_max <= EVENTS_MAX
 
 
 def test_a_failure_that_is_over_does_not_come_back_when_the_other_side_is_busy(
