@@ -1,7 +1,7 @@
 """Refuse writes that would take a bucket or its account over its quota.
 
-A node asks its database at most once a second what is held, and adds what it accepts meanwhile. So
-writes that several nodes accept within the same second may exceed a quota together. Copies from
+A process asks the database at most once a second what is held, and adds what it accepts meanwhile.
+So writes that overlap or arrive within the same second may exceed a quota together. Copies from
 other nodes are never refused.
 """
 
@@ -44,9 +44,11 @@ def check_request(request: S3Request, key: str = "") -> None:
     Raises:
         S3Error: QuotaExceeded.
     """
-    headers = request.headers
-    size = headers.get("x-amz-decoded-content-length") or headers.get("content-length", "")
-    size_bytes = int(size) if size.isascii() and size.isdecimal() else 0
+    is_framed = request.declared_sha256.startswith("STREAMING-")
+    size = request.headers.get(
+        "x-amz-decoded-content-length" if is_framed else "content-length", ""
+    )
+    size_bytes = int(size) if size.isdecimal() and len(size) < 19 else 0
     check(
         request.bucket, key or request.target.key, size_bytes, is_part="uploadId" in request.query
     )

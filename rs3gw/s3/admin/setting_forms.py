@@ -96,6 +96,12 @@ class DocumentForm(SettingForm):
     def written(self, given: Values) -> bytes:
         if "::ACCOUNT-ID:" in given["text"]:
             raise forms.ValidationError("Replace ACCOUNT-ID with the ID of the other account.")
+        if self.name == "policy" and given["text"]:
+            try:
+                json.loads(given["text"])
+            except (ValueError, RecursionError) as error:
+                # S3's own message does not say where the mistake is.
+                raise forms.ValidationError({"text": f"This is not JSON. {error}"}) from None
         return str(given["text"]).replace("\r\n", "\n").encode()
 
 

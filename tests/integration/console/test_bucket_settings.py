@@ -94,7 +94,8 @@ def test_templates_add_to_a_policy_that_is_checked(console, s3):
     console.post(FORM + "public_access_block", {"block_public_policy": "on"})
     for page in (PREVIEW, FORM):
         assert "Public policies are blocked" in console.post(page + "policy", {"text": text}).text
-    assert "{typed" in console.post(FORM + "policy", {"text": "{typed"}).text
+    refused = console.post(FORM + "policy", {"text": "{typed"}).text
+    assert "{typed" in refused and "line 1 column 2" in refused
 
 
 def test_rest_sets_and_removes_documents(api, s3):

@@ -6,6 +6,7 @@ from datetime import timedelta
 
 import pytest
 
+from replication import tasks
 from replication.jobs import turns
 from replication.models import CopyJob
 from rs3gw.common import clock
@@ -125,5 +126,5 @@ def test_a_bucket_needs_its_name_typed_and_stays_if_it_is_in_use(console, s3):
     assert "Type photos to confirm." in console.post(page, {"name": "videos"}).text
     shown = console.post(page, {"name": "photos"})["Location"]
     put(s3, "b")
-    turns.work_on(CopyJob.objects.get())
+    tasks.work_on_jobs()
     assert "The bucket was not deleted. Clients have written" in console.get(shown).text

@@ -223,3 +223,12 @@ def test_the_configuration_file_has_quotas(api, s3, tmp_path):
     assert apply("buckets: {photos: {}}\nusers: {al: {quota_objects: null}}") == (9, None)
     with pytest.raises(CommandError, match="0 for no limit"):
         apply("buckets: {photos: {quota_bytes: -1}}")
+
+
+def test_the_length_that_counts_is_that_of_the_body(api, s3):
+    def claim_less(request, **_):
+        request.headers["x-amz-decoded-content-length"] = "0"
+
+    patch(api, "buckets/photos", quota_bytes=10)
+    s3.meta.events.register("before-sign.s3.PutObject", claim_less)
+    assert not fits(s3, "a", 11)
