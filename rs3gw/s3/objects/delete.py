@@ -11,6 +11,7 @@ from replication.log.errors import WriteIndeterminate
 from replication.log.object_writes import Delete
 from replication.repair import reads
 from rs3gw.common import clock
+from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3 import authorization
 from rs3gw.s3.body import read_document
@@ -88,6 +89,8 @@ def delete_objects(request: S3Request) -> HttpResponse:
     if not has_digest:
         raise S3Error("InvalidRequest", "Missing required header for this request: Content-MD5")
     items, is_quiet = xml.parse_delete(read_document(request))
+    # A request that waits must not keep a connection of the pool.
+    release_connections()
     if not _turns.acquire(timeout=WAIT_SECONDS_MAX):
         raise S3Error(
             "SlowDown", "This node is busy with other deletes. Nothing was deleted. Retry."
