@@ -18,7 +18,8 @@ from botocore.exceptions import ClientError
 from tests.integration.s3.conftest import ACCESS_KEY, SECRET_KEY
 
 # A quarter of the requests that a node runs at once, by its defaults.
-FORMS_AT_ONCE = 7
+# Seven in each of the two web processes; how connections spread over them is open.
+FORMS_AT_ONCE = 14
 BODY = b"posted \x00\xff\r\n--bytes"
 
 
@@ -263,5 +264,6 @@ def test_strangers_with_slow_forms_leave_room_for_others(node, s3, bucket):
             slow.append(socket.create_connection(("127.0.0.1", node.port), timeout=20))
             stack.enter_context(slow[-1]).sendall(head)
         refused, _, _ = select.select(slow, [], [], 20)
-        assert [one.recv(4096)[:13] for one in refused] == [b"HTTP/1.1 503 "]
+        assert {one.recv(4096)[:13] for one in refused} == {b"HTTP/1.1 503 "}
+        assert len(slow) - len(refused) >= FORMS_AT_ONCE // 2
         s3.put_object(Bucket=bucket, Key="k", Body=b"x")
