@@ -4,8 +4,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-pytest=(.venv/bin/python -m pytest -q --durations 5)
-pytest_newest=(.venv-3.14/bin/python -m pytest -q --durations 5)
+pytest=(.venv/bin/python -m pytest -q --durations 5 --continue-on-collection-errors)
+pytest_newest=(.venv-3.14/bin/python -m pytest -q --durations 5 --continue-on-collection-errors)
 logs=$(mktemp -d)
 names=()
 declare -A lanes

@@ -14,7 +14,7 @@ from celery import Celery
 from tests.crash.client import Client
 from tests.crash.node import CrashNode
 from tests.probe.cluster import MANAGE, wait_until
-from tests.servers import PostgresServer, RedisServer
+from tests.servers import PostgresServer, RedisServer, write_empty_database
 
 # All connections of the node: those of this test call themselves something.
 END_OTHERS = (
@@ -45,6 +45,7 @@ def test_a_worker_takes_its_work_from_a_redis_of_ones_own():
     redis.start()
     directory = tempfile.mkdtemp(prefix="rs3gw-worker-")
     env = os.environ | {"RS3GW_DATA_DIR": directory, "RS3GW_BROKER_URL": redis.url}
+    write_empty_database(Path(directory, "rs3gw.sqlite3"))
     subprocess.run([sys.executable, str(MANAGE), "init_node"], env=env, check=True, timeout=120)
     with (Path(directory) / "log").open("wb") as log:
         worker = subprocess.Popen(
