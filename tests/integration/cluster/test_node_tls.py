@@ -10,9 +10,9 @@ from cluster import authority, certificates, connections
 from cluster.core import certificate_names
 from cluster.transport import PeerClient, PeerUnreachable
 from rs3gw.common import clock
-from rs3gw.server import cluster_port
 from rs3gw.server.app import cluster_port_app
 from rs3gw.server.tls import Certificate
+from rs3gw.server.web_process import NodeEncryption
 from tests.integration.cluster.test_peer_views import PeerCaller
 from tests.integration.server.raw import Servers
 
@@ -66,7 +66,8 @@ def listen():
     servers = Servers()
 
     def start(certificate=None):
-        encryption = certificate or cluster_port.encryption()
+        is_off = certificates.mode() is certificates.TlsMode.OFF
+        encryption = certificate or (None if is_off else NodeEncryption())
         return servers.start(cluster_port_app(), certificate=encryption).port
 
     yield start
