@@ -44,7 +44,8 @@ begin "Vulnerabilities" 5 bash -c '.venv/bin/python -m tests.audit --offline || 
 begin "Static checks" 5 make --no-print-directory lint
 # -v undoes -q: few tests, so a percentage for each file.
 begin "Shared cluster" 0 "${pytest[@]}" -v tests/probe -m "shared_cluster and not slow"
-begin "Other nodes" 0 "${pytest[@]}" -v tests/probe -m "not shared_cluster and not slow"
+begin "Other clusters" 0 "${pytest[@]}" -v tests/probe -m "own_cluster and not slow"
+begin "Single nodes" 1 "${pytest[@]}" -v tests/probe -m "not (shared_cluster or own_cluster or slow)"
 begin "SQLite" 2 "${pytest[@]}" tests --ignore=tests/{browser,chaos,probe,property,simulation}
 # Code with SQL of its own. `make integration-postgres` runs all tests on PostgreSQL.
 begin "PostgreSQL" 5 "${pytest_newest[@]}" --database postgres \

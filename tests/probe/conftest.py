@@ -76,6 +76,8 @@ def pytest_collection_modifyitems(items):
         item.add_marker(pytest.mark.timeout(TEST_SECONDS_MAX))
         if "cluster" in item.fixturenames:
             item.add_marker(pytest.mark.shared_cluster)
+        elif "clusters" in item.fixturenames:
+            item.add_marker(pytest.mark.own_cluster)
         if Path(item.path).stem in SLOW:
             item.add_marker(pytest.mark.slow)
         items[index] = item
