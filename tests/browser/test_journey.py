@@ -159,7 +159,7 @@ def test_a_node_is_drained_and_leaves(chromium, world):
         page.goto("/admin/nodes/")
         page.get_by_role("link", name="Drain").click()
         page.get_by_role("button", name=f"Drain {leaves['node_id']}").click()
-        page.get_by_text("has begun").wait_for()
+        page.get_by_text("is leaving the cluster").wait_for()
         page.goto("/admin/work/")
         page.get_by_text(leaves["node_id"]).first.wait_for()
     wait_until(

@@ -45,7 +45,8 @@ def work(busy_node):
         reason="node-3 is lost",
         total_bytes=310 * 2**30,
         done_bytes=120 * 2**30,
-        rate_bytes_per_second=142 * 2**20,
+        moved_bytes=120 * 2**30,
+        worked_seconds=865,
         started_at=now - timedelta(minutes=14),
     )
 

@@ -6,13 +6,14 @@ import pytest
 
 from cluster import selectors as cluster
 from replication.core.filters import ReplicationFilter
-from replication.log import link_history, selectors, unsent
+from replication.log import link_history, outbox, selectors, unsent
 from replication.models import Lane, ReplicationEventRecord, ReplicationRegion
 from replication.regions import pauses, region_writes
 from rs3gw.alerts import measuring
 from rs3gw.common import clock
 from rs3gw.console import tasks
 from rs3gw.people import services as people
+from rs3gw.storage import clock_shards
 
 FORM = {"until": "in 2 h", "reason": "<b>New router</b>", "regions": "eu-west-1"}
 
@@ -58,18 +59,21 @@ def test_a_pause_that_cannot_be_kept_is_refused(console, region, monkeypatch):
     assert not pauses.current()
 
 
-@pytest.mark.parametrize("judged_max", [2, 1000])
+@pytest.mark.parametrize("judged_max", [1, 1000])
 def test_only_what_a_rule_sends_is_waiting(
     console, bucket, region, put_object, monkeypatch, judged_max
 ):
     monkeypatch.setattr(unsent, "JUDGED_MAX", judged_max)
-    cursor = ReplicationEventRecord.objects.latest("position").position
+    cursors = [outbox.last_position(shard) for shard in range(clock_shards.shard_count())]
     for key in ("tmp/1", "eu/1", "eu/2", "tmp/2", "eu/3"):
         put_object(bucket, key)
     ReplicationEventRecord.objects.update(created_at=clock.utcnow() - timedelta(days=1))
     chosen = ReplicationFilter.prefix("eu/")
     region_writes.save_rule(name="out", bucket="photos", region=region, filter=chosen)
-    Lane.objects.create(destination_kind="region", destination=region.name, cursor=cursor)
+    for shard, cursor in enumerate(cursors):
+        Lane.objects.create(
+            destination_kind="region", destination=region.name, shard=shard, cursor=cursor
+        )
     pauses.pause([region], author="olga")
     link_history.write_samples()
 
@@ -81,8 +85,8 @@ def test_only_what_a_rule_sends_is_waiting(
     assert (
         'events_pending{destination="eu-west-1",kind="region"} 3.0' in console.get("/metrics").text
     )
-    assert selectors.lanes_overview(events_read_max=0)[0].pending == 3
-    assert selectors.lanes_overview(counts_all=True)[0].pending > 5
+    assert sum(one.pending for one in selectors.lanes_overview(events_read_max=0)) == 3
+    assert sum(one.pending for one in selectors.lanes_overview(counts_all=True)) > 5
     then = clock.utcnow() + timedelta(seconds=89)
     monkeypatch.setattr(clock, "utcnow", lambda: then)
     assert measuring.take()["oldest_waiting", "eu-west-1"] >= 89, "alerts use no old sample"
