@@ -213,6 +213,24 @@ def test_replication_is_paused_and_goes_on_by_itself(me, visit, world, smtp):
     wait_until(lambda: read(world.s3(west), "eu/1"), SECONDS, "the pause ends")
 
 
+def test_a_conflict_is_settled_and_that_is_undone(me, world):
+    east, _, west = world.nodes
+    world.api(
+        west, "POST", "/api/rules/", {"name": "home", "bucket": "photos", "region": "us-east-1"}
+    )
+    for node in (east, west):
+        world.api(node, "POST", "/api/replication/pause")
+        world.s3(node).put_object(Bucket="photos", Key="eu/both", Body=node["region"].encode())
+    for node in (east, west):
+        world.api(node, "POST", "/api/replication/resume")
+    wait_until(lambda: world.api(east, "GET", "/api/conflicts/")["results"], SECONDS, "a conflict")
+    me.open("Conflicts", "eu.both")
+    me.page.get_by_role("radio", name="us-east-1").press("Space")
+    me.press("Keep it everywhere")
+    me.press("Undo the decision")
+    me.sees("The one of eu-west-1 (decision undone)", "conflict")
+
+
 def test_a_secret_is_typed_once(me, world):
     me.open("Regions", "Connect a region")
     me.page.get_by_role("radio", name="S3 endpoint").press("Space")
@@ -260,9 +278,8 @@ def test_a_colleague_needs_a_second_factor_on_every_node(me, visit, world):
     vera.sees("Your role is viewer", "forbidden")
 
 
-def test_a_node_is_added_and_lost_for_good(me, visit, world):
-    me.open("Nodes", "Replace a disk, back up, upgrade")
-    me.sees("rs3gw check --upgrade", "maintenance")
+def join_by_the_screen(me, visit, world):
+    """Let a node with an empty disk join, log in there, and stop it."""
     me.open("Nodes", "Add a node", "Save")
     me.sees("Copy it now", "join")
     shown, command, token = me.page.locator(".secrets code").all_inner_texts()
@@ -280,6 +297,20 @@ def test_a_node_is_added_and_lost_for_good(me, visit, world):
         visit(new.node).sees("Needs you")
     finally:
         new.stop()
+
+
+def test_a_node_is_added(me, visit, world):
+    join_by_the_screen(me, visit, world)
+
+
+def test_its_disk_is_replaced(me, visit, world):
+    me.sees("newcomer has not answered")
+    me.open("Nodes", "Replace a disk, back up, upgrade")
+    me.sees("Give it an empty data directory", "maintenance")
+    join_by_the_screen(me, visit, world)
+
+
+def test_it_is_lost_for_good(me):
     me.open("Nodes", "Remove", "Remove newcomer")
     me.sees("Removed newcomer")
     me.page.goto("/admin/")
