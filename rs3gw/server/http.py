@@ -99,18 +99,18 @@ class Listener(Host):
         self._sweep_seconds = min(SWEEP_SECONDS_MAX, max(POLL_SECONDS, shortest / 4))
 
     def start(self, process: int = 0) -> None:
-        """Start the selector and the worker threads, in the process with this number."""
+        """Start to accept connections, in the process with this number."""
         self._process = process
         self._open_counts[process] = 0
         self._wake_in, self._wake_out = socket.socketpair()
         self._wake_in.setblocking(False)
         self._wake_out.setblocking(False)
-        targets = [self._select, *[self._work] * self._config.threads]
-        for number, target in enumerate(targets):
-            name = f"{self._config.name}-{number}"
-            thread = threading.Thread(target=target, name=name, daemon=True)
-            thread.start()
-            self._threads.append(thread)
+        self._start_thread(self._select)
+
+    def _start_thread(self, target: Callable[[], None]) -> None:
+        name = f"{self._config.name}-{len(self._threads)}"
+        self._threads.append(threading.Thread(target=target, name=name, daemon=True))
+        self._threads[-1].start()
 
     def retire(self) -> None:
         """Serve on, but end each connection with its next answer, so that its client leaves."""
@@ -214,6 +214,13 @@ class Listener(Host):
     def _hand_over(self, connection: Connection) -> None:
         with self._lock:
             self._busy.add(connection)
+        # Each thread has buffers and a database connection, so it starts only when it is needed.
+        if len(self._threads) <= min(len(self._busy), self._config.threads):
+            try:
+                self._start_thread(self._work)
+            except RuntimeError:
+                self._threads.pop()
+                logger.exception("the system allows no further thread")
         self.ready.put(connection)
 
     def _forget(self, selector: selectors.BaseSelector, connection: Connection) -> None:

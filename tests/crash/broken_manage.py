@@ -87,8 +87,8 @@ def body_in_place():
 
     stage = blobs._stage_file
 
-    def stage_file(head, rest, digests):
-        staged = stage(head, rest, digests)
+    def stage_file(*args, **named):
+        staged = stage(*args, **named)
         data = staged.temporary.read_bytes()
         target = blobs.file_path(staged.sha256_hex)
         target.parent.mkdir(parents=True, exist_ok=True)
