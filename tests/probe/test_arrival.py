@@ -2,6 +2,8 @@
 
 import json
 from datetime import UTC, datetime, timedelta
+from functools import partial
+from uuid import uuid4
 
 from botocore.exceptions import ClientError
 
@@ -142,3 +144,20 @@ def test_an_encrypted_object_is_readable_in_every_region(cluster, east, west):
         answer = s3.get_object(Bucket=bucket, Key="large", Range="bytes=1000000-1000009")
         assert answer["Body"].read() == bodies["large"][1_000_000:1_000_010]
         assert answer["ServerSideEncryption"] == "AES256"
+
+
+def test_a_quota_refuses_clients_on_every_node_and_never_replication(cluster, east, west, bucket):
+    first, far = cluster.s3(east[0]), cluster.s3(west)
+    rule = {"name": f"{bucket}-quota", "bucket": bucket, "region": "eu-west-1"}
+    cluster.api(east[0], "POST", "/api/rules/", rule)
+    first.put_object(Bucket=bucket, Key="a", Body=b"a")
+    wait_until(lambda: read(far, bucket, "a") == b"a", SECONDS, "the first copy")
+
+    cluster.api(west, "PATCH", f"/api/buckets/{bucket}/", {"quota_objects": 1})
+    first.put_object(Bucket=bucket, Key="b", Body=b"b")
+    wait_until(lambda: read(far, bucket, "b") == b"b", SECONDS, "a copy over the quota")
+
+    cluster.api(east[0], "PATCH", f"/api/buckets/{bucket}/", {"quota_objects": 2})
+    for node in (*east, west):
+        put = partial(_answer, cluster.s3(node).put_object, Bucket=bucket)
+        wait_until(lambda put=put: put(Key=uuid4().hex) == "QuotaExceeded", SECONDS, "a refusal")

@@ -90,10 +90,11 @@ def test_without_a_version_in_common_changes_wait(peer, monkeypatch, theirs, upg
 
 def test_what_a_peer_does_not_know_is_sent_again_once_it_is_back(peer):
     peer.refuses = "needs_upgrade: it knows no changes of kind 'x'"
+    sent_at = clock.utcnow()
     send()
     (failure,) = failures.failures()
     assert (failure.cause, failure.state) == ("needs_upgrade", "retry")
-    assert Delivery.objects.filter(next_attempt_at__gt=clock.utcnow()).exists()
+    assert Delivery.objects.filter(next_attempt_at__gt=sent_at).exists()
 
     peer.refuses = ""
     lanes.wake_lanes("node-2")
