@@ -15,7 +15,9 @@ from pathlib import Path
 from typing import TypeVar
 
 from django.conf import settings
+from django.core.signals import setting_changed
 from django.db import OperationalError, transaction
+from django.dispatch import receiver
 
 from rs3gw.common import clock, database
 
@@ -74,3 +76,9 @@ def _version() -> mmap.mmap:
     except OSError as error:
         logger.warning("changes of buckets, users and keys may take a second to apply: %s", error)
         return mmap.mmap(-1, VERSION_BYTES)
+
+
+@receiver(setting_changed)
+def _follow_data_directory(setting: str, **_: object) -> None:
+    if setting == "RS3GW_DATA_DIR":
+        _version.cache_clear()
