@@ -20,10 +20,11 @@ from django.utils.module_loading import import_string
 
 from rs3gw.common import access_log, clock, request_ids
 from rs3gw.common.database import own_connection, release_connections
-from rs3gw.s3.core.errors import S3Error, error_xml
+from rs3gw.s3.core.errors import error_xml
 from rs3gw.s3.hosts import bucket_in
 from rs3gw.server.admission import Admission, AdmissionConfig
 from rs3gw.server.protocol import Request, WsgiApp
+from rs3gw.storage.errors import NotSynced
 
 logger = logging.getLogger(__name__)
 CONTROL_PREFIXES = ("/admin", "/api", "/metrics", "/healthz", "/static")
@@ -69,7 +70,7 @@ class LeanHandler:
             raise
         answer = _Stream() if response.streaming else _Whole([response.content])  # type: ignore[attr-defined]
         answer.response, answer.file_slice = response, getattr(response, "file_to_stream", None)
-        if database.has_read and not _is_durable(database, environ):
+        if database.has_read and response.status_code < 500 and not _is_durable(database, environ):
             answer.close()
             return _disk_fails(start_response)
         try:
@@ -125,10 +126,10 @@ def _is_durable(database: Any, environ: dict[str, Any]) -> bool:
 
 
 def _disk_fails(start_response: Any) -> Iterable[bytes]:
-    error = S3Error("ServiceUnavailable", "The disk of this node fails. Retry at another node.")
+    error = NotSynced("The disk of this node fails. Retry at another node.")
     logger.error("the disk fails to sync the database")
-    headers = [("Content-Type", "application/xml"), ("Retry-After", "1")]
-    start_response("503 Service Unavailable", headers, (S3Error, error, None))
+    headers = [("Content-Type", "application/xml"), ("Retry-After", "1"), *error.headers.items()]
+    start_response("503 Service Unavailable", headers, (NotSynced, error, None))
     return [error_xml(error, resource="", request_id="", host_id="")]
 
 

@@ -6,6 +6,7 @@ PostgreSQL groups commits by itself; there each change runs in its caller's own 
 """
 
 import contextlib
+import logging
 import queue
 import threading
 from collections.abc import Callable
@@ -16,8 +17,9 @@ from django.db import DatabaseError, OperationalError, transaction
 
 from rs3gw.common.database import own_connection
 from rs3gw.common.sqlite.wal_sync import HAS_FAILED, WalSync
-from rs3gw.storage.errors import StorageBusy
+from rs3gw.storage.errors import NotSynced, StorageBusy
 
+logger = logging.getLogger(__name__)
 T = TypeVar("T")
 GROUP_MAX = 256
 QUEUE_MAX = 4096
@@ -52,7 +54,8 @@ def run(change: Callable[[], T]) -> T:
     `change` must touch nothing but the database, and may run more than once.
 
     Raises:
-        StorageBusy: Too many changes wait, or this one was not durable in time.
+        StorageBusy: Too many changes wait.
+        NotSynced: The disk fails or hangs; the change may stay.
     """
     database: Any = own_connection()
     if database.in_atomic_block:
@@ -61,8 +64,10 @@ def run(change: Callable[[], T]) -> T:
     if database.vendor != "sqlite":
         return _run_alone(change)
     job = _Job(change)
-    if not _enqueue(job) or not job.done.acquire(timeout=COMMIT_TIMEOUT_SECONDS):
+    if not _enqueue(job):
         raise StorageBusy
+    if not job.done.acquire(timeout=COMMIT_TIMEOUT_SECONDS):
+        raise NotSynced
     if job.error is not None:
         raise job.error
     # Its sync was also for all earlier commits.
@@ -138,8 +143,9 @@ def _sync_forever() -> None:
         wal, commit, group = _unsynced.get()
         try:
             wal.sync(commit)
-        except (OperationalError, OSError) as error:
-            _fail(group, error)
+        except (OperationalError, OSError):
+            logger.exception("a commit was not synced")
+            _fail(group, NotSynced())
         else:
             for job in group:
                 job.done.release()

@@ -1,6 +1,7 @@
 """Errors of the object store, with their S3 error codes."""
 
 import errno
+from types import MappingProxyType
 
 from rs3gw.common.errors import Rs3gwError
 
@@ -72,6 +73,17 @@ class StorageBusy(StorageError):
     code = "SlowDown"
     retryable = True
     default_message = "This node cannot take the change now. Reduce your request rate and retry."
+
+
+class NotSynced(StorageBusy):
+    """Unlike a refused change, this one may stay."""
+
+    code = "ServiceUnavailable"
+    headers = MappingProxyType({"x-rs3gw-write-outcome": "indeterminate"})
+    default_message = (
+        "The disk of this node has not confirmed the change, which may or may not stay. Sending "
+        "it again is safe, also to another node."
+    )
 
 
 class StorageFull(StorageError):

@@ -132,6 +132,15 @@ def test_what_a_disk_does_not_take_is_not_acknowledged(lab, keys, fault):
     lab.check()
 
 
+def test_a_write_whose_sync_fails_is_indeterminate_and_later_ones_are_refused(lab, keys):
+    lab.rule("fsync", error="EIO")
+    for key in ("unsynced", "refused"):
+        answer = lab.client.ask("PUT", BUCKET, key, body=b"x", expected=(503,))
+        may_stay = answer.headers.get("x-rs3gw-write-outcome") == "indeterminate"
+        assert may_stay or lab.read(key) is None
+    assert not may_stay
+
+
 def test_what_a_disk_does_not_give_is_an_error_and_comes_back(lab, keys):
     lab.rule("read", path="blobs")
     assert lab.client.send("GET", BUCKET, keys["read", "large"]).status == 500

@@ -135,8 +135,13 @@ def test_a_request_that_does_not_end_does_not_hold_up_the_server(servers):
 
 
 def test_threads_give_back_what_they_hold(servers):
-    ended = threading.Semaphore(0)
-    listener = servers.start(Recorder(), threads=3, on_thread_end=ended.release)
+    ended, gate = threading.Semaphore(0), Gate()
+    listener = servers.start(gate, threads=3, on_thread_end=ended.release)
+    for _ in range(3):
+        with Client(listener.port) as client:
+            client.send(GET)
+            assert gate.entered.acquire(timeout=PATIENCE_SECONDS)
+    gate.opened.set()
     listener.stop(1)
     for _ in range(3):
         assert ended.acquire(timeout=PATIENCE_SECONDS)

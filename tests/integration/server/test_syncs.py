@@ -11,6 +11,7 @@ from django.db import OperationalError
 from cluster.transport import PeerClient
 from rs3gw.common import database, identity
 from rs3gw.storage import clock_shards, collector, commit
+from rs3gw.storage.errors import NotSynced
 from rs3gw.storage.models import ClockShard
 from tests.integration.server.raw import Recorder
 from tests.servers import wait_until
@@ -55,7 +56,9 @@ def test_after_a_failed_sync_nothing_is_committed_until_the_log_is_written_again
 
     with monkeypatch.context() as failing:
         failing.setattr(os, "fdatasync", fail)
-        for refused in (count_up, count_up, database.wait_for_sync):
+        with pytest.raises(NotSynced):
+            count_up()
+        for refused in (count_up, database.wait_for_sync):
             with pytest.raises(OperationalError, match="cannot sync"):
                 refused()
     assert count() == 1
