@@ -32,6 +32,8 @@ PICTURES = {
     "nodes": "nodes/",
     "buckets": "buckets/",
     "objects": "buckets/browse/?bucket=photos&prefix=important%2F",
+    "bucket": "buckets/settings/?bucket=photos",
+    "usage": "usage/",
     "access": "access/",
     "outage": "outage/?region=eu-west-1",
     "alerts": "alerts/",
@@ -43,7 +45,7 @@ PICTURES = {
 
 @pytest.fixture(scope="module")
 def world():
-    with DevCluster(topology="us-east-1:2,eu-west-1:1") as cluster:
+    with DevCluster(topology="us-east-1:3,eu-west-1:1") as cluster:
         yield cluster
 
 
@@ -154,7 +156,7 @@ def test_a_first_day(world, admin):
 
 
 def test_a_node_is_drained_and_leaves(chromium, world):
-    stays, leaves = world.in_region("us-east-1")
+    stays, _, leaves = world.in_region("us-east-1")
     with logged_in(chromium, world, leaves) as page:
         page.goto("/admin/nodes/")
         page.get_by_role("link", name="Drain").click()
