@@ -12,6 +12,7 @@ SETTLE_SECONDS = 30.0
 WINDOW_SECONDS = 10.0
 IDLE_CORE_SHARE_MAX = 0.25
 NODE_BYTES_MAX = 300 * 2**20
+FURTHER_WEB_PROCESS_BYTES_MAX = 40 * 2**20
 # Other work on the machine that runs the tests is not the product's fault.
 GENEROSITY = 1.6
 
@@ -41,7 +42,8 @@ def test_an_idle_node_is_small(cluster, record_property):
         # Memory that several processes share counts for each with its part.
         taken = sum(process.memory_full_info().pss for process in _processes(node))
         record_property(f"taken_mib {node['node_id']}", taken >> 20)
-        assert taken < NODE_BYTES_MAX
+        further = len(psutil.Process(node["pids"]["web"]).children()) - 1
+        assert taken < NODE_BYTES_MAX + further * FURTHER_WEB_PROCESS_BYTES_MAX
 
 
 def test_an_idle_demo_leaves_the_processor_alone(cluster, record_property):

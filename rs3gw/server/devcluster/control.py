@@ -14,6 +14,7 @@ from urllib.parse import quote
 import requests
 
 from rs3gw.common import clock, ids, installation
+from rs3gw.common.cores import default_web_processes
 from rs3gw.server.devcluster import certificates, postgres
 from rs3gw.server.devcluster.calls import authority, call
 from rs3gw.server.devcluster.plan import Options, PlannedNode, environment, plan_nodes
@@ -115,8 +116,11 @@ def start_nodes(state: State, directory: Path, nodes: Sequence[dict[str, Any]]) 
     """Start the processes of these nodes, all at once; does not wait for them to be ready."""
     if state["database"] == "postgres":
         _start_databases(nodes)
+    # The nodes share this machine's cores.
+    cores = default_web_processes(has_postgresql=state["database"] == "postgres")
+    processes = {"RS3GW_WEB_PROCESSES": str(max(2, cores // len(state["nodes"])))}
     for node in nodes:
-        env = _clean_environment() | node["env"] | _first_start(state)
+        env = _clean_environment() | processes | node["env"] | _first_start(state)
         node["pids"]["web"] = _spawn(node, "web", ["serve", "--init"], env)
         node["pids"]["worker"] = _spawn(node, "worker", ["worker"], env)
         save(directory, state)
