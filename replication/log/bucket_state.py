@@ -15,7 +15,7 @@ from django.db.models import F, Q
 
 from cluster import selectors as cluster_selectors
 from replication.core.events import ReplicationEvent
-from replication.log import registers, selectors
+from replication.log import registers, selectors, write_holds
 from replication.log.core.bucket_names import (
     BucketFamily,
     BucketLife,
@@ -262,6 +262,7 @@ def _write_family(family: BucketFamily, rows: Mapping[str, Bucket], name: str) -
         state=BucketState(str(family.standing)),
         alias_of=None,
         settings_revision=F("settings_revision") + 1,
+        writes_held_for=write_holds.held_for(shown_name),
         **_settings_in_row(family, rows),
     )
 

@@ -15,6 +15,7 @@ from replication.log.core.consistency import (
     is_degraded,
     parse,
 )
+from replication.log.errors import WritesHeld
 from replication.models import Register
 from rs3gw.common import clock
 from rs3gw.storage import selectors
@@ -55,8 +56,10 @@ def preflight(bucket: Bucket) -> None:
     """Refuse a write that the bucket's write mode cannot complete now, before its body is read.
 
     Raises:
-        WriteRefused: Too few members can be reached.
+        WriteRefused: Too few members can be reached, or another region is the main site.
     """
+    if bucket.writes_held_for:
+        raise WritesHeld(bucket.writes_held_for)
     engine.preflight(write_mode(bucket))
 
 

@@ -15,6 +15,19 @@ class WriteRefused(Rs3gwError):
     )
 
 
+class WritesHeld(WriteRefused):
+    """Clients retry it, and so reach the main site when their address follows it."""
+
+    code = "ServiceUnavailable"
+
+    def __init__(self, main_site: str) -> None:
+        super().__init__(
+            f"Writes to this bucket are held in this region, because its main site is {main_site}. "
+            "Nothing was stored. Send the request there."
+        )
+        self.headers = {"x-rs3gw-main-site": main_site}
+
+
 class ReadRefused(Rs3gwError):
     code = "SlowDown"
     retryable = True

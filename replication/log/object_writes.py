@@ -14,6 +14,7 @@ from cluster.core.config import ReplicationMode
 from replication.core.events import ReplicationEvent
 from replication.log import bucket_state, consistency, engine, outbox, quorum_reads
 from replication.log.entries import attribute_event, entry_event
+from replication.log.errors import WritesHeld
 from replication.log.selectors import importing_buckets
 from replication.models import AppliedActor
 from rs3gw.common import clock, identity, ids
@@ -169,6 +170,8 @@ class Delete:
 
     def make(self, bucket: Bucket) -> Entry:
         """Check the condition, and return the tombstone or delete marker."""
+        if bucket.writes_held_for:
+            raise WritesHeld(bucket.writes_held_for)
         found = selectors.find_version(bucket, self.key, self.version_id)
         if self.condition is not None:
             self.condition(found)
@@ -334,6 +337,8 @@ def _write(
         stamp, position = rows.take_stamp(shard, clock.now_ms())
         siblings = rows.read_siblings_if_unchanged(bucket, key)
         current = still_there(bucket) if siblings is None else bucket
+        if current.writes_held_for:
+            raise WritesHeld(current.writes_held_for)
         stored = versions.write_entry(make(current), stamp=stamp, inline=inline, siblings=siblings)
         if also is not None:
             also(stored)
@@ -412,6 +417,8 @@ def set_attribute(
         rows.observe_clock(shard, above_hlc)
         stamp, position = rows.take_stamp(shard, clock.now_ms())
         current = still_there(bucket)
+        if current.writes_held_for:
+            raise WritesHeld(current.writes_held_for)
         entry = selectors.find_entry(current, key, version_id)
         if entry is None:
             raise NoSuchKey

@@ -5,7 +5,7 @@ from typing import Any
 
 from django.db.models import F
 
-from replication.log import bucket_state, flow_control, registers
+from replication.log import bucket_state, flow_control, registers, write_holds
 from replication.log.bandwidth import BANDWIDTH_SCOPE
 from replication.models import BandwidthLimit, DeleteHold, HoldState
 from replication.regions import pairing_keys, region_rows, shared_settings
@@ -62,6 +62,7 @@ def define_registers() -> None:
     registers.define(BANDWIDTH_SCOPE, apply_limit)
     registers.define(HOLD_SCOPE, apply_hold)
     registers.define(DECISION_SCOPE, apply_decision)
+    registers.define(write_holds.SCOPE, write_holds.apply_hold)
 
 
 def apply_setting(name: str, value: registers.Value) -> None:

@@ -126,7 +126,11 @@ class Walk:
                 self.position = Position(bucket.name)
             try:
                 self._abort_uploads(bucket, rules)
-                if is_acting and not self._walk_bucket(bucket, rules):
+                if (
+                    is_acting
+                    and not bucket.writes_held_for
+                    and not self._walk_bucket(bucket, rules)
+                ):
                     return
             except WriteRefused as refusal:
                 logger.warning("lifecycle rules stop until the next run: %s", refusal)

@@ -7,6 +7,7 @@ from typing import Any
 from django.http import HttpResponse
 
 from replication.log import bodies, consistency, multipart_uploads
+from replication.log.errors import WritesHeld
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import encryption, quotas
 from rs3gw.s3.body import CHECKSUM_HEADERS, read_document, receive
@@ -40,6 +41,8 @@ def _upload_of(request: S3Request) -> MultipartUpload:
 
 def create(request: S3Request) -> HttpResponse:
     bucket = request.bucket
+    if bucket.writes_held_for:
+        raise WritesHeld(bucket.writes_held_for)
     algorithm, kind = part_checksums.wanted(request.headers)
     sealing = encryption.begin(request.headers, bucket)
     quotas.check(bucket, request.target.key, 0, is_part=True)

@@ -41,6 +41,7 @@ class Bucket(HasQuota, models.Model):
     points to the one that stays. `settings_revision` grows with each change of a setting. `quota`
     is "" without a limit; see `rs3gw.storage.core.quotas`. `resolution` is the conflict strategy,
     "" for last write wins, and `resolution_in_force` the one that was applied to all conflicts.
+    `writes_held_for` is the region that takes its writes instead of this one, or "".
     """
 
     name = KeyField(max_length=63)
@@ -56,6 +57,7 @@ class Bucket(HasQuota, models.Model):
     versioning = models.CharField(max_length=9, blank=True, default="", editable=False)
     settings_revision = models.BigIntegerField(default=0, editable=False)
     quota = models.TextField(blank=True, default="", db_default="", editable=False)
+    writes_held_for = models.TextField(blank=True, default="", db_default="", editable=False)
     resolution = models.TextField(blank=True, default="", editable=False)
     resolution_in_force = models.TextField(blank=True, default="", editable=False)
     created_at = models.DateTimeField(editable=False)
