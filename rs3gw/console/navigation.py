@@ -191,7 +191,12 @@ SECTIONS = {
             "Access keys",
             "admin:access",
             "key",
-            ("admin:s3_s3user_changelist", "admin:s3_accesskey_changelist"),
+            (
+                "admin:s3_s3user_changelist",
+                "admin:s3_accesskey_changelist",
+                "admin:s3_s3group_changelist",
+                "admin:s3_s3policy_changelist",
+            ),
         ),
     ),
     "Control": (

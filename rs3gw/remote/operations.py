@@ -45,6 +45,7 @@ def _steps(command: str, path: str, steps: Mapping[str, str]) -> list[Operation]
 _JOB = "name state percent seconds_left sent_objects sent_bytes differing last_error"
 _RULE = "name bucket region destination_bucket is_enabled is_paused waiting"
 _REGION = "name kind endpoints is_enabled"
+_POLICY, _GROUP = "/api/s3-policies/{name}/", "/api/s3-groups/{name}/"
 _PAUSE = {"pause": "Let changes wait.", "resume": "Resume, and send the changes that waited."}
 
 OPERATIONS: Sequence[Operation] = (
@@ -136,9 +137,23 @@ OPERATIONS: Sequence[Operation] = (
     Operation(
         *("keys create", "POST", "/api/access-keys/", "Make an access key; shows its secret once."),
         needs="owner",
-        takes="name",
+        takes="name policy",
     ),
     Operation("keys delete", "DELETE", "/api/access-keys/{access_key_id}/", "Delete a key."),
+    Operation("policies", "GET", "/api/s3-policies/", "List named S3 policies.", columns="name"),
+    Operation("policies show", "GET", _POLICY, "Show a policy."),
+    Operation("policies put", "PUT", _POLICY, "Create or replace a policy (JSON).", needs="policy"),
+    Operation("policies delete", "DELETE", _POLICY, "Delete a policy that is not attached."),
+    Operation("policies attach", "POST", f"{_POLICY}attach/", "Attach it.", takes="user group"),
+    Operation("policies detach", "POST", f"{_POLICY}detach/", "Detach it.", takes="user group"),
+    Operation(
+        *("groups", "GET", "/api/s3-groups/", "List groups of S3 users."),
+        columns="name attached_policies members is_enabled",
+    ),
+    Operation("groups put", "PUT", _GROUP, "Create or change a group.", takes="is_enabled"),
+    Operation("groups delete", "DELETE", _GROUP, "Delete a group without members."),
+    Operation("groups add", "POST", f"{_GROUP}add/", "Add a user to a group.", needs="user"),
+    Operation("groups remove", "POST", f"{_GROUP}remove/", "Remove a member.", needs="user"),
     Operation(
         *("tokens", "GET", "/api/tokens/", "List your tokens for this API."),
         columns="id name role created_at expires_at last_used_at",

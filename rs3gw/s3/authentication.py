@@ -89,7 +89,9 @@ def authenticate(request: S3Request) -> Identity:
             _advice(request, claim, canonical, signing_key),
         )
     last_use.note(claim.access_key_id)
-    return Identity(claim.access_key_id, key.user_id, key.account_id, signing_key, claim)
+    return Identity(
+        claim.access_key_id, key.user_id, key.account_id, signing_key, claim, key.rights
+    )
 
 
 def _advice(
@@ -130,7 +132,7 @@ def _authenticate_url_v2(request: S3Request) -> Identity:
         is_told = _CUSTOMER_KEY not in texts[0]
         raise _mismatch(details | {"StringToSign": texts[0]} if is_told else details)
     last_use.note(claim.access_key_id)
-    return Identity(claim.access_key_id, key.user_id, key.account_id, b"", URL_V2)
+    return Identity(claim.access_key_id, key.user_id, key.account_id, b"", URL_V2, key.rights)
 
 
 def _check_coverage_v2(request: S3Request) -> None:
@@ -191,7 +193,9 @@ def authenticate_form(fields: Mapping[str, str]) -> Identity:
     secret = _secret(key.sealed_secret).encode()
     expected = hmac.new(secret, policy.encode("utf-8", "replace"), hashlib.sha1).digest()
     _check_signature(base64.b64encode(expected).decode(), fields["signature"].strip())
-    return Identity(key.access_key_id, key.user_id, key.account_id, b"", ANONYMOUS.claim)
+    return Identity(
+        key.access_key_id, key.user_id, key.account_id, b"", ANONYMOUS.claim, key.rights
+    )
 
 
 def _authenticate_form_v4(policy: str, fields: Mapping[str, str]) -> Identity:
@@ -199,7 +203,9 @@ def _authenticate_form_v4(policy: str, fields: Mapping[str, str]) -> Identity:
     key = _usable_key(claim.access_key_id)
     signing_key = _signing_key(key.sealed_secret, claim.scope)
     _check_signature(signature_v4.sign(signing_key, policy), claim.signature)
-    return Identity(claim.access_key_id, key.user_id, key.account_id, signing_key, claim)
+    return Identity(
+        claim.access_key_id, key.user_id, key.account_id, signing_key, claim, key.rights
+    )
 
 
 def _check_signature(expected: str, given: str) -> None:

@@ -1,7 +1,6 @@
 """Whether the sender of a request may do what it asks for."""
 
 from collections.abc import Mapping
-from functools import lru_cache
 from typing import NamedTuple
 from urllib.parse import parse_qsl
 
@@ -14,9 +13,8 @@ from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import allows, without_public
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers
 from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, actions_of
-from rs3gw.s3.core.policies.decision import Question, decide
-from rs3gw.s3.core.policies.documents import parse_user_policy
-from rs3gw.s3.core.policies.model import Policy, Principal
+from rs3gw.s3.core.policies.decision import Question, Rights, decide
+from rs3gw.s3.core.policies.model import Principal
 from rs3gw.s3.request import Identity, S3Request, wire_text
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchUpload
@@ -128,7 +126,7 @@ def check_put(request: S3Request) -> None:
 
 def _check_extras(request: S3Request, target: Target) -> None:
     asked = {action for header, action in _EXTRAS.items() if header in request.headers}
-    principal, _ = _who(request.caller)
+    principal = (request.caller.rights or _plain_rights(request.caller)).principal
     for action in sorted(asked):
         is_implied = not principal.is_user and (
             (action in _OF_WRITE_LIST and _may_write_by_list(principal, target.bucket))
@@ -167,7 +165,9 @@ def require(request: S3Request, action: str, target: Target, *, is_implied: bool
     """
     bucket, caller = target.bucket, request.caller
     config = request.settings if bucket is request.bucket else bucket_settings.of(bucket)
-    owns_bucket = caller.owner == bucket.owner and caller.user_id in ("", caller.owner)
+    owns_bucket = (
+        caller.owner == bucket.owner and caller.user_id in ("", caller.owner) and not caller.rights
+    )
     is_open = owns_bucket and config.is_open
     if is_open and (not target.key or action in _OF_BUCKET):
         return
@@ -189,9 +189,9 @@ def _question(
     request: S3Request, action: str, target: Target, entry: Entry | None, *, is_implied: bool
 ) -> Question:
     bucket, config = target.bucket, bucket_settings.of(target.bucket)
-    principal, policies = _who(request.caller)
+    rights = request.caller.rights or _plain_rights(request.caller)
     context: Context = {}
-    if policies or config.policy is not None:
+    if rights.policies or rights.limits or config.policy is not None:
         context = _context(request, target.version_id)
         if entry is not None:
             tags = entry.headers.tags.items()
@@ -199,11 +199,12 @@ def _question(
     if target.prefix is not None:
         context["s3:prefix"] = (target.prefix,)
     return Question(
-        principal=principal,
+        principal=rights.principal,
         action=action,
         resource=f"arn:aws:s3:::{bucket.name}" + (f"/{target.key}" if target.key else ""),
         bucket_owner=bucket.owner,
-        user_policies=policies,
+        user_policies=rights.policies,
+        limits=rights.limits,
         context=context,
         object_owner=_object_owner(request, action, target, entry),
         bucket_policy=config.policy,
@@ -228,33 +229,21 @@ def require_source(request: S3Request, target: Target, entry: Entry | None) -> N
         require(request, versioned, target)
 
 
-def _who(caller: Identity) -> tuple[Principal, tuple[Policy, ...]]:
-    """Return the principal of a caller, and its inline policies."""
-    facts = None if caller.is_anonymous else cache.user(caller.user_id)
-    if facts is None:
-        return Principal(caller.owner, caller.owner), ()
-    # Policies name users by id: display names are not unique, and anyone may choose any.
-    principal = Principal(facts.account_id, facts.user_id, facts.user_id)
-    if facts.is_account():
-        return principal, ()
-    return principal, tuple(_user_policy(text) for _, text in facts.policies)
-
-
-@lru_cache(maxsize=1024)
-def _user_policy(text: str) -> Policy:
-    return parse_user_policy(text)
+def _plain_rights(caller: Identity) -> Rights:
+    return Rights(Principal(caller.owner, caller.user_id, caller.user_id))
 
 
 def _check_without_bucket(request: S3Request, operation: str) -> None:
-    principal, policies = _who(request.caller)
+    rights = request.caller.rights or _plain_rights(request.caller)
     [action] = actions_of(operation, has_version=False)
     question = Question(
-        principal=principal,
+        principal=rights.principal,
         action=action,
         resource=f"arn:aws:s3:::{request.target.bucket or '*'}",
         bucket_owner="",
-        user_policies=policies,
-        context=_context(request, None) if policies else {},
+        user_policies=rights.policies,
+        limits=rights.limits,
+        context=_context(request, None) if rights.policies or rights.limits else {},
     )
     if not decide(question):
         raise S3Error("AccessDenied", DENIED)
@@ -278,6 +267,8 @@ def _context(request: S3Request, version_id: str | None) -> Context:
         "aws:epochtime": (str(int(now.timestamp())),),
         "aws:securetransport": (str(client.scheme == "https").lower(),),
     }
+    if request.caller.rights:
+        found |= request.caller.rights.context
     if client.address:
         found["aws:sourceip"] = (client.address,)
     for key, header in _HEADER_KEYS.items():

@@ -1,4 +1,4 @@
-"""Users and their access keys."""
+"""Users, their groups, policies and access keys."""
 
 from datetime import datetime
 
@@ -21,6 +21,8 @@ class S3User(HasQuota, models.Model):
     display_name = models.CharField(max_length=128, blank=True)
     email = models.CharField("e-mail", max_length=254, blank=True, default="", db_index=True)
     policies = models.JSONField(default=dict, blank=True, editable=False)
+    attached_policies = models.JSONField(default=list, db_default=[], blank=True)
+    groups = models.JSONField(default=list, db_default=[], blank=True)
     is_enabled = models.BooleanField("enabled", default=True, editable=False)
     quota = models.TextField(blank=True, default="", db_default="", editable=False)
     created_at = models.DateTimeField(editable=False)
@@ -40,13 +42,15 @@ class S3User(HasQuota, models.Model):
 class AccessKey(models.Model):
     """An S3 credential; the secret is encrypted with the key of this node.
 
-    A concurrent change does not undo a revocation. From `ends_at` on the key is refused.
+    A concurrent change does not undo a revocation. From `ends_at` on the key is refused. A key with
+    a `policy` may do only what both that policy and its user may do.
     """
 
     access_key_id = models.CharField("access key ID", max_length=128, unique=True)
     sealed_secret = models.TextField(editable=False)
     name = models.CharField(max_length=100, blank=True, default="")
     owner = models.CharField(max_length=64, default="root", editable=False)
+    policy = models.TextField(blank=True, default="", db_default="")
     is_enabled = models.BooleanField("enabled", default=True, editable=False)
     created_at = models.DateTimeField(editable=False)
     ends_at = models.DateTimeField(null=True, blank=True, editable=False)
@@ -61,3 +65,35 @@ class AccessKey(models.Model):
 
     def has_ended(self, now: datetime) -> bool:
         return self.ends_at is not None and self.ends_at <= now
+
+
+class S3Policy(models.Model):
+    """A policy that users, groups and sessions refer to by name."""
+
+    name = models.CharField(max_length=128, unique=True)
+    document = models.TextField()
+
+    class Meta:
+        ordering = ["name"]
+        verbose_name = "policy"
+        verbose_name_plural = "policies"
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class S3Group(models.Model):
+    """Gives its policies to its members, each within its own account."""
+
+    name = models.CharField(max_length=128, unique=True)
+    attached_policies = models.JSONField(default=list, blank=True)
+    is_enabled = models.BooleanField(
+        "enabled", default=True, help_text="The policies of a disabled group do not apply."
+    )
+
+    class Meta:
+        ordering = ["name"]
+        verbose_name = "group"
+
+    def __str__(self) -> str:
+        return self.name

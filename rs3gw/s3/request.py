@@ -18,6 +18,7 @@ from rs3gw.s3 import bucket_settings, hosts
 from rs3gw.s3.bucket_settings import BucketSettings
 from rs3gw.s3.core import routes, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.response import http_date
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
@@ -56,6 +57,7 @@ class Identity(NamedTuple):
         access_key_id: "" for an anonymous request.
         owner: The account that the user acts for, and that owns what it creates.
         signing_key: Checks the signatures of chunks.
+        rights: None for an anonymous request, and for an account without limits.
     """
 
     access_key_id: str
@@ -63,6 +65,7 @@ class Identity(NamedTuple):
     owner: str
     signing_key: bytes
     claim: signature_v4.Claim
+    rights: Rights | None = None
 
     @property
     def is_anonymous(self) -> bool:

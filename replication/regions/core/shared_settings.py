@@ -106,11 +106,13 @@ class Share(StrEnum):
 
 
 MEANINGS: Mapping[Share, str] = {
-    Share.USERS: "S3 accounts, their users, policies and access keys",
+    Share.USERS: "S3 accounts, their users, groups, policies and access keys",
     Share.REGIONS: "remote regions that are S3 endpoints, with their credentials",
     Share.RULES: "bucket rules; they need the regions to which they lead",
 }
 SCOPES = {
+    "s3_policy": Share.USERS,
+    "s3_group": Share.USERS,
     "s3_user": Share.USERS,
     "access_key": Share.USERS,
     REGION_SCOPE: Share.REGIONS,

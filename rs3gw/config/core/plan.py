@@ -174,12 +174,15 @@ def _dangling(
     for kind in kinds:
         for name, fields in after.get(kind.section, {}).items():
             for field, section in kind.refers.items():
-                other = fields.get(field)
-                was_so = current.get(kind.section, {}).get(name, {}).get(field) == other
-                was_missing = was_so and other not in current.get(section, {})
-                is_there = other in after.get(section, {}) or other in others.get(section, {})
-                if not is_there and not was_missing:
-                    yield f"{kind.noun} {name}: its {field} is {other}, which is not in {section}."
+                value = fields.get(field)
+                was_so = current.get(kind.section, {}).get(name, {}).get(field) == value
+                verb, named = ("include", value) if isinstance(value, list) else ("is", [value])
+                for other in named:
+                    was_missing = was_so and other not in current.get(section, {})
+                    is_there = other in after.get(section, {}) or other in others.get(section, {})
+                    if not is_there and not was_missing:
+                        problem = f"its {field} {verb} {other}, which is not in {section}"
+                        yield f"{kind.noun} {name}: {problem}."
 
 
 def carry_out(current: Document, changes: Iterable[Change]) -> dict[str, dict[str, Fields]]:

@@ -1,10 +1,11 @@
 """Access keys. Their secrets are never exported."""
 
+import json
 from datetime import UTC, datetime
 
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Action
-from rs3gw.config.sections.section import SECRET, Order, Section, check_fields
+from rs3gw.config.sections.section import SECRET, Order, Section, check_fields, text_of
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import AccessKey
@@ -15,6 +16,8 @@ def _check(name: str, fields: Fields) -> Fields:
     if problem:
         raise ValueError(problem)
     check_fields(AccessKey(name=fields["name"]), {"name"})
+    if fields["policy"]:
+        checks.check_user_policy(text_of(fields["policy"]))
     ends_at = _moment(fields["ends_at"])
     return {**fields, "ends_at": _text(ends_at)}
 
@@ -40,24 +43,28 @@ def _read() -> dict[str, Fields]:
             "name": key.name,
             "is_enabled": key.is_enabled,
             "ends_at": _text(key.ends_at),
+            "policy": json.loads(key.policy or "{}"),
         }
         for key in AccessKey.objects.all()
     }
 
 
 def _save(order: Order) -> None:
-    change = order.change
+    change, news = order.change, order.change.news()
+    policy = text_of(news["policy"]) if news.get("policy") else ""
     if change.action == Action.CREATE:
         key, _ = access_keys.create_access_key(
             name=change.after["name"],
             owner=change.after["owner"],
             access_key_id=change.name,
             secret_key=order.secret,
+            policy=policy,
             author=order.author,
         )
     else:
         key = AccessKey.objects.get(access_key_id=change.name)
-    news = change.news()
+        if "policy" in news:
+            access_keys.limit_access_key(key, policy, author=order.author)
     if "ends_at" in news:
         access_keys.end_access_key(key, _moment(news["ends_at"]), author=order.author)
     if "is_enabled" in news:
@@ -81,9 +88,10 @@ ACCESS_KEYS = Section(
             "name": "",
             "is_enabled": True,
             "ends_at": "",
+            "policy": {},
             SECRET: "",
         },
-        kept=frozenset({"ends_at"}),
+        kept=frozenset({"ends_at", "policy"}),
         create_only=frozenset({SECRET}),
         fixed=frozenset({"owner", "name"}),
         refers={"owner": "users"},

@@ -61,6 +61,14 @@ def text_of(value: Mapping[str, Any]) -> str:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
+def sorted_names(fields: Fields, *lists: str) -> dict[str, list[str]]:
+    """Return fields that are lists of names, sorted and without duplicates."""
+    for name in lists:
+        if not all(isinstance(each, str) for each in fields[name]):
+            raise ValueError(f"{name} is a list of names; put numbers into quotes")
+    return {name: sorted(set(fields[name])) for name in lists}
+
+
 def without_defaults(value: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:
     """Return what a value says beside its defaults."""
     return {name: found for name, found in value.items() if found != defaults.get(name)}

@@ -5,18 +5,20 @@ from typing import Any
 
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Action
-from rs3gw.config.sections.section import Order, Section, text_of
+from rs3gw.config.sections.section import Order, Section, sorted_names, text_of
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import S3User
 from rs3gw.storage.core.quotas import NO_QUOTA, quota_of
 
+_LISTS: Fields = {"attached_policies": [], "groups": []}
 _ROOT: Fields = {
     "account_id": checks.ROOT,
     "display_name": checks.ROOT,
     "email": "",
     "is_enabled": True,
     "policies": {},
+    **_LISTS,
     **NO_QUOTA,
 }
 
@@ -37,7 +39,9 @@ def _check(name: str, fields: Fields) -> Fields:
         _check_policy(policy_name, policy)
     if len(fields["policies"]) > checks.POLICIES_MAX:
         raise ValueError(f"it has more than {checks.POLICIES_MAX} policies")
-    return {**fields, "email": email}
+    if fields["account_id"] == name and any(fields[each] for each in _LISTS):
+        raise ValueError("an account has no groups or attached policies; set its account_id")
+    return {**fields, "email": email, **sorted_names(fields, *_LISTS)}
 
 
 def _check_policy(name: Any, policy: Any) -> None:
@@ -56,6 +60,7 @@ def _read() -> dict[str, Fields]:
             "email": user.email,
             "is_enabled": user.is_enabled,
             **{name: getattr(user, name) or 0 for name in NO_QUOTA},
+            **{name: getattr(user, name) for name in _LISTS},
             "policies": {name: json.loads(text) for name, text in user.policies.items()},
         }
     return found
@@ -72,10 +77,10 @@ def _save(order: Order) -> None:
             account_id=change.after["account_id"],
             author=order.author,
         )
-        plain_fields = wanted.keys() & {"is_enabled"}
+        plain_fields = wanted.keys() & {"is_enabled", *_LISTS}
     else:
         user = users.get_user(change.name)
-        plain_fields = wanted.keys() & {"display_name", "email", "is_enabled"}
+        plain_fields = wanted.keys() & {"display_name", "email", "is_enabled", *_LISTS}
     if plain_fields:
         values = {name: wanted[name] for name in plain_fields}
         user = users.update_user(user, **values, author=order.author)
@@ -107,12 +112,13 @@ USERS = Section(
             "email": "",
             "is_enabled": True,
             "policies": {},
+            **_LISTS,
             **NO_QUOTA,
         },
         kept=frozenset(NO_QUOTA),
         named=frozenset({"account_id", "display_name"}),
         fixed=frozenset({"account_id"}),
-        refers={"account_id": "users"},
+        refers={"account_id": "users", "attached_policies": "policies", "groups": "groups"},
         permanent=frozenset({checks.ROOT}),
         check=_check,
     ),

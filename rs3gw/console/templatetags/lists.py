@@ -47,6 +47,8 @@ HINTS = {
     "replication.replicationeventrecord": "Changes leave this log when every node has them.",
     "replication.replicationregion": "Connect another region, or an S3 endpoint of any make.",
     "s3.accesskey": "Clients sign their requests with one; a new user comes with a key.",
+    "s3.s3group": "A group gives the same policies to several users.",
+    "s3.s3policy": "Write a policy once, and attach it to users and groups.",
     "s3.s3user": "Accounts own buckets; their users may do what policies allow.",
     "storage.bucket": "Make the first one here, or with any S3 client.",
     "storage.conflictrecord": (

@@ -17,6 +17,8 @@ ADMIN_MODELS = frozenset(
         "jointoken",
         "removednode",
         "replicationregion",
+        "s3group",
+        "s3policy",
         "s3user",
     }
 )
@@ -66,6 +68,8 @@ _CHANGES = tuple(
         (r"alerts(/|$)", "alerts.change_alertrule"),
         (r"(alert-channels|mail-server)(/|$)", "alerts.change_alertchannel"),
         (r"access-keys(/|$)", "s3.change_accesskey"),
+        (r"s3-groups(/|$)", "s3.change_s3group"),
+        (r"s3-policies(/|$)", "s3.change_s3policy"),
         (r"s3-users(/|$)", "s3.change_s3user"),
         (r"buckets/[^/]+/(object|presign)(/|$)", "storage.change_objectversion"),
         (r"buckets(/|$)", "storage.change_bucket"),

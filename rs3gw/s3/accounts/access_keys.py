@@ -26,6 +26,7 @@ def create_access_key(
     owner: str = checks.ROOT,
     access_key_id: str | None = None,
     secret_key: str | None = None,
+    policy: str = "",
     author: str = "",
 ) -> tuple[AccessKey, str]:
     """Create an access key; return it with its secret, which cannot be read again.
@@ -33,6 +34,7 @@ def create_access_key(
     Args:
         owner: Id of the user.
         access_key_id: Random when None, like the secret.
+        policy: Limits the key to a part of what its user may do; "" for no limit.
 
     Raises:
         AccessKeyError: The id or the secret cannot be used, or the id is in use.
@@ -48,7 +50,7 @@ def create_access_key(
         raise AccessKeyError(f"The access key {key_id} exists already.")
     value = {
         "name": name,
-        "owner": owner,
+        **_owner_fields(owner, policy),
         "account": user.account_id or owner,
         "secret": secretbox.seal_for_cluster(secret.encode(), purpose=PURPOSE),
         "is_enabled": True,
@@ -74,7 +76,7 @@ def rotate_access_key(
         raise AccessKeyError(f"The access key {key.access_key_id} is not in use. Make a new one.")
     if not 0 <= overlap_seconds <= OVERLAP_SECONDS_MAX:
         raise AccessKeyError("Both keys can be accepted for at most 366 days.")
-    made = create_access_key(name=key.name, owner=key.owner, author=author)
+    made = create_access_key(name=key.name, owner=key.owner, policy=key.policy, author=author)
     ends_at = now + timedelta(seconds=overlap_seconds)
     end_access_key(key, min(key.ends_at or ends_at, ends_at), author=author)
     return made
@@ -84,6 +86,22 @@ def end_access_key(key: AccessKey, ends_at: datetime | None, *, author: str = ""
     """Set when every node stops accepting a key; None for never."""
     ends_at_ms = 0 if ends_at is None else clock.to_ms(ends_at)
     _put(key, {**_current(key), "ends_at_ms": ends_at_ms}, author)
+
+
+def limit_access_key(key: AccessKey, policy: str, *, author: str = "") -> None:
+    """Limit a key to a part of what its user may do; "" removes the limit."""
+    value = {"account": key.owner, **_current(key)}
+    _put(key, {**value, "policy": "", **_owner_fields(key.owner, policy)}, author)
+
+
+def _owner_fields(owner: str, policy: str) -> dict[str, str]:
+    if not policy:
+        return {"owner": owner}
+    checks.check_user_policy(policy)
+    users.require_upgraded("access keys with a policy")
+    # A paired region with an older release would ignore the policy. It refuses a key whose owner
+    # does not exist.
+    return {"owner": "(limited)", "limited_owner": owner, "policy": policy}
 
 
 def usable_keys() -> QuerySet[AccessKey]:
@@ -135,7 +153,8 @@ def apply_access_key(name: str, value: registers.Value) -> None:
     )
     key.sealed_secret = secretbox.seal(secret, purpose=PURPOSE)
     key.name = str(value["name"])
-    key.owner = str(value["owner"])
+    key.owner = str(value.get("limited_owner", value["owner"]))
+    key.policy = str(value.get("policy", ""))
     key.is_enabled = bool(value["is_enabled"])
     ends_at_ms = users.number(value, "ends_at_ms")
     key.ends_at = clock.from_ms(ends_at_ms) if ends_at_ms else None

@@ -1,17 +1,23 @@
 """Users and access keys as requests need them, cached until one of them changes."""
 
 import json
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
+from functools import lru_cache
 
 from rs3gw.common.cache import cached
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.core.policies.acl_documents import Directory
+from rs3gw.s3.core.policies.decision import Rights
+from rs3gw.s3.core.policies.documents import parse_user_policy
+from rs3gw.s3.core.policies.model import Policy, Principal
 from rs3gw.storage import rows
 
 _FIND_KEY = (
     "SELECT k.sealed_secret, k.owner, k.is_enabled, k.ends_at, u.account_id, "
-    "u.is_enabled, a.is_enabled FROM s3_accesskey k LEFT JOIN s3_s3user u ON u.user_id = k.owner "
+    "u.is_enabled, a.is_enabled, k.policy, u.policies, u.attached_policies, u.groups "
+    "FROM s3_accesskey k LEFT JOIN s3_s3user u ON u.user_id = k.owner "
     "LEFT JOIN s3_s3user a ON a.user_id = u.account_id WHERE k.access_key_id = %s"
 )
 _FIND = (
@@ -19,6 +25,8 @@ _FIND = (
     "a.is_enabled FROM s3_s3user u LEFT JOIN s3_s3user a ON a.user_id = u.account_id "
     "WHERE u.user_id = %s"
 )
+_FIND_POLICY = "SELECT document FROM s3_s3policy WHERE name = %s"
+_FIND_GROUP = "SELECT attached_policies, is_enabled FROM s3_s3group WHERE name = %s"
 # Two users may have one address; ordered, so that every node finds the same one.
 _FIND_EMAIL = (
     "SELECT user_id FROM s3_s3user WHERE email = %s AND email <> '' "
@@ -57,6 +65,7 @@ class KeyFacts:
         sealed_secret: The secret, encrypted with the key of this node.
         is_enabled: Whether the key itself is enabled.
         is_user_enabled: Whether its user exists and is enabled, like its account.
+        rights: None for a key that may do all that its account may.
     """
 
     access_key_id: str
@@ -66,8 +75,12 @@ class KeyFacts:
     is_enabled: bool
     is_user_enabled: bool
     ends_at: datetime | None
+    rights: Rights | None = None
 
 
+parsed = lru_cache(maxsize=1024)(parse_user_policy)
+# Stands in for a policy or group that this node does not have, because that one may have a Deny.
+_DENY_ALL = parsed('{"Statement": {"Effect": "Deny", "Action": "*", "Resource": "*"}}')
 _ROOT_FACTS = UserFacts(ROOT, ROOT, ROOT, "", is_enabled=True, policies=())
 
 
@@ -101,18 +114,53 @@ def key(access_key_id: str) -> KeyFacts | None:
     row = rows.fetch_one(_FIND_KEY, (access_key_id,))
     if row is None:
         return None
-    sealed, user_id, is_enabled, ends_at, account_id, *enabled = row
+    sealed, user_id, is_enabled, ends_at, account_id, *enabled = row[:7]
+    limit, inline, attached, groups = row[7:]
     is_account = account_id in ("", user_id)
     is_missing_root = account_id is None and user_id == ROOT
+    account_id = user_id if is_account or is_missing_root else account_id or ""
+    rights = None
+    if account_id and (limit or account_id != user_id):
+        own = map(parsed, json.loads(inline or "{}").values())
+        rights = Rights(
+            # Policies name users by id: display names are not unique, and anyone may choose any.
+            Principal(account_id, user_id, user_id),
+            (*own, *policies_of(json.loads(attached or "[]"), json.loads(groups or "[]"))),
+            limits=((parsed(limit),),) if limit else (),
+        )
     return KeyFacts(
         access_key_id=access_key_id,
         sealed_secret=sealed,
         user_id=user_id,
-        account_id=user_id if is_account or is_missing_root else account_id or "",
+        account_id=account_id,
         is_enabled=bool(is_enabled),
         is_user_enabled=is_missing_root or bool(enabled[0] and (is_account or enabled[1])),
         ends_at=None if ends_at is None else rows.moment(ends_at),
+        rights=rights,
     )
+
+
+def policies_of(names: Iterable[str], groups: Iterable[str] = ()) -> tuple[Policy, ...]:
+    """Return named policies, and those of groups."""
+    wanted = set(names)
+    for attached in map(group, groups):
+        if attached is None:
+            return (_DENY_ALL,)
+        wanted.update(attached)
+    return tuple(policy(name) or _DENY_ALL for name in wanted)
+
+
+@cached
+def policy(name: str) -> Policy | None:
+    row = rows.fetch_one(_FIND_POLICY, (name,))
+    return None if row is None else parsed(row[0])
+
+
+@cached
+def group(name: str) -> tuple[str, ...] | None:
+    """Return the names of a group's policies; empty if it is disabled, None if it is unknown."""
+    row = rows.fetch_one(_FIND_GROUP, (name,))
+    return None if row is None else tuple(json.loads(row[0]) if row[1] else ())
 
 
 @cached

@@ -3,7 +3,7 @@
 A user is one register: of two changes made on different nodes at the same time, the later counts.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
@@ -11,12 +11,13 @@ from datetime import datetime
 from django.conf import settings
 from django.db.models import Count, Max, Q
 
+from cluster import selectors as cluster
 from replication.log import publishing, registers
 from replication.models import Register
 from rs3gw.common import cache, clock, ids, shared
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.accounts.core import checks
-from rs3gw.s3.models import AccessKey, S3User
+from rs3gw.s3.models import AccessKey, S3Group, S3Policy, S3User
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.models import Bucket, BucketState
 
@@ -36,6 +37,12 @@ def number(value: Mapping[str, object], name: str) -> int:
     return int(str(value.get(name, 0)))
 
 
+def names(value: Mapping[str, object], field: str) -> list[str]:
+    """Return a list of names from a register's value, empty when it is missing."""
+    found = value.get(field)
+    return [str(name) for name in found] if isinstance(found, list) else []
+
+
 def disabled(value: Mapping[str, object]) -> dict[str, object]:
     """Return a register's value as revoked; see `revocation_stays`."""
     return {**value, "is_enabled": False, "revoked": number(value, "revoked") + 1}
@@ -49,7 +56,7 @@ def next_revision(revision: int) -> int:
 NAMED_MAX = 3
 
 
-def _changing() -> AbstractContextManager[None]:
+def changing() -> AbstractContextManager[None]:
     """Changes read a register and write it back, so they must take turns."""
     return shared.locked(settings.RS3GW_DATA_DIR / "users.lock")
 
@@ -124,9 +131,9 @@ def create_user(
         NoSuchUser: There is no such account.
     """
     wanted = ids.new_canonical_id() if user_id is None else user_id
-    _refuse(checks.user_id_problem(wanted))
+    refuse(checks.user_id_problem(wanted))
     account = account_id or wanted
-    with _changing():
+    with changing():
         if wanted == checks.ROOT or S3User.objects.filter(user_id=wanted).exists():
             raise UserConflict(f"The user {wanted} exists already.")
         if account != wanted:
@@ -144,13 +151,15 @@ def create_user(
     return S3User.objects.get(user_id=wanted)
 
 
-def update_user(
+def update_user(  # noqa: PLR0913  (one for each field)
     user: S3User,
     *,
     display_name: str | None = None,
     email: str | None = None,
     is_enabled: bool | None = None,
     quota: Quota | None = None,
+    attached_policies: Iterable[str] | None = None,
+    groups: Iterable[str] | None = None,
     author: str = "",
 ) -> S3User:
     """Change a user on every node; None leaves a value as it is.
@@ -159,7 +168,7 @@ def update_user(
         UserError: A value cannot be used.
         UserConflict: The e-mail address is another user's.
     """
-    with _changing():
+    with changing():
         value = _current(user)
         if display_name is not None:
             value["display_name"] = _display_name(display_name or user.user_id)
@@ -175,6 +184,12 @@ def update_user(
                     f"{user.user_id} owns no buckets. Give the account {user.account_id} a quota."
                 )
             value["quota"] = quota.to_text()
+        if attached_policies or groups:
+            refuse_account(user)
+        if attached_policies is not None:
+            value["attached_policies"] = existing(S3Policy, attached_policies)
+        if groups is not None:
+            value["groups"] = existing(S3Group, groups)
         _put(user.user_id, value, author)
     return S3User.objects.get(user_id=user.user_id)
 
@@ -212,9 +227,9 @@ def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> 
         UserError: The name cannot be used, or the user has `POLICIES_MAX` other policies.
         S3Error: MalformedPolicy.
     """
-    _refuse(checks.policy_name_problem(name))
+    refuse(checks.policy_name_problem(name))
     checks.check_user_policy(text)
-    with _changing():
+    with changing():
         value = _current(user)
         policies = {**_policies(value), name: text}
         if len(policies) > checks.POLICIES_MAX:
@@ -224,7 +239,7 @@ def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> 
 
 
 def delete_user_policy(user: S3User, name: str, *, author: str = "") -> S3User:
-    with _changing():
+    with changing():
         value = _current(user)
         policies = _policies(value)
         if policies.pop(name, None) is None:
@@ -245,6 +260,8 @@ def apply_user(name: str, value: registers.Value) -> None:
         user.display_name = str(value["display_name"])
         user.email = str(value["email"])
         user.policies = _policies(value)
+        user.attached_policies = names(value, "attached_policies")
+        user.groups = names(value, "groups")
         user.is_enabled = bool(value["is_enabled"])
         # Nodes of earlier releases write none.
         user.quota = str(value.get("quota", ""))
@@ -288,12 +305,12 @@ def _check_account(user_id: str, account_id: str) -> None:
 
 
 def _display_name(name: str) -> str:
-    _refuse(checks.display_name_problem(name))
+    refuse(checks.display_name_problem(name))
     return name
 
 
 def _email(email: str, user_id: str) -> str:
-    _refuse(checks.email_problem(email))
+    refuse(checks.email_problem(email))
     folded = email.lower()
     taken = S3User.objects.filter(email=folded).exclude(user_id=user_id).first()
     if folded and taken is not None:
@@ -301,9 +318,32 @@ def _email(email: str, user_id: str) -> str:
     return folded
 
 
-def _refuse(problem: str) -> None:
+def refuse(problem: str) -> None:
     if problem:
         raise UserError(problem)
+
+
+def refuse_account(user: S3User) -> None:
+    if user.is_account():
+        raise UserError(
+            f"{user.user_id} is an account and has full access to its buckets. Policies and groups "
+            "are for the users of an account."
+        )
+
+
+def require_upgraded(feature: str) -> None:
+    if older := cluster.nodes_without("sts"):
+        raise UserConflict(f"Upgrade {', '.join(older)} first: its release has no {feature}.")
+
+
+def existing(model: type[S3Policy | S3Group], wanted: Iterable[str]) -> list[str]:
+    """Return names of policies or groups, sorted; refuse unknown ones."""
+    found = set(wanted)
+    if len(found) > checks.ATTACHED_MAX:
+        raise UserError(f"Choose at most {checks.ATTACHED_MAX} {model._meta.verbose_name_plural}.")
+    if missing := found - set(model.objects.values_list("name", flat=True)):
+        raise UserError(f"There is no {model._meta.verbose_name} {min(missing)}. Create it first.")
+    return sorted(found)
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,10 +2,13 @@
 
 from rs3gw.s3.admin import access, browser, bucket_jobs, deleting, objects, search, settings
 from rs3gw.s3.admin.keys import AccessKeyAdmin
+from rs3gw.s3.admin.policies import S3GroupAdmin, S3PolicyAdmin
 from rs3gw.s3.admin.users import S3UserAdmin
 
 __all__ = [
     "AccessKeyAdmin",
+    "S3GroupAdmin",
+    "S3PolicyAdmin",
     "S3UserAdmin",
     "access",
     "browser",

@@ -63,7 +63,11 @@ def show_users(request: HttpRequest) -> HttpResponse:
         {
             "summary": summary,
             "url": address("access-user", user=summary.user.user_id),
-            "grants": _grants(summary.user),
+            "permissions": [
+                *(grant.words or grant.name for grant in _grants(summary.user)),
+                *(f"policy {name}" for name in summary.user.attached_policies),
+                *(f"group {name}" for name in summary.user.groups),
+            ],
         }
         for summary in found
     ]

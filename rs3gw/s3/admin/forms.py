@@ -4,12 +4,12 @@ from collections.abc import Callable
 from typing import Any
 
 from django import forms
-from django.db.models import F
+from django.db.models import F, QuerySet
 
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.core.policies.templates import TEMPLATES
-from rs3gw.s3.models import S3User
+from rs3gw.s3.models import S3Group, S3Policy, S3User
 from rs3gw.storage.core.names import check_bucket_name
 from rs3gw.storage.quota_fields import QuotaForm
 
@@ -37,6 +37,24 @@ def check_policy(text: str) -> None:
 def _newlines(text: str) -> str:
     # Browsers send line ends as CR LF.
     return text.replace("\r\n", "\n")
+
+
+class PolicyField(forms.CharField):
+    widget = forms.Textarea(attrs={"rows": 16, "cols": 80, "spellcheck": "false"})
+    default_validators = [check_policy]
+
+    def to_python(self, value: Any) -> str:
+        return _newlines(super().to_python(value) or "")
+
+
+def names_field(rows: QuerySet[Any], label: str) -> forms.MultipleChoiceField:
+    """Return a field with a check box for the name of each row."""
+    return forms.MultipleChoiceField(
+        label=label,
+        required=False,
+        choices=lambda: [(str(row), str(row)) for row in rows.all()],
+        widget=forms.CheckboxSelectMultiple,
+    )
 
 
 class _UserForm(forms.ModelForm):  # type: ignore[type-arg]
@@ -77,6 +95,8 @@ class NewUserForm(_UserForm):
 class ChangeUserForm(_UserForm, QuotaForm):
     """Changes a user. `form_for` adds a field for each of its policies."""
 
+    groups = names_field(S3Group.objects.all(), "Groups")
+    attached_policies = names_field(S3Policy.objects.all(), "Named policies")
     new_policy_name = forms.CharField(
         label="Name of a new policy",
         required=False,

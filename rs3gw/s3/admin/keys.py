@@ -11,6 +11,7 @@ from django.utils.safestring import SafeString
 from rs3gw.common.admin import ServiceModelAdmin, badge, secret_page
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.admin.addresses import address
+from rs3gw.s3.admin.forms import PolicyField
 from rs3gw.s3.models import AccessKey, S3User
 
 
@@ -32,6 +33,9 @@ class AccessKeyForm(forms.ModelForm):  # type: ignore[type-arg]
         initial="root",
         empty_label=None,
         help_text="The account or user that acts with it.",
+    )
+    policy = PolicyField(
+        required=False, help_text="Optional JSON. Limits the key to a part of what its user may do."
     )
 
     class Meta:
@@ -61,10 +65,10 @@ class AccessKeyAdmin(ServiceModelAdmin):
         return badge("Enabled", "ok") if key.is_enabled else badge("Disabled", "bad")
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
-        return list(self.list_display) if obj else ["name", "user"]
+        return [*self.list_display, "policy"] if obj else ["name", "user", "policy"]
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
-        return list(self.list_display) if obj else []
+        return [*self.list_display, "policy"] if obj else []
 
     def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         return False
@@ -76,6 +80,7 @@ class AccessKeyAdmin(ServiceModelAdmin):
         key, secret = access_keys.create_access_key(
             name=obj.name,
             owner=form.cleaned_data["user"].user_id,
+            policy=obj.policy,
             author=request.user.get_username(),
         )
         self.adopt(obj, key)

@@ -78,8 +78,8 @@ class S3UserAdmin(ServiceModelAdmin):
         if not self.has_change_permission(request, obj):
             return [*self.shown, "display_name", "email", "policy_texts"]
         areas = [f"{POLICY_PREFIX}{name}" for name in sorted(obj.policies)]
-        quota = QUOTA_FIELDS if obj.is_account() else []
-        return [*self.shown, "display_name", "email", *quota, *areas, NEW_NAME, NEW_TEXT]
+        own = QUOTA_FIELDS if obj.is_account() else ["groups", "attached_policies"]
+        return [*self.shown, "display_name", "email", *own, *areas, NEW_NAME, NEW_TEXT]
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
         if obj is None:
@@ -102,9 +102,8 @@ class S3UserAdmin(ServiceModelAdmin):
             )
             self.adopt(obj, saved)
             return
-        fields = {
-            name: given[name] for name in ("display_name", "email") if name in form.changed_data
-        }
+        plain = ("display_name", "email", "groups", "attached_policies")
+        fields = {name: given[name] for name in plain if name in form.changed_data}
         quota = form.changed_quota() if obj.is_account() else None
         if fields or quota:
             accounts_users.update_user(obj, **fields, quota=quota, author=author)

@@ -11,6 +11,8 @@ from rs3gw.s3.accounts.access_keys import OVERLAP_SECONDS_MAX
 from rs3gw.s3.api.serializers import Serializer, author_of
 from rs3gw.s3.models import AccessKey
 
+_POLICY_HELP = "JSON that limits the key to a part of what its user may do; blank for no limit."
+
 
 class AccessKeySerializer(serializers.ModelSerializer[AccessKey]):
     """An access key without its secret."""
@@ -24,6 +26,7 @@ class AccessKeySerializer(serializers.ModelSerializer[AccessKey]):
             "access_key_id",
             "name",
             "owner",
+            "policy",
             "is_enabled",
             "created_at",
             "ends_at",
@@ -37,6 +40,7 @@ class NewAccessKeySerializer(Serializer):
 
     name = serializers.CharField(max_length=100, default="", allow_blank=True)
     owner = serializers.CharField(default="root", help_text="Id of the user it belongs to.")
+    policy = serializers.CharField(required=False, allow_blank=True, help_text=_POLICY_HELP)
     access_key_id = serializers.CharField(required=False, help_text="Random when left out.")
     secret_key = serializers.CharField(
         required=False, trim_whitespace=False, help_text="Random when left out."
@@ -56,6 +60,7 @@ class ChangeAccessKeySerializer(Serializer):
     """What can be changed of a key."""
 
     is_enabled = serializers.BooleanField(required=False)
+    policy = serializers.CharField(required=False, allow_blank=True, help_text=_POLICY_HELP)
     ends_at = serializers.DateTimeField(
         required=False, allow_null=True, help_text="It is refused from then on; null for never."
     )
@@ -95,8 +100,10 @@ class AccessKeyViewSet(
 
     @operation(body=ChangeAccessKeySerializer, answer=AccessKeySerializer)
     def partial_update(self, request: Request, data: Data, access_key_id: str) -> object:
-        """Disable a key, enable it again, or say when it ends."""
+        """Disable a key, enable it again, limit it, or say when it ends."""
         key, wanted = self.get_object(), data
+        if "policy" in wanted:
+            access_keys.limit_access_key(key, wanted["policy"], author=author_of(self.request))
         if "ends_at" in wanted:
             access_keys.end_access_key(key, wanted["ends_at"], author=author_of(self.request))
         if "is_enabled" in wanted:

@@ -3,7 +3,7 @@
 from django.urls import re_path
 from rest_framework.routers import SimpleRouter
 
-from rs3gw.s3.api import objects, settings
+from rs3gw.s3.api import objects, policies, settings
 from rs3gw.s3.api.access_keys import AccessKeyViewSet
 from rs3gw.s3.api.users import S3UserViewSet
 
@@ -11,6 +11,8 @@ router = SimpleRouter()
 router.trailing_slash = "/?"
 router.register("access-keys", AccessKeyViewSet, basename="access-key")
 router.register("s3-users", S3UserViewSet, basename="s3-user")
+router.register("s3-groups", policies.S3GroupViewSet, basename="s3-group")
+router.register("s3-policies", policies.S3PolicyViewSet, basename="s3-policy")
 _BUCKET = r"^buckets/(?P<name>[^/]+)"
 urlpatterns = [
     *router.urls,

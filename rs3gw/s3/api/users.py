@@ -15,10 +15,16 @@ from rs3gw.storage.quota_fields import QuotaSerializer, wanted_quota
 _POLICY_NAME = OpenApiParameter("name", str, OpenApiParameter.PATH, description="Its name.")
 
 
+def names_field(help_text: str) -> serializers.ListField:
+    return serializers.ListField(child=serializers.CharField(), required=False, help_text=help_text)
+
+
 class S3UserSerializer(QuotaSerializer, serializers.ModelSerializer[S3User]):
     """An account, or a user of one."""
 
     policies = serializers.SerializerMethodField(help_text="Names of the inline policies.")
+    attached_policies = names_field("Names of its named policies.")
+    groups = names_field("Names of its groups.")
 
     class Meta:
         model = S3User
@@ -31,6 +37,8 @@ class S3UserSerializer(QuotaSerializer, serializers.ModelSerializer[S3User]):
             "quota_bytes",
             "quota_objects",
             "policies",
+            "attached_policies",
+            "groups",
             "created_at",
         ]
         read_only_fields = fields
@@ -57,6 +65,8 @@ class ChangeS3UserSerializer(QuotaSerializer):
     display_name = serializers.CharField(required=False, allow_blank=True)
     email = serializers.CharField(required=False, allow_blank=True)
     is_enabled = serializers.BooleanField(required=False)
+    attached_policies = names_field("Names of its named policies.")
+    groups = names_field("Names of its groups.")
 
 
 class PolicyTextSerializer(Serializer):
@@ -92,7 +102,7 @@ class S3UserViewSet(
 
     @operation(body=ChangeS3UserSerializer, answer=S3UserSerializer)
     def partial_update(self, request: Request, data: Data, user_id: str) -> object:
-        """Change the display name, e-mail address or quota, disable or enable."""
+        """Change the display name, e-mail address, quota, groups or policies, disable or enable."""
         user, fields = self.get_object(), data
         quota = wanted_quota(user, fields)
         return users.update_user(user, **fields, quota=quota, author=author_of(self.request))

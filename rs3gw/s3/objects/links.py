@@ -65,13 +65,13 @@ def make_link(bucket: Bucket, wish: Wish, *, endpoint: str) -> Link:
 
 
 def can_sign(bucket: Bucket) -> bool:
-    return usable_keys().filter(owner=bucket.owner).exists()
+    return usable_keys().filter(owner=bucket.owner, policy="").exists()
 
 
 def _signing_key(bucket: Bucket, access_key_id: str | None) -> AccessKey:
     keys = usable_keys()
     if access_key_id is None:
-        key = keys.filter(owner=bucket.owner).order_by("created_at").first()
+        key = keys.filter(owner=bucket.owner, policy="").order_by("created_at").first()
     else:
         key = keys.filter(access_key_id=access_key_id).first()
     if key is None:

@@ -27,6 +27,8 @@ ADD_FORMS = [
     "admin:replication_replicationregion_add",
     "admin:replication_bucketreplicationconfig_add",
     "admin:s3_accesskey_add",
+    "admin:s3_s3group_add",
+    "admin:s3_s3policy_add",
     "admin:s3_s3user_add",
     "admin:auth_user_add",
 ]

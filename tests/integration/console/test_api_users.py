@@ -46,6 +46,8 @@ def test_users_are_listed_with_and_without_a_slash(api, alice, slash):
         "quota_bytes",
         "quota_objects",
         "policies",
+        "attached_policies",
+        "groups",
         "created_at",
     }
 

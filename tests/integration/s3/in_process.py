@@ -29,6 +29,7 @@ def _answer(request, **_):
     """Give a signed request to the endpoint instead of a socket."""
     parts = urlsplit(request.url)
     body = request.body or b""
+    body = body.encode() if isinstance(body, str) else body
     data = body if isinstance(body, bytes) else body.read()
     target = f"{parts.path}?{parts.query}"
     headers = {name: _text(value) for name, value in request.headers.items()}
@@ -53,18 +54,25 @@ def _text(value):
 def client_of_views():
     """Return a client whose requests the views of this process answer."""
     access_keys.create_access_key(access_key_id=ACCESS_KEY, secret_key=SECRET_KEY)
+    return client_with(ACCESS_KEY, SECRET_KEY)
+
+
+def client_with(key, secret, token=None, *, service="s3", **options):
+    """Return such a client for credentials that exist."""
     config = Config(
         signature_version="s3v4",
         retries={"max_attempts": 1, "mode": "standard"},
         s3={"addressing_style": "path"},
+        **options,
     )
     client = boto3.client(
-        "s3",
+        service,
         endpoint_url="http://node.test",
-        aws_access_key_id=ACCESS_KEY,
-        aws_secret_access_key=SECRET_KEY,
+        aws_access_key_id=key,
+        aws_secret_access_key=secret,
+        aws_session_token=token,
         region_name="us-east-1",
         config=config,
     )
-    client.meta.events.register("before-send.s3", _answer)
+    client.meta.events.register("before-send", _answer)
     return client

@@ -11,6 +11,7 @@ DISPLAY_NAME_CHARS_MAX = 128
 EMAIL_CHARS_MAX = 254
 POLICY_NAME_CHARS_MAX = 128
 POLICIES_MAX = 10
+ATTACHED_MAX = 100
 SECRET_CHARS_MAX = 256
 
 _USER_ID = re.compile(r"[A-Za-z0-9_.@=+-]{1,64}")
@@ -45,6 +46,13 @@ def policy_name_problem(name: str) -> str:
     if _POLICY_NAME.fullmatch(name) and name not in _DOTS:
         return ""
     return "A policy's name has 1 to 128 letters, digits and characters of _+=,.@-"
+
+
+def group_name_problem(name: str) -> str:
+    is_plain = name.isprintable() and name == name.strip() and "/" not in name
+    if 1 <= len(name) <= POLICY_NAME_CHARS_MAX and is_plain and name not in _DOTS:
+        return ""
+    return f"A group's name has 1 to {POLICY_NAME_CHARS_MAX} printable characters, and no slash."
 
 
 def access_key_id_problem(access_key_id: str) -> str:

@@ -52,6 +52,21 @@ OBJECT_PERMISSIONS: Mapping[str, str] = {
 
 
 @dataclass(frozen=True, slots=True)
+class Rights:
+    """Who a caller is for policies, and the policies that come with its credentials.
+
+    Args:
+        limits: Sets of policies that only narrow: each set must allow a request too.
+        context: Condition keys that come with the credentials, such as "jwt:sub".
+    """
+
+    principal: Principal
+    policies: tuple[Policy, ...] = ()
+    limits: tuple[tuple[Policy, ...], ...] = ()
+    context: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
 class Question:
     """An action of a principal, and everything that decides about it.
 
@@ -60,6 +75,7 @@ class Question:
         resource: The ARN.
         bucket_owner: "" only for listing and creating buckets.
         user_policies: Ignored when the account itself asks.
+        limits: See `Rights`; they bind an account too.
         context: Values by lower-case key, e.g. "aws:sourceip".
         object_owner: Also who began a multipart upload; "" for none.
         public_access_block: The stricter of the bucket's and its account's.
@@ -79,6 +95,7 @@ class Question:
     public_access_block: PublicAccessBlock = PublicAccessBlock()
     ownership: Ownership = "BucketOwnerEnforced"
     is_implied: bool = False
+    limits: tuple[tuple[Policy, ...], ...] = ()
 
     @property
     def is_inside(self) -> bool:
@@ -96,9 +113,12 @@ class Question:
 
 def decide(question: Question) -> bool:
     principal, action = question.principal, question.action
+    if question.limits and any(_by(limit, question) != "allow" for limit in question.limits):
+        return False
     if question.is_inside and not principal.is_user and action in _OWNER_KEEPS:
         return True
-    by_user, by_bucket = _by_user(question), _by_bucket(question)
+    by_user = _by(question.user_policies, question) if principal.is_user else "none"
+    by_bucket = _by_bucket(question)
     if "deny" in (by_user, by_bucket) or _is_restricted(question):
         return False
     if question.is_implied:
@@ -127,11 +147,9 @@ def _ask(question: Question, *, by_name: bool = False) -> Ask:
     return Ask(question.principal, question.action, question.resource, context, by_name)
 
 
-def _by_user(question: Question) -> Decision:
-    if not question.principal.is_user:
-        return "none"
+def _by(policies: tuple[Policy, ...], question: Question) -> Decision:
     ask = _ask(question)
-    found = {policy.decide(ask) for policy in question.user_policies}
+    found = {policy.decide(ask) for policy in policies}
     if "deny" in found:
         return "deny"
     return "allow" if "allow" in found else "none"

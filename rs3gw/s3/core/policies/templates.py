@@ -95,6 +95,19 @@ def describe(text: str) -> str:
     return ""
 
 
+def summarize(text: str) -> str:
+    """Return the effects, actions and resources of a valid policy on one line."""
+    found, lines = json.loads(text)["Statement"], []
+    leads = {"Action": "", "NotAction": "all but ", "Resource": "on ", "NotResource": "outside "}
+    for statement in found if isinstance(found, list) else [found]:
+        words = [statement["Effect"]]
+        for name, lead in leads.items():
+            if value := statement.get(name):
+                words.append(lead + (value if isinstance(value, str) else ", ".join(value)))
+        lines.append(" ".join(words) + (" under conditions" if statement.get("Condition") else ""))
+    return "; ".join(lines).replace(_ARN, "")
+
+
 def _first_bucket(text: str) -> str:
     _, _, rest = text.partition(_ARN)
     return rest.partition('"')[0]

@@ -1,0 +1,54 @@
+"""Named policies and groups of S3 users."""
+
+import json
+
+from rs3gw.config.core.document import Fields, Kind
+from rs3gw.config.sections.section import Order, Section, sorted_names, text_of
+from rs3gw.s3.accounts import policies, users
+from rs3gw.s3.accounts.core import checks
+from rs3gw.s3.models import S3Group, S3Policy
+
+
+def _check_policy(name: str, fields: Fields) -> Fields:
+    users.refuse(checks.policy_name_problem(name))
+    checks.check_user_policy(text_of(fields["policy"]))
+    return fields
+
+
+def _save_policy(order: Order) -> None:
+    change = order.change
+    policies.put_policy(change.name, text_of(change.after["policy"]), author=order.author)
+
+
+def _check_group(name: str, fields: Fields) -> Fields:
+    users.refuse(checks.group_name_problem(name))
+    return {**fields, **sorted_names(fields, "attached_policies")}
+
+
+def _save_group(order: Order) -> None:
+    policies.put_group(order.change.name, **order.change.news(), author=order.author)
+
+
+POLICIES = Section(
+    kind=Kind(section="policies", noun="policy", defaults={"policy": {}}, check=_check_policy),
+    right="s3.change_s3policy",
+    read=lambda: {row.name: {"policy": json.loads(row.document)} for row in S3Policy.objects.all()},
+    save=_save_policy,
+    remove=lambda order: policies.delete_policy(order.change.name, author=order.author),
+)
+GROUPS = Section(
+    kind=Kind(
+        section="groups",
+        noun="group",
+        defaults={"attached_policies": [], "is_enabled": True},
+        refers={"attached_policies": "policies"},
+        check=_check_group,
+    ),
+    right="s3.change_s3group",
+    read=lambda: {
+        row.name: {"attached_policies": row.attached_policies, "is_enabled": row.is_enabled}
+        for row in S3Group.objects.all()
+    },
+    save=_save_group,
+    remove=lambda order: policies.delete_group(order.change.name, author=order.author),
+)

@@ -1,0 +1,105 @@
+"""Named policies and groups of S3 users in the admin."""
+
+from typing import Any
+
+from django import forms
+from django.contrib import admin
+from django.db.models import F
+from django.http import HttpRequest
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+
+from rs3gw.common.admin import ServiceModelAdmin, badge, long_text
+from rs3gw.s3.accounts import policies
+from rs3gw.s3.admin.forms import PolicyField, names_field
+from rs3gw.s3.core.policies.templates import describe, policy_text, summarize
+from rs3gw.s3.models import S3Group, S3Policy, S3User
+
+
+class PolicyForm(forms.ModelForm):  # type: ignore[type-arg]
+    document = PolicyField(
+        label="JSON",
+        initial=policy_text("read-only", "my-bucket"),
+        help_text="An IAM policy. A change applies at once to all its users, groups and sessions.",
+    )
+
+
+class GroupForm(forms.ModelForm):  # type: ignore[type-arg]
+    attached_policies = names_field(S3Policy.objects.all(), "Policies")
+    members = names_field(S3User.objects.exclude(account_id=F("user_id")), "Members")
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self.initial["members"] = policies.members_by_group().get(self.instance.name, [])
+
+
+class _NamedAdmin(ServiceModelAdmin):
+    """Rows that keep their name. People who may not change them see the fields in `shown`."""
+
+    change_list_template = "s3/access_list.html"
+    search_fields = ["name"]
+    search_help_text = "Search by name"
+    shown: list[str]
+
+    def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
+        return self.fields if self.has_change_permission(request) else self.shown
+
+    def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
+        return [*self.readonly_fields, "name"] if obj else self.readonly_fields
+
+
+@admin.register(S3Policy)
+class S3PolicyAdmin(_NamedAdmin):
+    form = PolicyForm
+    list_display = ["name", "allows"]
+    fields = ["name", "document", "attached_to"]
+    shown = ["name", "text", "attached_to"]
+    readonly_fields = ["text", "attached_to"]
+
+    @admin.display(description="Permissions")
+    def allows(self, policy: S3Policy) -> str:
+        return describe(policy.document) or long_text(summarize(policy.document))
+
+    @admin.display(description="JSON")
+    def text(self, policy: S3Policy) -> SafeString:
+        return format_html('<pre class="json">{}</pre>', policy.document)
+
+    def attached_to(self, policy: S3Policy) -> str:
+        return ", ".join(policies.holders_of(policy.name)) or "no user or group"
+
+    def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
+        author = request.user.get_username()
+        self.adopt(obj, policies.put_policy(obj.name, obj.document, author=author))
+
+    def delete_model(self, request: HttpRequest, obj: Any) -> None:
+        policies.delete_policy(obj.name, author=request.user.get_username())
+        self.log_deleted(request, obj)
+
+
+@admin.register(S3Group)
+class S3GroupAdmin(_NamedAdmin):
+    form = GroupForm
+    list_display = ["name", "policy_names", "status"]
+    fields = ["name", "attached_policies", "members", "is_enabled"]
+    shown = ["name", "policy_names", "member_names", "status"]
+    readonly_fields = shown[1:]
+
+    @admin.display(description="Policies")
+    def policy_names(self, group: S3Group) -> str:
+        return long_text(", ".join(group.attached_policies), 2000)
+
+    @admin.display(description="Members")
+    def member_names(self, group: S3Group) -> str:
+        return ", ".join(policies.members_by_group().get(group.name, [])) or "–"
+
+    @admin.display(description="State", ordering="is_enabled")
+    def status(self, group: S3Group) -> SafeString:
+        return badge("Enabled", "ok") if group.is_enabled else badge("Disabled", "off")
+
+    def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
+        fields = {name: form.cleaned_data[name] for name in form.changed_data if name != "name"}
+        self.adopt(obj, policies.put_group(obj.name, **fields, author=request.user.get_username()))
+
+    def delete_model(self, request: HttpRequest, obj: Any) -> None:
+        policies.delete_group(obj.name, author=request.user.get_username())
+        self.log_deleted(request, obj)
