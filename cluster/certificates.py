@@ -101,7 +101,7 @@ def problem() -> str:
     left_days = (own().get().expires_at - clock.utcnow()).total_seconds() / 86_400
     if left_days >= WARNING_DAYS:
         return ""
-    when = f"ends in {left_days:.0f} days" if left_days > 0 else "has ended"
+    when = f"expires in {left_days:.0f} days" if left_days > 0 else "has expired"
     return (
         f"This node's certificate for the cluster port {when}. Issue a new one: "
         f"rs3gw cluster_ca issue {identity.load().node_id}"
@@ -153,7 +153,7 @@ def _trust(context: ssl.SSLContext, path: Path, setting: str) -> None:
     try:
         context.load_verify_locations(path)
     except OSError as error:
-        why = f"{path.name} holds no authority to trust: {error.strerror or error}"
+        why = f"{path.name} contains no usable CA certificate: {error.strerror or error}"
         raise SettingError(setting, str(path), why) from None
 
 

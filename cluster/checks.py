@@ -27,8 +27,8 @@ def check_addresses(app_configs: Any, **_: Any) -> list[CheckMessage]:
     if others:
         found.append(
             Warning(
-                f"RS3GW_CLUSTER_ADVERTISE_ADDR={advertised} is this machine only, but the seeds "
-                f"are elsewhere: {', '.join(others)}.",
+                f"RS3GW_CLUSTER_ADVERTISE_ADDR={advertised} is a loopback address, but these seed "
+                f"nodes are on other machines: {', '.join(others)}.",
                 hint="The other nodes will not be able to reach this one.",
                 id="cluster.W001",
             )

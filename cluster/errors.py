@@ -8,7 +8,7 @@ class PeerError(Rs3gwError):
 
     code = "PeerError"
     retryable = True
-    default_message = "The other node did not answer as it should."
+    default_message = "The other node sent an unexpected answer."
 
 
 class PeerUnreachable(PeerError):

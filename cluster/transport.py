@@ -300,7 +300,8 @@ class PeerClient:
             made.close()
             shown = getattr(made, "node_id", "") or "no node of this region"
             raise PeerUnreachable(
-                f"{self.address} has the certificate of {shown}, not of {self._node_id or 'one'}."
+                f"{self.address} has the certificate of {shown}, not of "
+                f"{self._node_id or 'a member'}."
             )
         return made
 

@@ -143,7 +143,9 @@ class NodeAdmin(ReadOnlyModelAdmin):
         except ClusterConflict as error:
             self.message_user(request, error.message, messages.ERROR)
         else:
-            self.message_user(request, "A new secret was created. This page says when all use it.")
+            self.message_user(
+                request, "A new secret was created. This page shows when all nodes use it."
+            )
 
     def changelist_view(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
@@ -183,7 +185,7 @@ def _view_of(observer: str, node_id: str, row: PeerView | None) -> SafeString | 
     if row is None:
         return badge("Not reported", "off")
     if row.liveness == Liveness.ALIVE and not row.reaches:
-        return badge("Heard, not reached", "warn")
+        return badge("Sends heartbeats, but is unreachable", "warn")
     shown = badge(row.get_liveness_display(), TONES.get(row.liveness, "ok"))
     return format_html("{} {} ms", shown, row.rtt_ms) if row.reaches else shown
 

@@ -15,7 +15,7 @@ SecretRotationSerializer = serializer_of(
     "SecretRotation",
     newest="Name of the newest secret; empty before any.",
     accepted="Secrets that the answering node accepts.",
-    is_over="All sign with the newest, no other is accepted.",
+    is_over="Whether all nodes sign with the newest secret and accept no other.",
 )
 
 

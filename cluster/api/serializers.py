@@ -21,9 +21,7 @@ class NodeSerializer(serializers.Serializer[Any]):
     is_stopping = serializers.BooleanField(help_text="Whether its process was asked to stop.")
     last_seen = serializers.DateTimeField(help_text="When this node last heard from it.")
     version = serializers.CharField()
-    commit = serializers.CharField(
-        help_text="What its code was built from; empty when that is not known."
-    )
+    commit = serializers.CharField(help_text="Source revision of its build; empty if unknown.")
     protocol = serializers.CharField(
         help_text="Oldest and newest version of the wire protocol that it speaks, such as 1-2."
     )
@@ -96,7 +94,9 @@ class LeftSerializer(serializers.Serializer[object]):
     """The node that was removed, and the nodes that know it."""
 
     node_id = serializers.CharField()
-    told = serializers.ListField(child=serializers.CharField(), help_text="Nodes that know it.")
+    told = serializers.ListField(
+        child=serializers.CharField(), help_text="Nodes that were informed."
+    )
 
 
 class LeaveRunSerializer(serializers.ModelSerializer[LeaveRun]):

@@ -28,7 +28,7 @@ class MalformedMessage(Rs3gwError):
     """A peer sent something that is not a membership message."""
 
     code = "MalformedMessage"
-    default_message = "The message does not have the form of a membership message."
+    default_message = "The membership message is malformed."
 
 
 class Status(StrEnum):
@@ -206,7 +206,7 @@ def record_from_json(data: object) -> MemberRecord:
         raise MalformedMessage
     node_id, address = _text(data, "node_id"), _text(data, "address")
     if not NODE_ID.fullmatch(node_id) or not ADDRESS.fullmatch(address):
-        raise MalformedMessage(f"{node_id!r} at {address!r} is not a node.")
+        raise MalformedMessage(f"{node_id!r} at {address!r} is not a valid node name and address.")
     try:
         status, lifecycle = Status(_text(data, "status")), Lifecycle(_text(data, "state"))
     except ValueError as error:

@@ -99,13 +99,13 @@ def removal_from_json(data: object) -> Removal:
         raise MalformedMessage
     node_id, removed_by = data.get("node_id"), data.get("by", "")
     if not isinstance(node_id, str) or not NODE_ID.fullmatch(node_id):
-        raise MalformedMessage(f"{node_id!r} is not a node.")
+        raise MalformedMessage(f"{node_id!r} is not a valid node name.")
     if not isinstance(removed_by, str) or len(removed_by) > TEXT_CHARS_MAX:
         raise MalformedMessage("by must be a short text.")
     epoch = whole_number(data, "epoch", INCARNATION_MAX)
     actor = whole_number(data, "actor", ACTOR_MAX)
     if not epoch or not actor:
-        raise MalformedMessage("A removal names an epoch and a writer id.")
+        raise MalformedMessage("A removal must have an epoch and a writer id.")
     return Removal(
         node_id=node_id,
         actor=actor,

@@ -151,7 +151,9 @@ def candidate_from_json(data: object) -> Candidate:
     found = {name: _text(data, name) for name in ("fingerprint", "node_id", "address", "version")}
     is_node = NODE_ID.fullmatch(found["node_id"]) and ADDRESS.fullmatch(found["address"])
     if not is_node or not _FINGERPRINT.fullmatch(found["fingerprint"]):
-        raise MalformedMessage(f"{found['node_id']!r} at {found['address']!r} is not a node.")
+        raise MalformedMessage(
+            f"{found['node_id']!r} at {found['address']!r} is not a valid node name and address."
+        )
     return Candidate(**found)
 
 
@@ -171,7 +173,7 @@ def token_from_json(data: object) -> JoinToken:
         raise MalformedMessage(str(error)) from None
     node = data.get("node")
     if node is None and state not in {TokenState.OPEN, TokenState.REVOKED}:
-        raise MalformedMessage(f"A token that is {state} names a node.")
+        raise MalformedMessage(f"A token that is {state} must name a node.")
     return JoinToken(
         token_id=_text(data, "token_id"),
         sealed_key=_text(data, "key"),

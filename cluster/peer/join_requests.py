@@ -78,7 +78,7 @@ def introduce(request: HttpRequest) -> HttpResponse:
     peer, body = request.peer, request.peer_body  # type: ignore[attr-defined]
     try:
         if len(body) > BODY_BYTES_MAX:
-            raise MalformedMessage(f"An introduction has at most {BODY_BYTES_MAX} bytes.")
+            raise MalformedMessage(f"A request to join may have at most {BODY_BYTES_MAX} bytes.")
         answer = token_admission.introduce(peer.scope, peer.node_id, json.loads(body))
     except (ValueError, RecursionError):
         return problem(HTTPStatus.BAD_REQUEST, MalformedMessage("The body is not JSON."))

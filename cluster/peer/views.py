@@ -121,9 +121,9 @@ def _own_word(sender: str, data: object) -> MemberRecord:
         raise MalformedMessage
     record = record_from_json(data.get("record"))
     if record.node_id != sender:
-        raise MalformedMessage(f"{sender} speaks for {record.node_id}.")
+        raise MalformedMessage(f"{sender} sent the record of another node, {record.node_id}.")
     if record.facts.region != settings.RS3GW_REGION:
-        raise MalformedMessage(f"{sender} is of region {record.facts.region}.")
+        raise MalformedMessage(f"{sender} belongs to the region {record.facts.region}.")
     return record
 
 

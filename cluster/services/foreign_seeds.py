@@ -37,9 +37,9 @@ def _remember(address: str) -> None:
     if known is not None and known.problem:
         return
     text = (
-        f"The seed node {address} belongs to another cluster, and neither joins the other. Take it "
-        "out of RS3GW_CLUSTER_SEED_NODES; or, if it is meant, give both nodes the same "
-        "RS3GW_CLUSTER_SECRET and RS3GW_REGION."
+        f"The seed node {address} belongs to another cluster, and neither joins the other. Take "
+        "it out of RS3GW_CLUSTER_SEED_NODES; or, if they belong together, give both nodes the "
+        "same RS3GW_CLUSTER_SECRET and RS3GW_REGION."
     )
     SeedContact.objects.update_or_create(
         address=address, defaults={"problem": text, "met_at": clock.utcnow()}

@@ -239,7 +239,7 @@ def begin_again() -> None:
     member_table.change_own(
         Lifecycle.STARTING,
         is_member=False,
-        reason="an old copy of its data was put back",
+        reason="was restored from an old copy of its data",
         labels={LABEL_COUNTED: LABEL_SET},
         is_noted=True,
     )

@@ -40,7 +40,9 @@ def saw(node_id: str, incarnation: int, row: Node | None) -> None:
 def _as_heard(row: Node) -> tuple[Liveness, str]:
     """Return the state of a node that was heard, and why. One that is held back stays suspect."""
     if member_table.is_held(row):
-        return Liveness.SUSPECT, f"was heard, but is unstable: held until {row.held_until:%H:%M:%S}"
+        return Liveness.SUSPECT, (
+            f"answers again, but is unstable: not used until {row.held_until:%H:%M:%S}"
+        )
     return Liveness.ALIVE, "was heard again"
 
 

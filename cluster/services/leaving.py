@@ -157,8 +157,8 @@ def remove(node_id: str, *, is_forced: bool = False, removed_by: str = "") -> No
     if not is_forced and not selectors.is_quorum_available():
         raise ClusterConflict(
             "Less than half of the members can be reached, so the others may still hear "
-            f"{node_id}. Force it if you know that they are gone too. Changes that were confirmed "
-            "by lost disks only are then lost."
+            f"{node_id}. Force it if you know that they are gone too. Changes that only the lost "
+            "nodes had are then lost."
         )
     if not removal.remove(row, removed_by=removed_by, is_forced=is_forced):
         raise ClusterConflict(f"The state of {node_id} has just changed. Try again.")

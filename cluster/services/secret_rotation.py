@@ -106,7 +106,11 @@ def news() -> str:
     if found.is_over:
         return ""
     late = [member.node_id for member in found.members if member.signs_with != found.newest]
-    rest = f"It waits for {', '.join(late)}." if late else "The previous one ends within a minute."
+    rest = (
+        f"It waits for {', '.join(late)}."
+        if late
+        else "The previous secret expires within a minute."
+    )
     return f"The members are changing to the cluster secret {found.newest}. {rest}"
 
 

@@ -202,7 +202,7 @@ def _open(answer: dict[str, object], ticket: _Ticket, seeds: Sequence[str]) -> G
             "The answer was not encrypted by a member that knows the token."
         ) from None
     if conf.cluster_id_of(secret, region) != given.get("cluster_id"):
-        raise TokenRefused("The answer names another cluster than its secret belongs to.")
+        raise TokenRefused("The cluster named in the answer does not match the secret in it.")
     return Grant(
         region=region,
         cluster_id=str(given["cluster_id"]),

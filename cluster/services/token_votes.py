@@ -51,8 +51,8 @@ def decide(token: JoinToken, wanted: str) -> str:
         if selectors.electorate().is_reached(accepted):
             return value
     raise NotNow(
-        "No majority of the members can be reached, or agrees which node may use the token. The "
-        "node keeps asking."
+        "No majority of the members can be reached, or they have not agreed yet which node may "
+        "use the token. The node keeps trying."
     )
 
 

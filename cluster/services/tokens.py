@@ -62,7 +62,8 @@ def create(
         >= TOKENS_MAX
     ):
         raise ClusterConflict(
-            f"There are {TOKENS_MAX} join tokens. Wait until a day after some have expired."
+            f"There are {TOKENS_MAX} join tokens already. Tokens are removed a day after they "
+            "expire; try again then."
         )
     token_id, secret, now_ms = (
         secrets.token_hex(6),

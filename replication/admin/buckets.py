@@ -67,7 +67,7 @@ class ChangeBucketForm(StrategyForm):
         label="A write succeeds when it is on",
         required=False,
         choices=[
-            ("", "as many nodes as the region's default says"),
+            ("", "the region's default number of nodes"),
             ("async", "one node: fastest, copied afterwards (async)"),
             ("quorum", "most nodes: survives a lost node (quorum)"),
             ("sync", "every node: fails while one is down (sync)"),
@@ -84,7 +84,7 @@ class ChangeBucketForm(StrategyForm):
         label="If a node is down, keep accepting writes after",
         min_value=0,
         max_value=DEGRADE_SECONDS_MAX,
-        help_text=("Seconds; only where a write needs every node. 0 waits until all are back."),
+        help_text="Seconds; only where a write needs every node. 0 waits until all are back.",
     )
 
     class Meta:

@@ -27,14 +27,14 @@ PAGE_ROWS = 50
 BUCKETS_MAX = 500
 STATES = {
     "parked": ("Needs you", "bad"),
-    "retry": ("Is tried again", "warn"),
+    "retry": ("Retrying", "warn"),
     "waiting": ("Waiting", "info"),
     "done": ("Copied", "ok"),
 }
 # Where an operator can do something about a cause: what the link says, and where it leads.
 PAGES: Mapping[str, tuple[str, str]] = {
     Page.RULES: ("Open rules", "admin:replication_bucketreplicationconfig_changelist"),
-    Page.DAMAGED: ("See damaged bodies", "admin:replication_damagedbody_changelist"),
+    Page.DAMAGED: ("Show damaged copies", "admin:replication_damagedbody_changelist"),
     Page.HELD_DELETES: ("Decide about deletes", "admin:replication_deletehold_changelist"),
     "region": ("Open region", "admin:replication_replicationregion_changelist"),
     "member": ("Open nodes", "admin:nodes"),
@@ -189,7 +189,7 @@ def _settle(request: HttpRequest, asked: dict[str, Any]) -> None:
         else:
             count = operator_actions.retry_failures(**asked)
         waits = asked["state"] == failures.WAITING
-        said = "The link is tried now." if waits else f"{count:,} tried again now."
+        said = "Retrying the link now." if waits else f"Changes to be retried now: {count:,}."
         messages.success(request, said)
         return
     author = request.user.get_username()

@@ -154,7 +154,7 @@ class LaneAdmin(ReadOnlyModelAdmin):
     def pause(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:
         for lane in queryset:
             operator_actions.pause_lane(lane, request.user.get_username())
-        messages.success(request, f"{len(queryset)} paused; what waits is kept.")
+        messages.success(request, f"{len(queryset)} paused; waiting changes are kept.")
 
     @admin.action(description="Resume", permissions=["operate"])
     def resume(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:
@@ -175,7 +175,7 @@ class LaneAdmin(ReadOnlyModelAdmin):
         for name in sorted(names):
             try:
                 eviction.evict_member(name, reason="", author=author)
-                messages.success(request, f"{name} is evicted; its lanes are gone.")
+                messages.success(request, f"{name} was evicted, and its lanes were deleted.")
             except Rs3gwError as error:
                 messages.error(request, error.message)
 
@@ -239,12 +239,12 @@ class DeliveryAdmin(ReadOnlyModelAdmin):
     def status(self, delivery: Delivery) -> SafeString:
         return state_badge(delivery, "state", DELIVERY_TONES)
 
-    @admin.action(description="Retry those that are parked", permissions=["operate"])
+    @admin.action(description="Retry parked changes", permissions=["operate"])
     def retry(self, request: HttpRequest, queryset: QuerySet[Delivery]) -> None:
         count = operator_actions.retry_parked(queryset)
-        messages.success(request, f"{count} parked to be sent again.")
+        messages.success(request, f"Parked changes to be sent again: {count}.")
 
-    @admin.action(description="Skip those that are parked", permissions=["operate"])
+    @admin.action(description="Skip parked changes", permissions=["operate"])
     def skip(self, request: HttpRequest, queryset: QuerySet[Delivery]) -> None:
         words = request.POST.get("reason", "").strip() or "no reason given"
         count = operator_actions.skip_parked(
@@ -259,7 +259,7 @@ class ReplicationEventRecordAdmin(ReadOnlyModelAdmin):
     list_display = ["created_at", "progress", "what", "bucket", "short_key", "size", "origin_node"]
     list_filter = ["kind", "origin_node"]
     search_fields = ["=key", "=bucket", "=event_id"]
-    search_help_text = "A whole key, bucket or event id"
+    search_help_text = "Search by exact key, bucket or event id"
     ordering = ["-pk"]
     fields = [
         "what",
@@ -317,7 +317,7 @@ class ReplicationEventRecordAdmin(ReadOnlyModelAdmin):
     def written_at(self, event: ReplicationEventRecord) -> str:
         return f"{clock.from_ms(physical_ms(event.hlc)):%Y-%m-%d %H:%M:%S.%f} UTC"
 
-    @admin.display(description="Request, as logs name it")
+    @admin.display(description="Request id")
     def request(self, event: ReplicationEventRecord) -> str:
         return event.request_id
 
@@ -325,7 +325,7 @@ class ReplicationEventRecordAdmin(ReadOnlyModelAdmin):
     def dot(self, event: ReplicationEventRecord) -> str:
         return f"change {event.seq} of writer {event.actor}"
 
-    @admin.display(description="Place in the log")
+    @admin.display(description="Position in the log")
     def place(self, event: ReplicationEventRecord) -> str:
         return f"shard {event.shard}, position {event.position}"
 
@@ -334,7 +334,7 @@ class ReplicationEventRecordAdmin(ReadOnlyModelAdmin):
         settled = {row.lane_id: row for row in Delivery.objects.filter(event=event)}
         lanes = Lane.objects.filter(shard=event.shard)
         rows = [(lane.destination, *_stage(event, lane, settled.get(lane.pk))) for lane in lanes]
-        return table(["To", "State", "Why"], rows, "No other node or region is to get it.")
+        return table(["To", "State", "Why"], rows, "No other node or region needs this change.")
 
 
 def _stage(
@@ -346,5 +346,5 @@ def _stage(
     if why and lane.destination_kind == DestinationKind.REGION:
         return badge("Not sent", "off"), why
     if lane.cursor >= event.position:
-        return badge("Copied, or not meant for it", "ok"), ""
+        return badge("Copied, or not needed there", "ok"), ""
     return badge("Waiting", "info"), lane.last_error if lane.attempts else ""

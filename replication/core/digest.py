@@ -93,7 +93,7 @@ def digest_from_json(value: object) -> Digest:
     for name, pair in value.items():
         leaf = int(name)
         if not 0 <= leaf < LEAVES or not isinstance(pair, list) or len(pair) != 2:
-            raise ValueError("a leaf is not what it should be")
+            raise ValueError("a leaf of the digest is malformed")
         digest.leaves[leaf] = (int(str(pair[0]), 16), int(pair[1]))
     return digest
 

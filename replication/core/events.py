@@ -215,10 +215,14 @@ class ReplicationEvent:
             MalformedEvent: A field is missing or has the wrong form; the message names it.
         """
         if _number(wire, "schema") != SCHEMA:
-            raise UnknownEventKind(f"it knows no changes of schema {wire['schema']}")
+            raise UnknownEventKind(
+                f"this release does not support changes of schema {wire['schema']}"
+            )
         kind = _KINDS.get(_text(wire, "kind"))
         if kind is None:
-            raise UnknownEventKind(f"it knows no changes of kind {wire['kind']!r}")
+            raise UnknownEventKind(
+                f"this release does not support changes of kind {wire['kind']!r}"
+            )
         event_id, node, region, bucket, incarnation, key, version_id, sha256 = _texts(wire)
         actor, seq, hlc, size_bytes = _numbers(wire)
         return cls(
@@ -270,7 +274,9 @@ def _text(wire: Mapping[str, Any], name: str, default: str | None = None) -> str
     if not isinstance(value, str) or len(value) > TEXT_MAX_CHARS:
         raise MalformedEvent(f"{name} is not a text of at most {TEXT_MAX_CHARS} characters")
     if not value.isascii() and _HALF_CHARACTER.search(value):
-        raise MalformedEvent(f"{name} holds half a character, which cannot be stored")
+        raise MalformedEvent(
+            f"{name} contains an unpaired Unicode surrogate, which cannot be stored"
+        )
     return value
 
 

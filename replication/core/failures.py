@@ -75,18 +75,18 @@ class Advice:
 
 CATALOGUE: dict[Cause, Advice] = {
     Cause.BUSY: Advice(
-        "{it} has too much to do",
-        "Nothing is lost: changes go there more slowly. If this lasts, give it more resources, or "
-        "limit the rules that lead there.",
+        "{it} is overloaded",
+        "Nothing is lost: changes are sent more slowly. If this continues, give the destination "
+        "more resources, or limit the bandwidth of its rules.",
     ),
     Cause.UNREACHABLE: Advice(
         "{it} does not answer",
-        "See whether it runs and whether this node can reach its address. What waits is sent by "
-        "itself once it answers.",
+        "Check that it is running and that this node can reach its address. Waiting changes are "
+        "sent automatically when it answers.",
     ),
     Cause.FAILED: Advice(
         "{it} answers with errors",
-        "Its own log says why. Sending goes on by itself once it has recovered.",
+        "Check the destination's log. Sending resumes automatically when it has recovered.",
     ),
     Cause.CONFIG_ERROR: Advice(
         "{it} refuses our key",
@@ -95,23 +95,23 @@ CATALOGUE: dict[Cause, Advice] = {
         has_words=True,
     ),
     Cause.PEER_FULL: Advice(
-        "{it} has no room left",
-        "Make room there. What waits is kept here and is sent by itself.",
+        "{it} is out of disk space",
+        "Free some space there. Waiting changes are kept and sent automatically.",
     ),
     Cause.UNTRUSTED: Advice(
-        "{it} cannot prove who it is",
-        "Its certificate is none that this node trusts, or something else answers at its address. "
-        "The connection test says which.",
+        "{it} has an untrusted certificate",
+        "This node does not trust its certificate, or another server answers at its address. "
+        "Test the connection to find out which.",
     ),
     Cause.CLOCK_SKEW: Advice(
         "the writer's clock is further ahead than {it} accepts",
-        "Set the clock of the node that wrote the change, then try again. A change from the future "
-        "would win over every other one until its time has come.",
+        "Correct the clock of the node that wrote the change, then try again. A change dated in "
+        "the future would win every conflict until that time.",
         has_words=True,
     ),
     Cause.NEEDS_UPGRADE: Advice(
-        "{it} and this node run releases that do not understand each other",
-        "Upgrade the older one. What waits is kept, and is sent by itself then.",
+        "{it} and this node run incompatible releases",
+        "Upgrade the older one. Waiting changes are kept and then sent automatically.",
         has_words=True,
     ),
     Cause.MALFORMED: Advice(
@@ -119,21 +119,22 @@ CATALOGUE: dict[Cause, Advice] = {
         "One of the two nodes runs an older release: upgrade it, then try again.",
     ),
     Cause.BODY_MISSING: Advice(
-        "no node that answers has the bytes of the object",
-        "Start the nodes that are down: one of them may have them. What is lost for good stands "
-        "among the damaged bodies.",
+        "no reachable node has the object's data",
+        "Start the nodes that are down: one of them may have it. Data that is lost for good is "
+        "listed under Damaged copies.",
         Page.DAMAGED,
     ),
     Cause.BODY_BROKEN: Advice(
-        "the bytes of the object are damaged",
-        "A good copy is fetched from another node where there is one; then try again. What has no "
-        "good copy stands among the damaged bodies.",
+        "the object's data is damaged",
+        "This node fetches a good copy if another node has one; then try again. Objects without "
+        "a good copy are listed under Damaged copies.",
         Page.DAMAGED,
     ),
     Cause.SEALED: Advice(
-        "the object is encrypted with a key that is not at hand",
-        "What a client encrypted with its own key can only be copied by that client: skip it. "
-        "Otherwise both regions need the same pairing key, and all nodes the same secret key.",
+        "the object is encrypted with a key that is not available",
+        "If a client encrypted the object with its own key (SSE-C), only that client can copy "
+        "it: skip the change. Otherwise both regions need the same pairing key, and all nodes "
+        "the same secret key.",
     ),
     Cause.NOT_SHARED: Advice(
         "{it} does not share accounts and settings with this region",
@@ -141,35 +142,35 @@ CATALOGUE: dict[Cause, Advice] = {
         has_words=True,
     ),
     Cause.WRONG_ORIGIN: Advice(
-        "{it} is said to have written the change itself",
-        "Two regions may go by the same name. Give each its own, or skip the change.",
+        "the change names {it} as its own origin",
+        "Two regions may have the same name. Rename one, or skip the change.",
     ),
     Cause.DATABASE_BUSY: Advice(
-        "the database had no time or no room for the change",
-        "It is tried again by itself. If this lasts, look at the disk of the destination.",
+        "the database was busy or full",
+        "The change is retried automatically. If this continues, check the destination's disk.",
     ),
     Cause.CANNOT_APPLY: Advice(
-        "{it} failed to take the change",
-        "The log of the node that took it says why. Upgrade or mend that node, then try again.",
+        "{it} failed to apply the change",
+        "Check the log of the receiving node. Upgrade or repair that node, then try again.",
     ),
     Cause.CANNOT_SEND: Advice(
-        "this node failed to make the change ready for {it}",
-        "The rule may change objects on their way in a manner that fails for this one. The log of "
-        "this node says why; correct the rule, then try again.",
+        "this node failed to prepare the change for {it}",
+        "A transform of the rule may have failed for this object. Check this node's log, correct "
+        "the rule, then try again.",
         Page.RULES,
     ),
     Cause.HELD_DELETES: Advice(
-        "more objects were deleted at once than is believed to be meant",
+        "more objects were deleted at once than the safety limit allows",
         "The objects are still in the destination. Release the deletes, or reject them.",
         Page.HELD_DELETES,
     ),
     Cause.NO_ANSWER: Advice(
-        "{it} said nothing about the change",
-        "It is tried again by itself. If this lasts, the log of the destination says more.",
+        "{it} returned no result for the change",
+        "The change is retried automatically. If this continues, check the destination's log.",
     ),
     Cause.KEY_BUSY: Advice(
         "another change of the same key is under way",
-        "It is tried again by itself.",
+        "The change is retried automatically.",
     ),
     Cause.REFUSED: Advice(
         "{it} refuses the change",
@@ -180,7 +181,7 @@ CATALOGUE: dict[Cause, Advice] = {
     ),
     Cause.NO_BUCKET: Advice(
         "{it} does not have the bucket",
-        "Make the bucket there, or let the region make buckets. Then try again.",
+        "Create the bucket there, or allow rs3gw to create buckets in that region. Then try again.",
         has_words=True,
     ),
     Cause.NOT_OURS: Advice(
@@ -188,19 +189,19 @@ CATALOGUE: dict[Cause, Advice] = {
         "The key was deleted here. Delete the object there by hand, or skip the change.",
     ),
     Cause.NOT_STORED: Advice(
-        "{it} stores other bytes than it is sent",
-        "The object is sent again by itself. If this lasts, test the connection, and ask who runs "
-        "the destination: what else is stored there may be damaged too.",
+        "{it} stored different data than was sent",
+        "The object is sent again automatically. If this continues, test the connection and tell "
+        "the destination's operator: other objects there may be damaged too.",
         has_words=True,
     ),
     Cause.NO_REQUEST: Advice(
         "the change cannot be written as an S3 request",
-        "The key or the metadata has what S3 does not allow. Store the object under another key, "
-        "and skip the change.",
+        "The key or the metadata is not valid in S3. Store the object under another key, and "
+        "skip the change.",
     ),
     Cause.OTHER: Advice(
-        "{it} did not take the change",
-        "Try again. If it is refused once more, the log of the destination says why.",
+        "{it} did not accept the change",
+        "Try again. If it is refused again, check the destination's log.",
         has_words=True,
     ),
 }

@@ -93,7 +93,7 @@ class ReplicationFilter:
             ValueError: There is no filter.
         """
         if not filters:
-            raise ValueError("or needs at least one filter")
+            raise ValueError('"or" needs at least one filter')
         return cls(any_of=tuple(filters))
 
     @classmethod
@@ -200,7 +200,7 @@ def _pairs(value: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
 
 def _check_members(value: Mapping[str, Any], depth: int) -> None:
     if not isinstance(value, Mapping):
-        raise ValueError("a filter is an object")
+        raise ValueError("a filter must be a JSON object")
     if depth > DEPTH_MAX:
         raise ValueError(f"filters nest at most {DEPTH_MAX} deep")
     for name, content in value.items():

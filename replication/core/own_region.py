@@ -16,13 +16,13 @@ _SETTINGS = {
     # These rules delete objects.
     "lifecycle": "a bucket's lifecycle rules stay in their region",
     # This setting protects a region from the deletes of others.
-    "delete_guard": "how many deletes a bucket believes is decided in each region",
+    "delete_guard": "each region sets its own safety limit for deletes",
     # Each region has disks of its own.
-    "quota": "how much a bucket may hold is decided in each region",
+    "quota": "each region sets its own quotas",
     # This setting names another bucket of the region.
     "logging": "access logs are set up in each region",
     # This setting describes the rules, which lead elsewhere in another region.
-    "replication": "what a document says of rules stays with the rules",
+    "replication": "a bucket's replication document stays in the region of its rules",
 }
 
 
@@ -38,5 +38,5 @@ def why_it_stays(kind: str, payload: Mapping[str, Any]) -> str:
         return ""
     name = str(payload.get("name", ""))
     if name == "versioning" and payload.get("text") != "Enabled":
-        return "versions are switched off in their own region only"
+        return "versioning is suspended only in the region where that was requested"
     return _SETTINGS.get(name, "")

@@ -194,7 +194,7 @@ def mismatch(rule: Rule, event: ReplicationEvent, *, own_region: str) -> str:
         event: The event as it stands in the log.
     """
     if event.bucket != rule.bucket:
-        return f"it is about the bucket {rule.bucket}"
+        return f"it applies to the bucket {rule.bucket}"
     if not rule.is_enabled:
         return "the rule is off"
     if event.origin_region == rule.region:

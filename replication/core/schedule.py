@@ -103,8 +103,8 @@ def check_rate(value: object, what: str = "A limit") -> int:
     is_number = isinstance(value, int) and not isinstance(value, bool)
     if not is_number or not (value == 0 or RATE_MIN <= value <= RATE_MAX):  # type: ignore[operator]
         raise BadLimit(
-            f"{what} is a whole number of bytes per second from {RATE_MIN} to {RATE_MAX}, "
-            "or 0 for none."
+            f"{what} must be a whole number of bytes per second from {RATE_MIN} to {RATE_MAX}, or "
+            "0 for none."
         )
     return int(value)  # type: ignore[call-overload, no-any-return]
 
@@ -144,12 +144,12 @@ def _window(number: int, given: Any) -> Window:
 def _days(what: str, given: object) -> frozenset[int]:
     names = given if isinstance(given, list | tuple) else []
     if not names or not all(name in DAYS for name in names):
-        raise BadLimit(f"{what}: days is a list of one or more of {', '.join(DAYS)}.")
+        raise BadLimit(f"{what}: days must be a list of one or more of {', '.join(DAYS)}.")
     return frozenset(DAYS.index(name) for name in names)
 
 
 def _minute(what: str, given: object) -> int:
     found = _TIME.fullmatch(given) if isinstance(given, str) else None
     if found is None:
-        raise BadLimit(f"{what}: from and to are times such as 06:30, up to 23:59.")
+        raise BadLimit(f'{what}: "from" and "to" must be times such as 06:30, up to 23:59.')
     return int(found[1]) * 60 + int(found[2])

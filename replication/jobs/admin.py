@@ -48,7 +48,7 @@ class JobAdmin(ReadOnlyModelAdmin):
     def why(self, job: Any) -> str:
         return ", ".join(f"{cause} {count:,}" for cause, count in sorted(job.causes.items())) or "–"
 
-    @admin.display(description="Some of the keys")
+    @admin.display(description="Example keys")
     def some_keys(self, job: Any) -> SafeString | str:
         return key_links(job.sample)
 

@@ -181,7 +181,7 @@ def work_on(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
         if isinstance(error, Rs3gwError):
             problem = error.message
         else:
-            logger.exception("%s stopped for now", job)
+            logger.exception("%s stopped with an unexpected error", job)
         if kind.ends_on_error:
             turn.finish(problem, JobState.FAILED)
         else:

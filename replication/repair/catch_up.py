@@ -35,8 +35,8 @@ PAUSE_SECONDS = 2.0
 ASK_SECONDS = 1.0
 WAIT_SECONDS_MAX = 2.0
 NOT_CURRENT = (
-    "This node was away and does not have everything yet that the other nodes have. Retry in a "
-    "moment, or ask another node."
+    "This node was down and is still catching up with the other nodes. Retry in a moment, or ask "
+    "another node."
 )
 
 
@@ -92,7 +92,7 @@ class _Watch:
                 self._look()
             except Exception:
                 # If this thread ended, no request would be answered any more.
-                logger.exception("cannot tell what this node lacks")
+                logger.exception("cannot determine which changes this node is missing")
             finally:
                 release_connections()
             seconds = LOOK_SECONDS if self._catch_up is None else LOOK_AGAIN_SECONDS
@@ -249,7 +249,7 @@ def _ask(
         try:
             found[node_id] = _applied_in(json.loads(data))
         except (ValueError, TypeError, AttributeError) as error:
-            logger.warning("%s does not tell what it has applied: %r", node_id, error)
+            logger.warning("%s did not report which changes it has applied: %r", node_id, error)
     return found
 
 

@@ -98,7 +98,7 @@ def evict_member(node_id: str, *, reason: str, author: str) -> None:
     node = cluster_selectors.member(node_id)
     if node is None or node.is_self:
         raise ControlError(f"{node_id} is not another member of this region.")
-    if not evict(node, reason=reason or "an operator decided so", decided_by=author):
+    if not evict(node, reason=reason or "evicted by an operator", decided_by=author):
         raise ControlError(f"{node_id} is evicted already.")
 
 
@@ -162,7 +162,7 @@ def save_from_gossip(node_id: str, section: object) -> None:
         if node.node_id not in progress.evicted_ids():
             progress.save_reported(node, section)
     except (ValueError, TypeError, LookupError, AttributeError):
-        logger.warning("%s tells of its frontiers in a form that is not known here", node_id)
+        logger.warning("%s sent malformed frontiers", node_id)
 
 
 def _hear_rejoined(node: NodeInfo, incarnation: int) -> None:

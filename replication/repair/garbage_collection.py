@@ -94,7 +94,7 @@ def forget_tombstones() -> int:
     """Delete settled tombstones that are old enough; return how many rows went."""
     region = progress.of_region()
     if region.blocked_because:
-        logger.debug("no delete is forgotten: %s", region.blocked_because)
+        logger.debug("tombstones cannot be cleaned up: %s", region.blocked_because)
         return 0
     age_ms = int(settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS * 1000)
     before = hlc.pack(clock.now_ms() - age_ms) if age_ms else 2**62

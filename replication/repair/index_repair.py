@@ -124,7 +124,7 @@ def _repair(row_id: int) -> bool:
         return False
     commit.run(partial(_replace, row_ids, row[1], row[2], batches))
     _close(row_ids)
-    logger.warning("took %s of bucket %s again from a member", row[2], row[1])
+    logger.warning("fetched %s of bucket %s again from a member", row[2], row[1])
     return True
 
 
@@ -177,7 +177,7 @@ def _decoded(data: bytes) -> Batch | None:
     try:
         return decode_batch(data)
     except MalformedBatch as error:
-        logger.warning("a member told of a damaged entry what cannot be read: %s", error)
+        logger.warning("a member sent an unreadable replacement for a damaged entry: %s", error)
         return None
 
 
@@ -224,12 +224,14 @@ def _keep(row: rows.Row) -> None:
             entry=name.replace("\0", "?"),
             path=str(place),
             size_bytes=len(text),
-            reason="the index entry does not have its sums",
+            reason="the index entry does not match its checksums",
             found_at=clock.utcnow(),
         )
         commit.run(found.save)
     except (DatabaseError, OSError):
-        logger.exception("row %s of the index is damaged, and cannot be noted", row[0])
+        logger.exception(
+            "row %s of the index is damaged, and the damage cannot be recorded", row[0]
+        )
 
 
 def _close(row_ids: Sequence[int]) -> None:

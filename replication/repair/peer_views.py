@@ -69,7 +69,7 @@ class HasNoVote(Refused):
 
     code = "NoMember"
     status = 409
-    default_message = "This node does not know yet whether it holds all that was confirmed."
+    default_message = "This node does not know yet whether it has all confirmed writes."
 
 
 def _for_members(view: View) -> SignedView:
@@ -137,7 +137,7 @@ def written(request: HttpRequest) -> HttpResponse:
     """Answer a page of what is left here of a writer's changes."""
     numbers = [request.GET.get(name, "") for name in ("actor", "after_seq", "after")]
     if not all(_NUMBER.fullmatch(number) for number in numbers):
-        raise MalformedQuestion("Name actor, after_seq and after.")
+        raise MalformedQuestion("The request needs actor, after_seq and after.")
     actor, after_seq, after = (min(int(number), 2**63 - 1) for number in numbers)
     page = backfill.encode_written(actor, after_seq, after)
     return HttpResponse(page, content_type=BATCH_TYPE)

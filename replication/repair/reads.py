@@ -32,7 +32,7 @@ BUCKET_PATH = "/_cluster/registers"
 _ON_THE_WAY = frozenset({Lifecycle.STARTING, Lifecycle.JOINING})
 _asked = Counter(
     "rs3gw_missing_asked_total",
-    "Times that others were asked for what was not found here, because this node is behind.",
+    "Lookups on other nodes for something that this node did not find while it was behind.",
     ["what", "outcome"],
 )
 
@@ -92,7 +92,7 @@ def _take_key(data: bytes) -> bool:
     try:
         batch = decode_batch(data)
     except MalformedBatch as error:
-        logger.warning("a member told of a key what cannot be read: %s", error)
+        logger.warning("a member sent an unreadable answer about a key: %s", error)
         return False
     if batch.events:
         backfill.join(batch)
@@ -120,7 +120,7 @@ def _take_bucket(data: bytes) -> bool:
             backfill.join_control(snapshot)
         return bool(snapshot["buckets"])
     except (ValueError, KeyError, TypeError, AttributeError) as error:
-        logger.warning("a member told of a bucket what cannot be read: %r", error)
+        logger.warning("a member sent an unreadable answer about a bucket: %r", error)
         return False
 
 

@@ -133,7 +133,7 @@ def _ask_all(scene: _Scene, page: Sequence[Entry]) -> list[Known]:
         try:
             answers = _ask(client, [page[index] for index in unclear])
         except transport.PeerError as error:
-            logger.info("reviewing without an answer: %s", error)
+            logger.info("a member did not answer; the review continues without it: %s", error)
             continue
         for index, answer in zip(unclear, answers, strict=True):
             more[index] = (*more.get(index, ()), answer)

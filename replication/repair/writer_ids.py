@@ -64,7 +64,7 @@ def _ask(peer: NodeInfo) -> tuple[dict[int, int], dict[int, int]]:
         told = answer.pop("told", {})
         return _numbers(answer), _numbers(told)
     except (cluster_transport.PeerError, ValueError, TypeError, AttributeError) as error:
-        logger.info("%s does not say how far it is: %s", peer.node_id, error)
+        logger.info("%s did not report its progress: %s", peer.node_id, error)
         return {}, {}
     finally:
         release_connections()

@@ -45,7 +45,7 @@ def read_key(key_file: str, passphrase_file: str) -> BackupKey:
     if bool(key_file) == bool(passphrase_file):
         raise BackupError(
             "Give --key-file or --passphrase-file. `openssl rand -hex 32 > backup.key` makes a "
-            "key; keep it apart from the backups, for nothing else opens them."
+            "key; keep it separate from the backups. They cannot be restored without it."
         )
     name = key_file or passphrase_file
     try:
@@ -80,7 +80,7 @@ def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[byt
     try:
         salt = bytes.fromhex(text.decode())
     except ValueError:
-        raise BackupError("The head of this backup is damaged.") from None
+        raise BackupError("The header of this backup is damaged.") from None
     is_open = False
     stored, begun = tee(stored)
     try:

@@ -206,8 +206,8 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
     _require_stopped()
     if identity.path().exists() and not is_replacing:
         raise BackupError(
-            f"There is a node in {settings.RS3GW_DATA_DIR} already. --replace gives it up: its "
-            "people, settings and objects are replaced by those of the backup."
+            f"There is a node in {settings.RS3GW_DATA_DIR} already. Use --replace to overwrite "
+            "its people, settings and objects with those of the backup."
         )
     Path(settings.RS3GW_DATA_DIR).mkdir(parents=True, exist_ok=True)
     if tables.are_missing():
@@ -222,7 +222,7 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
             identity.propose(node)
             writer_ids.take_actor(node.actor)
     except DatabaseError as error:
-        raise BackupError(f"The backup contradicts itself: {error}") from None
+        raise BackupError(f"The backup is inconsistent: {error}") from None
     identity.adopt_proposed()
     clock_shards.shard_count.cache_clear()
     return Summary(_without_secrets(taker), totals)
@@ -236,7 +236,8 @@ def _require_stopped() -> None:
     except OSError:
         return
     raise BackupError(
-        f"Something answers at {settings.RS3GW_BIND_ADDR}: stop the node's web process and worker."
+        f"A process is listening at {settings.RS3GW_BIND_ADDR}: stop the node's web process and "
+        "worker."
     )
 
 
@@ -258,8 +259,9 @@ def _require_fitting(manifest: Mapping[str, Any]) -> None:
     lacking = [name for name in _SECRETS if not _lines(manifest["secrets"].get(name)) <= known]
     if lacking:
         raise BackupError(
-            f"The node of the backup had another {' and '.join(lacking)}; what it sealed opens "
-            "with nothing else. `rs3gw backup secrets` writes them to files: use those."
+            f"The backup was made with a different {' and '.join(lacking)}, and its secrets "
+            "cannot be decrypted without that. `rs3gw backup secrets` writes the original values "
+            "to files: use those."
         )
 
 

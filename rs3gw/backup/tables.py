@@ -176,7 +176,7 @@ class Loader:
         try:
             values = [[_stored(f, v) for f, v in zip(chosen, row, strict=True)] for row in rows]
         except (ValueError, TypeError, models.ValidationError) as error:  # type: ignore[attr-defined]
-            raise BackupBroken(f"a row of {table} cannot be: {error}") from None
+            raise BackupBroken(f"a row of {table} is invalid: {error}") from None
         with connection.cursor() as cursor:
             cursor.executemany(statement, values)
 

@@ -53,7 +53,7 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
         raise BadConfiguration(
             [
                 f"This is the configuration of {region}, and this node is in "
-                f"{settings.RS3GW_REGION}. Take the line `region` out to use it here."
+                f"{settings.RS3GW_REGION}. Remove the line `region` to use it here."
             ]
         )
     wanted = read_document(said, KINDS)

@@ -63,9 +63,11 @@ class _Loader(yaml.SafeLoader):
         names: set[str] = set()
         for key, _ in node.value:
             if not isinstance(key, ScalarNode) or key.tag != f"{_TAG}str":
-                raise ComposerError(None, None, "a name is a text; quote it", key.start_mark)
+                raise ComposerError(
+                    None, None, "a name must be text; put it in quotes", key.start_mark
+                )
             if key.value in names:
-                raise ComposerError(None, None, f"{key.value} is there twice", key.start_mark)
+                raise ComposerError(None, None, f"{key.value} appears twice", key.start_mark)
             names.add(key.value)
         return node
 

@@ -73,10 +73,8 @@ def _buckets() -> Iterator[Metric]:
 
 def _quotas() -> Iterator[Metric]:
     labels = ["kind", "name"]
-    size = GaugeMetricFamily("rs3gw_quota_bytes", "Most bytes that it may hold.", labels=labels)
-    objects = GaugeMetricFamily(
-        "rs3gw_quota_objects", "Most objects that it may hold.", labels=labels
-    )
+    size = GaugeMetricFamily("rs3gw_quota_bytes", "Quota in bytes.", labels=labels)
+    objects = GaugeMetricFamily("rs3gw_quota_objects", "Quota in objects.", labels=labels)
     used = GaugeMetricFamily("rs3gw_quota_used_ratio", "Used part of the quota.", labels=labels)
     for one in quota_usage.all_quotas():
         place = [one.kind, one.name]
@@ -126,11 +124,11 @@ def _cluster() -> Iterator[Metric]:
     )
     yield _gauge(
         "rs3gw_cluster_certificate_expiry_seconds",
-        "When this node's certificate for the cluster port ends, since 1970; 0 without one.",
+        "When this node's certificate for the cluster port expires, as Unix time; 0 without one.",
         certificates.expiry_seconds(),
     )
     yield _gauge(
-        "rs3gw_cluster_quorum_size", "Nodes a majority is counted over.", cluster.quorum_size()
+        "rs3gw_cluster_quorum_size", "Nodes that count for a majority.", cluster.quorum_size()
     )
 
 
@@ -161,7 +159,9 @@ def _replication(stats: replication.ReplicationStats) -> Iterator[Metric]:
     yield _counter(
         "rs3gw_replication_bytes", "Bytes delivered by all lanes.", replication.delivered_bytes()
     )
-    yield _gauge("rs3gw_replication_pending_bytes", "Bytes that wait.", stats.bytes_pending)
+    yield _gauge(
+        "rs3gw_replication_pending_bytes", "Bytes waiting to be sent.", stats.bytes_pending
+    )
 
 
 def _links(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
@@ -170,7 +170,7 @@ def _links(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
         "rs3gw_replication_events_pending", "Events that have not arrived.", labels=labels
     )
     parked = GaugeMetricFamily(
-        "rs3gw_replication_events_parked", "Events that need a person.", labels=labels
+        "rs3gw_replication_events_parked", "Parked events that need an operator.", labels=labels
     )
     lag = GaugeMetricFamily(
         "rs3gw_replication_link_lag_seconds", "Age of the oldest waiting event.", labels=labels
@@ -208,7 +208,9 @@ def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
         "rs3gw_cluster_evicted", "Members that have to join again.", len(failures.evicted())
     )
     yield _gauge(
-        "rs3gw_alert_channels_failing", "Channels that take no alerts.", len(failing_channels())
+        "rs3gw_alert_channels_failing",
+        "Channels to which alerts cannot be sent.",
+        len(failing_channels()),
     )
     yield _gauge(
         "rs3gw_quarantined_objects",
@@ -241,7 +243,7 @@ def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
         float(bool(failures.forgetting_held())),
     )
     removed = CounterMetricFamily(
-        "rs3gw_upkeep_removed", "Rows removed because nobody needs them.", labels=["kind"]
+        "rs3gw_upkeep_removed", "Rows removed by garbage collection.", labels=["kind"]
     )
     for kind, total in sorted(failures.removed_counts().items()):
         removed.add_metric([kind], total)
@@ -251,7 +253,7 @@ def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
 def _conflicts() -> Iterator[Metric]:
     counts = replication.conflict_counts() or {DEFAULT_STRATEGY: (0, 0, 0)}
     detected = CounterMetricFamily(
-        "rs3gw_conflicts", "Concurrent writes that met here.", labels=["strategy"]
+        "rs3gw_conflicts", "Conflicts detected on this node.", labels=["strategy"]
     )
     for strategy, (found, _, _) in sorted(counts.items()):
         detected.add_metric([strategy], found)
@@ -291,16 +293,24 @@ def _healing() -> Iterator[Metric]:
     found = report.summary()
     gauges = (
         ("rs3gw_healing_missing_bodies", "Bodies to be fetched.", found.missing.bodies),
-        ("rs3gw_healing_missing_bytes", "Their bytes.", found.missing.size_bytes),
-        ("rs3gw_healing_lost_bodies", "Bodies that no node that answered had.", found.lost),
-        ("rs3gw_healing_suspect_bodies", "Bodies to be read and compared.", found.suspects),
+        (
+            "rs3gw_healing_missing_bytes",
+            "Bytes of the bodies to be fetched.",
+            found.missing.size_bytes,
+        ),
+        ("rs3gw_healing_lost_bodies", "Bodies that no reachable node has.", found.lost),
+        ("rs3gw_healing_suspect_bodies", "Bodies that wait for a checksum test.", found.suspects),
         ("rs3gw_damaged_bodies", "Damaged bodies without a good copy here.", found.damaged),
         (
             "rs3gw_damaged_entries",
             "Damaged entries of the index without a readable copy here.",
             found.damaged_entries,
         ),
-        ("rs3gw_placement_violations", "What placement cannot keep.", len(found.violations)),
+        (
+            "rs3gw_placement_violations",
+            "Placement requirements that cannot be met.",
+            len(found.violations),
+        ),
         (
             "rs3gw_placement_rebuild_withheld",
             "1 when copies of failed nodes are not rebuilt because this node may be cut off.",
@@ -327,8 +337,12 @@ def _healing_jobs() -> Iterator[Metric]:
 
 def _healing_counts() -> Iterator[Metric]:
     labels = ["what"]
-    bodies = CounterMetricFamily("rs3gw_healing_bodies", "Bodies seen to.", labels=labels)
-    size_bytes = CounterMetricFamily("rs3gw_healing_bytes", "Their bytes.", labels=labels)
+    bodies = CounterMetricFamily(
+        "rs3gw_healing_bodies", "Bodies that healing has processed.", labels=labels
+    )
+    size_bytes = CounterMetricFamily(
+        "rs3gw_healing_bytes", "Bytes that healing has processed.", labels=labels
+    )
     for name, load in report.counts().items():
         bodies.add_metric([name], load.bodies)
         size_bytes.add_metric([name], load.size_bytes)

@@ -97,7 +97,7 @@ def request_limits(get_response: Respond) -> Respond:
         bytes_max = settings.DATA_UPLOAD_MAX_MEMORY_SIZE
         length = parse_count(request.META.get("CONTENT_LENGTH") or "0")
         if length is None:
-            return _refused(HTTPStatus.BAD_REQUEST, "BadRequest", "Content-Length is no number.")
+            return _refused(HTTPStatus.BAD_REQUEST, "BadRequest", "Content-Length is not a number.")
         if length > bytes_max and not _UPLOAD.fullmatch(request.path_info):
             message = f"The body of a request may have at most {bytes_max} bytes."
             return _refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "EntityTooLarge", message)

@@ -140,7 +140,7 @@ INNER_LISTS = {
         InnerList(
             "Quarantine",
             "replication_quarantinedversion",
-            "Objects that only a node had that was down for a long time.",
+            "Objects found only on a node that returned after a long downtime.",
         ),
     ),
 }

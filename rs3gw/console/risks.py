@@ -85,7 +85,10 @@ def _majority() -> Iterator[Finding]:
         yield _finding("bad", "This node refuses writes", closed, NODES)
     if nodes.majority_tile().tone == "warn":
         tone = "info" if settings.RS3GW_REPLICATION_MODE == "async" else "warn"
-        detail = "If one does, there is no majority and quorum writes stop. Add or start a node."
+        detail = (
+            "If another node fails, there is no majority and quorum writes stop. Add or start a "
+            "node."
+        )
         yield _finding(tone, "No further node may fail", detail, NODES)
 
 

@@ -90,13 +90,13 @@ class Client:
             ) from None
         except (URLError, HTTPException, OSError) as error:
             reason = getattr(error, "reason", error)
-            raise RemoteError(f"{self.url} cannot be asked: {reason}") from None
+            raise RemoteError(f"{self.url} cannot be reached: {reason}") from None
         if not text or (is_any and not is_json):
             return text or None
         try:
             return json.loads(text)
         except ValueError:
-            raise RemoteError(f"{self.url} does not answer as a node does. {HINT}") from None
+            raise RemoteError(f"{self.url} does not answer like an rs3gw node. {HINT}") from None
 
     def _read(self, request: Request) -> tuple[bytes, bool]:
         deadline = clock.monotonic() + self._timeout_seconds
@@ -107,7 +107,7 @@ class Client:
                 if clock.monotonic() > deadline:
                     raise TimeoutError
                 if len(text) > ANSWER_BYTES_MAX:
-                    raise RemoteError("The answer is too long. Ask for less of it.")
+                    raise RemoteError("The answer is too large. Request fewer items.")
             is_json = "json" in answer.headers.get("Content-Type", "")
         return bytes(text), is_json
 
@@ -124,7 +124,9 @@ def _refusal(status: int, text: bytes) -> RemoteError:
         said = json.loads(text)
         lines = [said["message"], *_reasons(said.get("fields") or {})]
     except (ValueError, KeyError, TypeError):
-        return RemoteError(f"The answer is {status}, and not as a node says it. {HINT}")
+        return RemoteError(
+            f"The server answered with status {status}, but not like an rs3gw node. {HINT}"
+        )
     return RemoteError("\n  ".join(lines), code=str(said.get("code")))
 
 

@@ -80,9 +80,9 @@ def _common(*, hidden: bool) -> list[click.Parameter]:
         )
 
     return [
-        option("--url", f"The node, such as https://node:9000; else {URL}."),
-        option("--token", "Other users of this machine can read it here; better RS3GW_TOKEN."),
-        option("--token-file", "A file with the token; else RS3GW_TOKEN_FILE."),
+        option("--url", f"The node, such as https://node:9000; default: {URL}."),
+        option("--token", "API token. Prefer RS3GW_TOKEN: other users can see command lines."),
+        option("--token-file", "A file with the token; default: RS3GW_TOKEN_FILE."),
         option("--ca-file", "CA certificate to trust, if the node's is not from a public CA."),
         option("--timeout", "Seconds to wait for an answer.", type=click.FloatRange(1, 3600)),
         click.Option(
@@ -198,7 +198,10 @@ def _own(parent: click.Group, *params: click.Parameter) -> Callable[[Callable[..
 remote = _Commands(
     "rs3gw",
     params=_common(hidden=False),
-    help="Ask a node elsewhere, by its REST API. Without --url, `rs3gw help` lists what runs here.",
+    help=(
+        "Manage a remote node through its REST API. Without --url, `rs3gw help` lists the local "
+        "commands."
+    ),
 )
 for _operation in OPERATIONS:
     _group, _, _step = _operation.command.rpartition(" ")
@@ -347,7 +350,7 @@ def _pair(field: str) -> tuple[str, Any]:
     """Return name and value of `name=text` or `name:=JSON`."""
     name, is_given, text = field.partition("=")
     if not name or not is_given:
-        raise click.UsageError(f"{field!r} is no FIELD=TEXT and no FIELD:=JSON.")
+        raise click.UsageError(f"{field!r} must be FIELD=TEXT or FIELD:=JSON.")
     if not name.endswith(":"):
         return name, text
     try:

@@ -46,7 +46,10 @@ _JOB = "name state percent seconds_left sent_objects sent_bytes differing last_e
 _RULE = "name bucket region destination_bucket is_enabled is_paused waiting"
 _REGION = "name kind endpoints is_enabled"
 _POLICY, _GROUP = "/api/s3-policies/{name}/", "/api/s3-groups/{name}/"
-_PAUSE = {"pause": "Let changes wait.", "resume": "Resume, and send the changes that waited."}
+_PAUSE = {
+    "pause": "Pause replication; changes are kept.",
+    "resume": "Resume, and send the changes that waited.",
+}
 
 OPERATIONS: Sequence[Operation] = (
     Operation("status", "GET", "/api/cluster/status", "Show the region and its health."),
@@ -56,7 +59,7 @@ OPERATIONS: Sequence[Operation] = (
         rows="nodes",
     ),
     Operation(
-        *("sync", "GET", "/api/cluster/sync", "Show which destinations have everything."),
+        *("sync", "GET", "/api/cluster/sync", "Show which destinations are in sync."),
         columns="kind destination is_in_sync reasons",
         rows="links",
     ),
@@ -104,7 +107,7 @@ OPERATIONS: Sequence[Operation] = (
         {"pause": "Pause a job.", "resume": "Resume a job.", "cancel": "Cancel a job."},
     ),
     Operation(
-        *("work", "GET", "/api/work", "List everything that takes a while."),
+        *("work", "GET", "/api/work", "List long-running jobs."),
         columns="work_id title state done total unit seconds_left problem",
     ),
     Operation(

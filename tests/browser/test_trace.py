@@ -74,7 +74,7 @@ def test_failures_are_shown_by_cause(busy_node, open_page, scheme):
     Lane.objects.filter(destination="node-3").update(cursor=40)
     page = open_page("/admin/events/", scheme=scheme)
     shoot(page, f"events-{scheme}")
-    page.get_by_role("link", name="Look at them").first.click()
+    page.get_by_role("link", name="Show them").first.click()
     shoot(page, f"changes-{scheme}")
     page.get_by_role("link", name="All changes").click()
     page.locator("summary", has_text="Kind").click()
@@ -88,7 +88,7 @@ def test_failures_are_shown_by_cause(busy_node, open_page, scheme):
 
 def test_a_group_is_given_up_with_a_reason(busy_node, open_page):
     page = open_page("/admin/events/")
-    page.get_by_role("link", name="Look at them").first.click()
+    page.get_by_role("link", name="Show them").first.click()
     page.get_by_role("button", name="Give up all 2").click()
     assert page.locator("input[name=reason]:invalid").count() == 1
     page.fill("input[name=reason]", "copied by hand")

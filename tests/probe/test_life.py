@@ -127,7 +127,7 @@ def test_an_old_copy_of_the_data_is_noticed_and_loses_nothing(region, nodes):
     for node in nodes:
         wait_for_bodies(region.s3(node), bucket, bodies, 30, node["node_id"])
     steps = region.api(victim, "GET", f"/api/cluster/nodes/{node_id}")["transitions"]
-    assert "an old copy of its data was put back" in [step["reason"] for step in steps]
+    assert "was restored from an old copy of its data" in [step["reason"] for step in steps]
     assert region.api(other, "GET", "/api/cluster/replication")["stats"]["events_parked"] == 0
 
 

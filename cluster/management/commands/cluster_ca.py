@@ -29,7 +29,7 @@ class Command(ReportCommand):
             ("init", "create the authority"),
             ("issue", "create or renew the certificate of a node"),
             ("rotate", "replace the authority; nodes trust the old one too until it is retired"),
-            ("retire", "stop trusting the authority before the last rotation"),
+            ("retire", "stop trusting the previous authority"),
             ("show", "show when the authority expires"),
         ):
             action = actions.add_parser(name, help=words)
@@ -37,7 +37,7 @@ class Command(ReportCommand):
                 "--dir",
                 type=Path,
                 default=settings.RS3GW_DATA_DIR / "authority",
-                help="where the authority is kept; best on no node at all",
+                help="directory of the authority; keep it off the nodes",
             )
             if name == "issue":
                 _add_issue(action)
@@ -108,7 +108,7 @@ def _add_issue(parser: argparse.ArgumentParser) -> None:
         "--host",
         action="append",
         default=[],
-        help="host name or IP address at which other regions call it; may be given again",
+        help="host name or IP address at which other regions call it; can be repeated",
     )
     parser.add_argument("--days", type=int, default=DAYS, help=f"validity in days; default {DAYS}")
     parser.add_argument("--out", type=Path, help="folder for its files; default DIR/NODE")

@@ -15,7 +15,7 @@ COLUMNS = ("NODE", "HAS NEW SECRET", "SIGNS WITH")
 
 
 class Command(ReportCommand):
-    help = "Replace the secret that members sign with, without a pause, and show how far that is."
+    help = "Rotate the cluster secret without downtime, and show the progress."
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)

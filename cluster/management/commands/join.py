@@ -12,19 +12,21 @@ from rs3gw.common.report import ReportCommand
 
 class Command(ReportCommand):
     help = (
-        "Let this node join a cluster: a new one with a join token, before its first start; one "
-        "that was a member, without."
+        "Join this node to a cluster. A new node needs a join token and must not have been "
+        "started yet. A former member needs no token."
     )
     requires_system_checks: list[str] = []
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        parser.add_argument("--token", default="", help="else RS3GW_JOIN_TOKEN, also as a file")
+        parser.add_argument(
+            "--token", default="", help="default: RS3GW_JOIN_TOKEN or RS3GW_JOIN_TOKEN_FILE"
+        )
         parser.add_argument(
             "--seed",
             action="append",
             default=[],
             metavar="HOST:PORT",
-            help="cluster port of a member; may be given again; else RS3GW_CLUSTER_SEED_NODES",
+            help="cluster port of a member; can be repeated; default: RS3GW_CLUSTER_SEED_NODES",
         )
 
     def handle(self, *args: Any, **options: Any) -> None:

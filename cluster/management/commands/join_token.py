@@ -31,7 +31,7 @@ class Command(ReportCommand):
         for name, words in (
             ("approve", "approve the node that waits with a token"),
             ("refuse", "refuse the node that waits with a token"),
-            ("revoke", "make a token useless"),
+            ("revoke", "revoke a token"),
         ):
             actions.add_parser(name, help=words).add_argument("token_id", metavar="TOKEN")
 

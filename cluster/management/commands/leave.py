@@ -28,7 +28,9 @@ class Command(ReportCommand):
             return
         run = leaving.request_leave("rs3gw leave")
         if options["no_wait"]:
-            self.stdout.write("The worker is taking this node out. See rs3gw cluster_status.")
+            self.stdout.write(
+                "The worker is removing this node from the cluster. See rs3gw cluster_status."
+            )
             return
         self._wait(run)
         names = ", ".join(sorted(run.told)) or "none, there is no other node"

@@ -22,9 +22,9 @@ class BackpressureForm(ActionForm):
 
     policy = forms.ChoiceField(
         required=False,
-        label="Over the hard limit of the backlog:",
+        label="When the backlog exceeds its hard limit:",
         choices=[
-            (FOLLOW, "As the cluster says"),
+            (FOLLOW, "Use the cluster's default"),
             ("none", "Do nothing"),
             ("delay", "Delay writes"),
             ("reject", "Refuse writes"),
@@ -39,7 +39,7 @@ class BackpressureAdmin:
     def backpressure(self, bucket: Bucket) -> str:
         """Return what the bucket says itself."""
         own = bucket_writes.get_backpressure(bucket)
-        return json.dumps(own) if own else "as the cluster says"
+        return json.dumps(own) if own else "the cluster's default"
 
     @admin.action(description="Set backpressure", permissions=["press"])
     def set_backpressure(self, request: HttpRequest, queryset: QuerySet[Bucket]) -> None:

@@ -67,7 +67,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
         if clock.now() < limit.to_limit().lifted_until:
             return badge("Lifted", "warn")
         if limit.scope == LimitScope.RULE:
-            return badge("As the rule says", "ok")
+            return badge("Set by the rule", "ok")
         rate = limit.to_limit().rate_at(clock.now())
         return badge(format_rate(rate) if rate else "No limit", "ok" if rate else "off")
 
@@ -89,7 +89,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
         self._lift(request, queryset, seconds=bandwidth.LIFT_SECONDS_DEFAULT)
         messages.success(request, f"{len(queryset)} lifted for an hour.")
 
-    @admin.action(description="Bring back now", permissions=["operate"])
+    @admin.action(description="Apply the limit again now", permissions=["operate"])
     def bring_back(self, request: HttpRequest, queryset: QuerySet[BandwidthLimit]) -> None:
         self._lift(request, queryset, seconds=0)
         messages.success(request, f"{len(queryset)} back.")

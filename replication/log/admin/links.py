@@ -22,9 +22,9 @@ CAUSES = {
     Outcome.UNREACHABLE: "It does not answer",
     Outcome.FAILED: "It answers with errors",
     Outcome.CONFIG_ERROR: "It refuses this node: check secrets and pairing keys",
-    Outcome.PEER_FULL: "It has no room left",
+    Outcome.PEER_FULL: "It is out of disk space",
     Outcome.UNTRUSTED: "It does not count this node as a member",
-    Outcome.NEEDS_UPGRADE: "Its release and that of this node are too far apart",
+    Outcome.NEEDS_UPGRADE: "It runs an incompatible release",
 }
 
 
@@ -32,7 +32,7 @@ class ForceForm(ActionForm):
     """The actions on links, with room for how long a forced state holds."""
 
     # Checked by the action: Django says of a form it refuses that no action was chosen.
-    minutes = forms.CharField(required=False, initial="60", label="Minutes, to force:")
+    minutes = forms.CharField(required=False, initial="60", label="Force for (minutes):")
 
 
 @admin.register(PeerLink)
@@ -65,7 +65,7 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
     def status(self, link: PeerLink) -> SafeString:
         wanted = links.breaker_of(link).forced(clock.now())
         if wanted is not None:
-            return badge("Held open" if wanted is BreakerState.OPEN else "Held closed", "info")
+            return badge("Forced open" if wanted is BreakerState.OPEN else "Forced closed", "info")
         return state_badge(link, "state", TONES)
 
     @admin.display(description="Why")
@@ -102,7 +102,7 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
     def free(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
         for link in queryset:
             operator_actions.free_link(link)
-        messages.success(request, f"{len(queryset)} left to themselves again.")
+        messages.success(request, f"{len(queryset)} no longer forced.")
 
     def _force(self, request: HttpRequest, queryset: QuerySet[PeerLink], *, is_open: bool) -> None:
         text = request.POST.get("minutes", "").strip() or "60"

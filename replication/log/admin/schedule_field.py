@@ -43,7 +43,9 @@ class ScheduleField(forms.Field):
     widget = ScheduleInput({"rows": 3, "spellcheck": "false"})
 
     def __init__(self) -> None:
-        text = f"{schedule_text.HINT}. One limit a line; where hours overlap, the first one counts."
+        text = (
+            f"{schedule_text.HINT}. One limit per line; where hours overlap, the first one counts."
+        )
         super().__init__(label="Limits at certain hours", required=False, help_text=text)
 
     def prepare_value(self, value: Any) -> Typed:

@@ -21,7 +21,7 @@ class LimitSerializer(ModelSerializer):
 
     scope = serializers.CharField(help_text=SCOPES)
     bytes_per_second_now = serializers.SerializerMethodField(
-        help_text="What holds at this hour; 0 for no limit. The limit of a rule stands in the rule."
+        help_text="The limit in effect now; 0 for none. A rule's limit is set in the rule."
     )
 
     class Meta:
@@ -53,7 +53,7 @@ class NewLimitSerializer(Serializer):
 
     scope = serializers.CharField(default="node", help_text="node, region or bucket.")
     name = serializers.CharField(
-        default="", allow_blank=True, max_length=63, help_text="Of the region or bucket."
+        default="", allow_blank=True, max_length=63, help_text="Name of the region or bucket."
     )
     bytes_per_second = serializers.IntegerField(
         min_value=0, max_value=RATE_MAX, help_text="1024 or more; 0 for no limit."
@@ -70,13 +70,16 @@ class LiftSerializer(Serializer):
 
     scope = serializers.CharField(help_text=SCOPES)
     name = serializers.CharField(
-        default="", allow_blank=True, max_length=63, help_text="Of the region, bucket or rule."
+        default="",
+        allow_blank=True,
+        max_length=63,
+        help_text="Name of the region, bucket or rule.",
     )
     seconds = serializers.FloatField(
         default=LIFT_SECONDS_DEFAULT,
         min_value=0,
         max_value=LIFT_SECONDS_MAX,
-        help_text="0 brings the limit back now.",
+        help_text="0 applies the limit again now.",
     )
 
 

@@ -18,17 +18,19 @@ class FailureSerializer(Serializer):
     kind = serializers.CharField(help_text="member or region.")
     destination = serializers.CharField()
     state = serializers.CharField(
-        help_text="parked: a person must decide; retry: tried again by itself; waiting: the whole "
-        "link fails, and they wait in the log."
+        help_text=(
+            "parked: an operator must decide; retry: retried automatically; waiting: the whole "
+            "link is failing, and the changes wait in the log."
+        )
     )
     title = serializers.CharField(help_text="What is wrong.")
     fix = serializers.CharField(source="advice.fix", help_text="What to do about it.")
-    said = serializers.CharField(help_text="What the destination said; may be empty.")
+    said = serializers.CharField(help_text="The destination's error message; may be empty.")
     count = serializers.IntegerField()
     since = serializers.DateTimeField(allow_null=True)
     next_attempt_at = serializers.DateTimeField(allow_null=True)
-    bucket = serializers.CharField(help_text="Of one of the changes.")
-    key = serializers.CharField(help_text="Of one of the changes.")
+    bucket = serializers.CharField(help_text="From one of the changes, as an example.")
+    key = serializers.CharField(help_text="From one of the changes, as an example.")
 
 
 class FailuresSerializer(Serializer):

@@ -87,7 +87,7 @@ class EventSerializer(ModelSerializer):
 
     context = serializers.JSONField(read_only=True)  # type: ignore[assignment]
     payload = serializers.SerializerMethodField()
-    request_id = serializers.CharField(read_only=True, help_text="Names its request in the logs.")
+    request_id = serializers.CharField(read_only=True, help_text="The request's id in the logs.")
 
     class Meta:
         model = ReplicationEventRecord

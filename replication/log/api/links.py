@@ -21,7 +21,7 @@ class LinkSerializer(ModelSerializer):
 
     # Not choices, because the same words have other meanings elsewhere in the API description.
     kind = serializers.CharField(help_text="member or region.")
-    traffic = serializers.CharField(help_text="data: what is copied; control: confirmations.")
+    traffic = serializers.CharField(help_text="data: replicated changes; control: confirmations.")
     state = serializers.CharField(help_text="closed, open or half_open.")
     force = serializers.CharField(help_text="open or closed; empty when nothing is forced.")
     effective_state = serializers.SerializerMethodField(
@@ -72,7 +72,7 @@ class ForceSerializer(Serializer):
         default=FORCE_SECONDS_DEFAULT,
         min_value=0.1,
         max_value=FORCE_SECONDS_MAX,
-        help_text="How long it is held open or closed.",
+        help_text="How long it is forced open or closed.",
     )
 
 
@@ -90,7 +90,7 @@ class LinksView(APIView):
         named = {name: data[name] for name in ("kind", "destination", "traffic")}
         link = PeerLink.objects.filter(**named).first()
         if link is None:
-            raise NotFound("No such link; GET this address for those there are.")
+            raise NotFound("There is no such link. GET this address to list the links.")
         if data["wish"] == "probe":
             operator_actions.probe_link(link)
         elif data["wish"] == "free":

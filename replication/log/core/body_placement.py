@@ -138,8 +138,8 @@ def violations(plan: Plan, replication_factor: int) -> tuple[str, ...]:
     wanted = min(replication_factor or len(takers), len(takers))
     if len(zones) < wanted and any(member.zone for member in takers):
         found.append(
-            f"Zones for the copies of an object: {wanted} wanted, {len(zones)} there, so two "
-            "copies lie in one zone."
+            f"Copies should be in {wanted} zones, but the region has only {len(zones)}, so two "
+            "copies share a zone."
         )
     return tuple(found)
 
@@ -279,14 +279,14 @@ def next_walk(
     if history.is_paused:
         return None
     if history.plan_key is None:
-        return "audit", "first look at all bodies"
+        return "audit", "first check of all objects"
     if history.plan_key != plan.key():
         lost = sorted(set(plan.given_up) - set(history.given_up))
         if lost:
             return "rebuild", f"{', '.join(lost)} failed and did not come back"
-        return "audit", "the members that take bodies have changed"
+        return "audit", "the nodes that store objects have changed"
     if history.ended_at is not None and now - history.ended_at >= interval_seconds:
-        return "audit", "regular look at all bodies"
+        return "audit", "regular check of all objects"
     return None
 
 

@@ -86,7 +86,7 @@ def parse(text: str) -> Consistency:
         value = json.loads(text)
         return make(str(value["write"]), str(value["read"]), int(value["degrade_after_seconds"]))
     except (ValueError, KeyError, TypeError):
-        raise BadConsistency("The consistency of a bucket is a JSON object.") from None
+        raise BadConsistency("The consistency of a bucket must be a JSON object.") from None
 
 
 def is_degraded(wanted: Consistency, silences_seconds: Iterable[float]) -> bool:

@@ -114,7 +114,7 @@ def decode_batch(data: bytes) -> Batch:
     """
     is_known = len(data) >= 2 and protocol.OLDEST <= data[0] <= protocol.NEWEST
     if not is_known or data[1] >= len(COMPRESSIONS):
-        raise MalformedBatch("this is not a batch of a format that is known here")
+        raise MalformedBatch("the batch has an unknown format")
     content = _decompress(data[2:]) if COMPRESSIONS[data[1]] == "zstd" else data[2:]
     try:
         (length,) = _LENGTH.unpack_from(content)
@@ -169,7 +169,7 @@ def _bodies(lengths: Sequence[tuple[str, int]], tail: bytes) -> dict[str, bytes]
         bodies[str(name)] = tail[start : start + length]
         start += length
     if start != len(tail):
-        raise MalformedBatch("there are bytes behind the last body")
+        raise MalformedBatch("the batch has extra bytes after the last body")
     return bodies
 
 
@@ -200,7 +200,7 @@ def decode_results(data: bytes) -> list[ItemResult]:
             for actor, seq, code, reason, *more in json.loads(data)
         ]
     except _BROKEN as error:
-        raise MalformedBatch(f"these are not results: {error}") from None
+        raise MalformedBatch(f"the results are malformed: {error}") from None
 
 
 def _newer(more: Sequence[Any]) -> Newer | None:

@@ -123,7 +123,7 @@ def decode(
     reader = _Reader(stream)
     magic, key_id, salt = _HEAD.unpack(reader.take(_HEAD.size))
     if magic != MAGIC:
-        raise BrokenStream("it does not begin as a stream does")
+        raise BrokenStream("the stream has no valid header")
     cipher = None
     if key_id != NO_KEY:
         key = next((key for key in keys if key.key_id == key_id), None)
@@ -143,14 +143,14 @@ def decode(
         yield _decompressed(content) if flags & _COMPRESSED else content
         is_last, number = bool(flags & _LAST), number + 1
     if reader.has_more():
-        raise BrokenStream("something follows its last frame")
+        raise BrokenStream("the stream has extra bytes after its last frame")
 
 
 def _decrypted(cipher: AESGCM, number: int, content: bytes, bound: bytes) -> bytes:
     try:
         return cipher.decrypt(_nonce(number), content, bound)
     except InvalidTag:
-        raise BrokenStream(f"frame {number} is not what was sent") from None
+        raise BrokenStream(f"frame {number} is damaged or was altered") from None
 
 
 def _decompressed(content: bytes) -> bytes:
@@ -161,7 +161,7 @@ def _decompressed(content: bytes) -> bytes:
     except zstandard.ZstdError as error:
         raise BrokenStream(f"a frame cannot be decompressed: {error}") from None
     if len(plain) > FRAME_BYTES:
-        raise BrokenStream("a frame holds too much")
+        raise BrokenStream("a frame is too large when decompressed")
     return plain
 
 

@@ -51,17 +51,17 @@ def links_from_json(told: object) -> list[ReportedLink]:
         ValueError: They have another form, or are too many.
     """
     if not isinstance(told, list) or len(told) > WORDS_MAX:
-        raise ValueError("no list of links")
+        raise ValueError("expected a list of links")
     return [_word(fields) for fields in told]
 
 
 def _word(fields: object) -> ReportedLink:
     if not isinstance(fields, list) or len(fields) != len(ReportedLink.__dataclass_fields__):
-        raise ValueError("no link")
+        raise ValueError("a link is malformed")
     kind, destination, way, *numbers, problem = fields
     names = isinstance(destination, str) and 0 < len(destination) <= NAME_CHARS_MAX
     if kind not in ("member", "region") or not names or not isinstance(problem, str):
-        raise ValueError("no link")
+        raise ValueError("a link is malformed")
     waiting, waiting_bytes, lag, rate, parked = map(_number, numbers)
     return ReportedLink(
         kind=kind,
@@ -78,9 +78,9 @@ def _word(fields: object) -> ReportedLink:
 
 def _number(value: object) -> float:
     if isinstance(value, bool) or not isinstance(value, int | float):
-        raise ValueError("no number")
+        raise ValueError("expected a number")
     if not math.isfinite(value) or not 0 <= value < 2**63:
-        raise ValueError("no number that can be")
+        raise ValueError("a number is out of range")
     return value
 
 

@@ -159,7 +159,9 @@ def exceeded(limits: Limits, *, events: int, size_bytes: int, age_seconds: float
     if limits.size_bytes and size_bytes > limits.size_bytes:
         return f"{size_bytes:,} bytes wait for it, more than {limits.size_bytes:,}"
     if limits.age_seconds and age_seconds > limits.age_seconds:
-        return f"a change waits for it since {age_seconds:.0f} s, over {limits.age_seconds:.0f} s"
+        return (
+            f"a change has waited for it for {age_seconds:.0f} s, over {limits.age_seconds:.0f} s"
+        )
     return ""
 
 

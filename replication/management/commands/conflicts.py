@@ -22,18 +22,22 @@ class Command(ReportCommand):
         commands = parser.add_subparsers(dest="command", required=True)
         found = commands.add_parser("list", help="conflicts, the newest first")
         found.add_argument("--bucket", default="", help="only of this bucket")
-        found.add_argument("--prefix", default="", help="only keys that begin with it")
+        found.add_argument("--prefix", default="", help="only keys with this prefix")
         found.add_argument("--state", default="", choices=["", *ConflictState.values])
-        found.add_argument("--limit", type=int, default=100, help="at most so many")
+        found.add_argument("--limit", type=int, default=100, help="maximum number to list")
         show = commands.add_parser("show", help="all writes of one conflict")
         show.add_argument("conflict", help="its name, or the beginning of it")
         resolve = commands.add_parser("resolve", help="decide one conflict, or many of a bucket")
         resolve.add_argument("conflict", nargs="?", default="", help="its name; or give --bucket")
         resolve.add_argument("--keep", default="newest", help="a write, or a rule such as largest")
-        resolve.add_argument("--others-to", default="", help="a free key for the other value")
-        resolve.add_argument("--bucket", default="", help="all that wait for a person there")
-        resolve.add_argument("--prefix", default="", help="only keys that begin with it")
-        resolve.add_argument("--limit", type=int, default=100, help="at most so many")
+        resolve.add_argument(
+            "--others-to", default="", help="an unused key under which to keep the other version"
+        )
+        resolve.add_argument(
+            "--bucket", default="", help="all conflicts in this bucket that wait for a decision"
+        )
+        resolve.add_argument("--prefix", default="", help="only keys with this prefix")
+        resolve.add_argument("--limit", type=int, default=100, help="maximum number to decide")
         for command in (found, show, resolve):
             add_json(command)
 

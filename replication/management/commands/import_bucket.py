@@ -39,7 +39,7 @@ class Command(ReportCommand):
         start.add_argument("--source-bucket", default="", help="its name there, if it differs")
         start.add_argument("--versions", action="store_true", help="copy all versions")
         start.add_argument(
-            "--limit", default="0", metavar="SIZE", help="most bytes a second, such as 20MiB"
+            "--limit", default="0", metavar="SIZE", help="maximum bytes per second, such as 20MiB"
         )
         start.add_argument(
             "--no-read-through",
@@ -57,7 +57,9 @@ class Command(ReportCommand):
         for name in STEPS:
             step = actions.add_parser(name, help=f"{name} an import")
             step.add_argument("bucket")
-            step.add_argument("--wait", action="store_true", help="until it is over or paused")
+            step.add_argument(
+                "--wait", action="store_true", help="wait until the import ends or is paused"
+            )
             add_json(step)
         for action in (start, status):
             add_json(action)
@@ -115,7 +117,7 @@ class Command(ReportCommand):
 def _limit(text: str) -> int:
     size_bytes = parse_size(text)
     if size_bytes is None:
-        raise CommandError("--limit takes a size such as 20MiB, for each second.")
+        raise CommandError("--limit takes bytes per second, such as 20MiB.")
     return size_bytes
 
 

@@ -98,7 +98,7 @@ def follow(job: Job) -> None:
         if done != seen:
             seen, deadline = done, now + STALL_SECONDS
         if now > deadline:
-            reason = job.last_error or "Does `rs3gw worker` run?"
+            reason = job.last_error or "Is `rs3gw worker` running?"
             raise CommandError(
                 f"The job makes no progress: {reason} It stays open; `rs3gw jobs` shows it."
             )

@@ -14,9 +14,15 @@ class Command(ReportCommand):
     help = "Show what would fail without some nodes or remote regions. Nothing is changed."
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        parser.add_argument("--node", action="append", default=[], help="a member that is gone")
-        parser.add_argument("--region", action="append", default=[], help="a region that is gone")
-        parser.add_argument("--minutes", type=float, default=60.0, help="how long regions are gone")
+        parser.add_argument(
+            "--node", action="append", default=[], help="assume that this node is down"
+        )
+        parser.add_argument(
+            "--region", action="append", default=[], help="assume that this region is unreachable"
+        )
+        parser.add_argument(
+            "--minutes", type=float, default=60.0, help="how long the regions are unreachable"
+        )
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -43,10 +49,10 @@ def _sentence(outage: Outage) -> str:
     if outage.degrading:
         said.append(f"{', '.join(outage.degrading)} refuse writes for a while.")
     if outage.unreadable.bodies:
-        said.append(f"{outage.unreadable.bodies} bodies cannot be read.")
+        said.append(f"{outage.unreadable.bodies} objects cannot be read.")
     if outage.single.bodies:
         size = format_bytes(outage.single.size_bytes)
-        said.append(f"{outage.single.bodies} bodies ({size}) have one copy left.")
+        said.append(f"{outage.single.bodies} objects ({size}) have one copy left.")
     for node_id, count in outage.only_there.items():
         said.append(f"{count} changes are on {node_id} only.")
     return " ".join(said) if len(said) > 1 else f"{said[0]} nothing stops, nothing is missing."

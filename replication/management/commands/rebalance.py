@@ -29,8 +29,8 @@ class Command(ReportCommand):
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        is_thought = bool(options["leaving"] or options["weight"])
-        if is_thought and not options["dry_run"]:
+        is_hypothetical = bool(options["leaving"] or options["weight"])
+        if is_hypothetical and not options["dry_run"]:
             raise CommandError("--leaving and --weight are for --dry-run: nothing is changed here.")
         found = report.preview(_plan(options))
         if not options["dry_run"]:
@@ -54,7 +54,7 @@ class Command(ReportCommand):
                 f"{format_bytes(move.load.size_bytes)}"
             )
         total = sum(move.load.size_bytes for move in found.moves)
-        self.stdout.write(f"{format_bytes(total)} move in all.")
+        self.stdout.write(f"{format_bytes(total)} to move in total.")
         for text in found.violations:
             self.stdout.write(text)
 

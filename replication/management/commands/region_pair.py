@@ -10,13 +10,13 @@ from rs3gw.common.report import AUTHOR, ReportCommand, add_json, secret_in
 
 class Command(ReportCommand):
     help = (
-        "Without a token, make one: it is shown once and pairs one region with this one. With a "
-        "token that another region made, pair this region with it."
+        "Pair this region with another one. Without a token, create a single-use token and show "
+        "it once. With a token from another region, pair with that region."
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         parser.add_argument(
-            "token", nargs="?", help="what the other region shows; - for the standard input"
+            "token", nargs="?", help="the token from the other region; - for standard input"
         )
         parser.add_argument("--expires-hours", type=float, default=EXPIRES_SECONDS / 3600)
         add_json(parser)

@@ -13,8 +13,8 @@ from rs3gw.common.report import AUTHOR, ReportCommand, add_json
 
 class Command(ReportCommand):
     help = (
-        "Use a region as replication does, with small objects that are removed again. "
-        "Ends with status 1 when something that replication needs does not work."
+        "Test the connection to a region with small objects, and delete them afterwards. The "
+        "exit status is 1 if something that replication needs does not work."
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:

@@ -38,8 +38,10 @@ class Command(ReportCommand):
         parser.add_argument(
             "--give-up-entries",
             action="store_true",
-            help="remove the damaged index entries that no node has, so that their objects can be "
-            "written anew; a copy of each stays in quarantine",
+            help=(
+                "remove damaged index entries of which no node has a good copy, so that their "
+                "objects can be written again; each entry is kept in quarantine"
+            ),
         )
         add_json(parser)
 

@@ -46,7 +46,7 @@ class Command(ReportCommand):
         if options["json"]:
             self.write_json(asdict(found))
             return
-        part = "" if found.is_complete else " of those that could be looked at in time"
+        part = "" if found.is_complete else " among those checked before the time limit"
         self.stdout.write(
             f"{found.objects} objects ({format_bytes(found.size_bytes)}) match{part}, "
             f"{found.left_out} do not; {format_bytes(found.wire_bytes)} would cross the link."

@@ -188,7 +188,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
     list_filter = ["state", "is_standing", "strategy", "bucket"]
     list_select_related = ["bucket"]
     search_fields = ["key", "=bucket__name"]
-    search_help_text = "Search by key, or by a whole bucket name"
+    search_help_text = "Search by key or exact bucket name"
     ordering = ["-pk"]
     actions = ["keep_shown"]
 

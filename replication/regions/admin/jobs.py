@@ -112,7 +112,7 @@ class DeleteHoldAdmin(ReadOnlyModelAdmin):
             return badge(f"Decided: {hold.decision}", "info")
         return state_badge(hold, "state", HOLD_TONES)
 
-    @admin.display(description="Some of the keys")
+    @admin.display(description="Example keys")
     def some_keys(self, hold: DeleteHold) -> SafeString | str:
         return long_text(", ".join(hold.sample))
 

@@ -127,7 +127,7 @@ def _hurry(request: HttpRequest, region: str) -> None:
     operator_actions.retry_failures(
         cause="", kind=DestinationKind.REGION, destination=region, state=failures.WAITING
     )
-    messages.success(request, f"The link to {region} is tried now.")
+    messages.success(request, f"Retrying the link to {region} now.")
 
 
 def _retry(request: HttpRequest, delivery: int) -> None:

@@ -93,7 +93,7 @@ class PeerIndex:
             )
         except (KeyError, IndexError, TypeError, ValueError) as error:
             raise cluster_transport.PeerError(
-                f"The region answers a comparison in a form that this node does not know: {error!r}"
+                f"The region sent an unreadable answer to a comparison: {error!r}"
             ) from None
 
     def _ask(self, question: dict[str, object]) -> dict[str, Any]:

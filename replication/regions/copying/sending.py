@@ -59,7 +59,10 @@ def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict
         waiting = again
     for key, answer in list(failed.items())[:1]:
         reason = in_words(*read(answer))
-        turn.say(f"{len(failed)} were not taken there, such as {key or 'a setting'}: {reason}")
+        turn.say(
+            f"{len(failed)} were not accepted by the destination, such as {key or 'a setting'}: "
+            f"{reason}"
+        )
     return failed
 
 

@@ -60,7 +60,7 @@ def copy_once(*, bucket: Bucket, key: str, region: str, author: str) -> CopyJob:
         raise ControlError(f"No rule leads to {region} yet. Add one, for any bucket.")
     _forget_old(author)
     order = Order(kind=CopyKind.OBJECT, region=region, bucket=bucket.name, key=key)
-    return start(order, "one object was asked for", author=author)
+    return start(order, "copy of a single object", author=author)
 
 
 def copy_object(turn: Turn[CopyJob], sender: Sender) -> None:

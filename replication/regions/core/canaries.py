@@ -60,10 +60,10 @@ def judge(evidence: Evidence, limits: Limits) -> Truth:
 def _waiting(evidence: Evidence) -> list[str]:
     found = []
     if evidence.parked:
-        found.append(f"{evidence.parked} changes are parked and need a person.")
+        found.append(f"{evidence.parked} changes are parked and need an operator.")
     if evidence.waiting:
         age = format_duration(evidence.waiting_seconds)
-        found.append(f"{evidence.waiting} changes are on their way, the oldest since {age}.")
+        found.append(f"{evidence.waiting} changes are on their way, the oldest is {age} old.")
     return found
 
 

@@ -89,12 +89,14 @@ def _read(item: Condition) -> ReplicationFilter:
     if item.subject == Subject.TYPE:
         patterns = [pattern.strip() for pattern in text.split(",") if pattern.strip()]
         if not 0 < len(patterns) <= PARTS_MAX:
-            raise BadCondition("Write a type as image/png or image/*, several with commas between.")
+            raise BadCondition(
+                "Write a type as image/png or image/*. Separate several types with commas."
+            )
         return ReplicationFilter.content_type(*patterns)
     try:
         size_bytes = typed_values.size(text)
     except typed_values.Unreadable as error:
-        raise BadCondition(f"{text!r} is no size. {error}") from None
+        raise BadCondition(f"{text!r} is not a size. {error}") from None
     if item.subject == Subject.SIZE_MIN:
         return ReplicationFilter.size(min_bytes=size_bytes)
     return ReplicationFilter.size(max_bytes=size_bytes)

@@ -84,7 +84,7 @@ def limits_from_json(value: Mapping[str, Any], default: GuardLimits) -> GuardLim
     ranges = {"count": 10**9, "percent": 100, "window_seconds": 30 * 86_400}
     for name, number in value.items():
         if name not in ranges:
-            raise ValueError(f"{name} is none of {', '.join(ranges)}")
+            raise ValueError(f"{name} is not one of {', '.join(ranges)}")
         is_number = isinstance(number, int | float) and not isinstance(number, bool)
         if not is_number or not 0 <= number <= ranges[name]:
             raise ValueError(f"{name} must be a number from 0 to {ranges[name]}")

@@ -76,14 +76,18 @@ def effects(step: Step, facts: Facts) -> tuple[Effect, ...]:
 
 def _leave(facts: Facts) -> Iterator[Effect]:
     if not facts.members:
-        yield Effect("bad", "No other node is there: nobody serves this data afterwards.")
+        yield Effect("bad", "This is the only node: its data will no longer be available.")
         return
     yield from _copies(facts)
     yield from _quorum(facts)
     yield _moved(facts, "to the others first")
     yield from _room(facts)
     yield Effect(
-        "ok", f"{facts.node_id} goes when the others have all of it; until then you can resume."
+        "ok",
+        (
+            f"{facts.node_id} leaves when the others have all its data. Until then you can resume "
+            "it."
+        ),
     )
 
 
@@ -96,29 +100,32 @@ def _remove(facts: Facts) -> Iterator[Effect]:
         names = _named(facts.awaited_by, "nodes")
         yield Effect(
             "bad",
-            f"{names} can then join without it. Changes that were confirmed by its disk and by "
-            "others that are lost too are gone for good.",
+            f"{names} can then join without it. Changes that only this node and other lost nodes "
+            "had are gone for good.",
         )
     unreadable = facts.outage.unreadable
     if unreadable.bodies:
         yield Effect("bad", f"{_load(unreadable)} cannot be read: no node that answers has a copy.")
     yield from _copies(facts)
     yield from _quorum(facts)
-    yield _moved(facts, "between the others, to make up for its copies")
+    yield _moved(facts, "between the others, to replace its copies")
     yield from _room(facts)
     yield Effect("info", f"If {facts.node_id} comes back, it is refused until it joins again.")
 
 
 def _resume(facts: Facts) -> Iterator[Effect]:
     yield Effect("ok", f"{facts.node_id} stays a member and takes new data again.")
-    yield Effect("info", "What was copied to others meanwhile is tidied up in the background.")
+    yield Effect(
+        "info",
+        "Extra copies that were already made on other nodes are removed in the background.",
+    )
 
 
 def _rebuild(facts: Facts) -> Iterator[Effect]:
-    yield Effect("info", f"{_load(facts.held)} are looked for on this disk.")
+    yield Effect("info", f"The node checks that {_load(facts.held)} are on its disk.")
     known = f", {_load(facts.missing)} as far as is known now" if facts.missing.bodies else ""
-    yield Effect("info", f"What is missing is fetched from the others{known}.")
-    yield Effect("ok", "Reads and writes go on. It can be paused.")
+    yield Effect("info", f"Missing objects are fetched from the other nodes{known}.")
+    yield Effect("ok", "Reads and writes continue. You can pause the job.")
 
 
 _TELL = {
@@ -147,7 +154,7 @@ def _quorum(facts: Facts) -> Iterator[Effect]:
     counted = f"A majority is then {needed} of {facts.members}"
     if spare < 0:
         answer = "1 answers" if facts.answering == 1 else f"{facts.answering} answer"
-        yield Effect("bad", f"{counted}, and only {answer}: nothing can be decided.")
+        yield Effect("bad", f"{counted}, and only {answer}: quorum writes are refused.")
     elif spare == 0:
         yield Effect("warn", f"{counted}: no other node may fail.")
     else:
@@ -176,7 +183,7 @@ def _room(facts: Facts) -> Iterator[Effect]:
             yield Effect(
                 "bad",
                 f"{node_id} has {format_bytes(free)} free and would get "
-                f"{format_bytes(size_bytes)}: make room there first.",
+                f"{format_bytes(size_bytes)}: free some space there first.",
             )
 
 

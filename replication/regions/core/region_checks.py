@@ -53,7 +53,7 @@ def clock_check(ahead_seconds: float | None, where: str) -> Check:
             name="clock",
             title=title,
             verdict=Verdict.WARNING,
-            found="it does not tell its time",
+            found="it does not report its time",
             meaning="A wrong clock there would not be noticed.",
         )
     word = "ahead of" if ahead_seconds > 0 else "behind"
@@ -67,5 +67,5 @@ def clock_check(ahead_seconds: float | None, where: str) -> Check:
         verdict=Verdict.FAILED if size >= SKEW_FAIL_SECONDS else Verdict.WARNING,
         found=found,
         meaning="Signatures with a time that is too far off are refused.",
-        advice="Let both machines take their time from the same servers (NTP).",
+        advice="Synchronize the clocks of both machines with NTP.",
     )

@@ -75,19 +75,22 @@ def passage_of(rule: Rule, own_region: str) -> Passage:
 def check_rule(rule: Rule, others: Iterable[Rule]) -> None:
     """Raise `ValueError` if a rule is invalid, or conflicts with others to the same region."""
     if not 0 <= rule.priority <= PRIORITY_MAX:
-        raise ValueError(f"priority is a number from 0 to {PRIORITY_MAX}")
+        raise ValueError(f"priority must be a number from 0 to {PRIORITY_MAX}")
     if not 1 <= rule.compression_level <= COMPRESSION_LEVEL_MAX:
-        raise ValueError(f"compression_level is a number from 1 to {COMPRESSION_LEVEL_MAX}")
+        raise ValueError(f"compression_level must be a number from 1 to {COMPRESSION_LEVEL_MAX}")
     problem = check_bucket_name(rule.target_bucket)
     if problem:
-        raise ValueError(f"{rule.target_bucket!r} is no bucket: {problem.rstrip('.')}")
+        raise ValueError(
+            f"{rule.target_bucket!r} is not a valid bucket name: {problem.rstrip('.')}"
+        )
     check_steps(rule.transforms, rule.filter)
     for other in others:
         if other.target_bucket != rule.target_bucket:
             # A change is known by its dot, and can be in one place of a region only.
             raise ValueError(
-                f"the bucket goes to {other.target_bucket} there by the rule {other.name}; "
-                "all rules of a bucket lead to one bucket of a region"
+                f"the rule {other.name} already copies this bucket to {other.target_bucket} "
+                "there; all rules from one bucket to one region must have the same destination "
+                "bucket"
             )
 
 
@@ -109,14 +112,14 @@ def _problem_of(step: Step, objects: ReplicationFilter) -> str:
         return f"kind must be one of {', '.join(_MEMBERS)}"
     unknown = set(step) - _MEMBERS[kind] - {"kind"}
     if unknown:
-        return f"{kind} does not know {', '.join(sorted(unknown))}"
+        return f"{kind} has no option {', '.join(sorted(unknown))}"
     return _PROBLEMS[kind](step, objects)
 
 
 def _problem_of_prefix(step: Step, objects: ReplicationFilter) -> str:
     old, new = step.get("from", ""), step.get("to", "")
     if not isinstance(old, str) or not isinstance(new, str):
-        return "from and to are texts"
+        return '"from" and "to" must be strings'
     if not objects.fixed_prefix().startswith(old):
         # Else a/x and x, with a/ taken away, would both be x.
         return f"the filter must ask for the prefix {old!r}, or two keys could get one name"
@@ -127,21 +130,21 @@ def _problem_of_names(step: Step, objects: ReplicationFilter) -> str:
     wanted, removed = step.get("set", {}), step.get("remove", [])
     is_map = isinstance(wanted, Mapping) and all(isinstance(text, str) for text in wanted.values())
     if not is_map or not isinstance(removed, list) or not all(isinstance(n, str) for n in removed):
-        return "set is an object of texts, and remove a list of names"
+        return '"set" must be an object of strings, and "remove" a list of names'
     if step["kind"] == "headers" and (set(wanted) | set(removed)) - set(TEXT_HEADERS):
-        return f"headers are {', '.join(TEXT_HEADERS)}"
-    return "" if wanted or removed else "set or remove something"
+        return f"the supported headers are {', '.join(TEXT_HEADERS)}"
+    return "" if wanted or removed else 'the transform needs "set" or "remove"'
 
 
 def _problem_of_recompress(step: Step, objects: ReplicationFilter) -> str:
     is_known = step.get("encoding") in ENCODINGS
-    return "" if is_known else f"encoding is one of {', '.join(ENCODINGS)}"
+    return "" if is_known else f"encoding must be one of {', '.join(ENCODINGS)}"
 
 
 def _problem_of_custom(step: Step, objects: ReplicationFilter) -> str:
     if not isinstance(step.get("name"), str) or not step["name"]:
-        return "name says which registered transform is meant"
-    return "" if isinstance(step.get("params", {}), Mapping) else "params is an object"
+        return '"name" must be the name of a registered transform'
+    return "" if isinstance(step.get("params", {}), Mapping) else '"params" must be an object'
 
 
 _PROBLEMS: dict[str, Callable[[Step, ReplicationFilter], str]] = {

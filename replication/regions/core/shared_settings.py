@@ -128,7 +128,7 @@ def check_shares(shares: Iterable[str]) -> frozenset[Share]:
     if unknown:
         raise ValueError(f"{', '.join(unknown)} cannot be shared, only {', '.join(Share)}.")
     if Share.RULES in named and Share.REGIONS not in named:
-        raise ValueError("Rules lead to regions: share regions too.")
+        raise ValueError("Rules need their destination regions: share regions too.")
     return frozenset(map(Share, named))
 
 
@@ -316,7 +316,7 @@ def _decide_rule(
         why = f"It leads to {target}, which is unknown here. Add that region to apply the rule."
         return Decided(offer, Standing.NO_REGION, why)
     if regions[target] != offer.value.get("region_home", ""):
-        why = f"It leads to {target}, and the remote region of that name is another one here."
+        why = f"It leads to {target}, but here that name belongs to a different remote region."
         return Decided(offer, Standing.OTHER_REGION, why)
     try:
         rule = Rule.from_json(offer.name, offer.value)

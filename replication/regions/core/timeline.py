@@ -18,7 +18,7 @@ KINDS: Mapping[str, str] = {
     EventKind.PUT_OBJECT_ACL: "Access list changed",
     EventKind.PUT_OBJECT_RETENTION: "Retention changed",
     EventKind.PUT_OBJECT_LEGAL_HOLD: "Legal hold changed",
-    EventKind.CREATE_BUCKET: "Bucket made",
+    EventKind.CREATE_BUCKET: "Bucket created",
     EventKind.DELETE_BUCKET: "Bucket deleted",
     EventKind.PUT_BUCKET_POLICY: "Bucket policy set",
     EventKind.DELETE_BUCKET_POLICY: "Bucket policy removed",
@@ -129,7 +129,7 @@ def _sends(event: Json) -> Iterator[Step]:
 def _unfinished(leg: Leg, name: str, node: str) -> Iterator[Step]:
     if leg.attempts or leg.state is LegState.PARKED:
         times = f"{leg.attempts} times" if leg.attempts > 1 else "once"
-        what = f"Sending to {name} failed {times}" if leg.attempts else f"{name} did not take it"
+        what = f"Sending to {name} failed {times}" if leg.attempts else f"{name} did not accept it"
         yield Step(at=_moment(leg.since_ms), tone="bad", what=what, detail=leg.words, node=node)
     if leg.state is LegState.PARKED:
         yield Step(
@@ -139,7 +139,7 @@ def _unfinished(leg: Leg, name: str, node: str) -> Iterator[Step]:
             delivery=leg.delivery,
         )
     elif leg.next_attempt_ms:
-        what = f"Is tried again for {name}"
+        what = f"Retrying for {name}"
         at, detail = _moment(leg.next_attempt_ms), "" if leg.attempts else leg.words
         yield Step(at=at, tone="info", what=what, detail=detail, node=node, delivery=leg.delivery)
     else:

@@ -208,7 +208,7 @@ def _of_members(members: Sequence[Answer], subject: Served | None) -> str:
     count = f"{len(having)} of {len(members)} {_verb(members, 'node', 'nodes')}"
     behind = [a.name for a in members if a not in having and not a.problem]
     if behind:
-        rest = f" {', '.join(behind)} {_verb(behind, 'has', 'have')} not heard of it yet.{rest}"
+        rest = f" {', '.join(behind)} {_verb(behind, 'has', 'have')} not received it yet.{rest}"
     return f"{'On' if is_there else 'Deleted on'} {count}.{rest}"
 
 
@@ -249,15 +249,15 @@ def _why(leg: Leg | None, subject: Served, now_ms: int) -> str:
     if leg is None or leg.state is LegState.NOT_MEANT:
         return "no rule sends the newest there"
     if leg.state is LegState.DELIVERED:
-        return "the newest was taken there, and is being spread or was deleted since"
+        return "the newest arrived there, but has not reached every node yet or was deleted since"
     reason = leg.words
     if leg.state is LegState.PARKED:
-        return f"the newest needs a person: {reason}"
+        return f"the newest needs an operator: {reason}"
     if leg.state is LegState.SKIPPED:
         return f"the newest was given up: {reason}"
     age = format_duration(max(0, now_ms - physical_ms(subject.hlc)) / 1000)
     if leg.next_attempt_ms > now_ms:
         until = datetime.fromtimestamp(leg.next_attempt_ms / 1000, UTC).strftime("%H:%M:%S")
-        rests = f"the link rests until {until} UTC"
+        rests = f"the link is not retried until {until} UTC"
         reason = f"{rests} ({reason})" if reason else rests
-    return f"the newest waits since {age}{': ' if reason else ''}{reason}"
+    return f"the newest has waited for {age}{': ' if reason else ''}{reason}"

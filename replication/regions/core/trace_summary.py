@@ -52,13 +52,16 @@ def explain(
     for rule in by_rank(rules):
         reason = mismatch(rule, event, own_region=own_region)
         if not reason and not rule.reads_back_to(event.created_at_ms, retention_seconds):
-            reason = "it was written long before the rule, which sends what the log still holds"
+            reason = (
+                "it was written long before the rule, which only sends changes that are still in "
+                "the log"
+            )
         if not reason and rule.region in chosen:
-            reason = f"the rule {chosen[rule.region]} is asked first and decides"
+            reason = f"the rule {chosen[rule.region]} takes precedence"
         is_chosen = not reason
         if is_chosen:
             chosen[rule.region] = rule.name
-            reason = "it is paused: what it sends waits" if rule.is_paused else ""
+            reason = "it is paused, so its changes wait" if rule.is_paused else ""
         found.append(
             Explained(
                 rule=rule.name,
@@ -177,7 +180,7 @@ def _node(place: Json, newest: Served | None) -> Place:
         return made
     if served is not None and served.dot == newest.dot:
         return replace(made, state=_word(served), tone="ok", has_newest=True)
-    return replace(made, state="Not heard of it yet", tone="warn")
+    return replace(made, state="Not received yet", tone="warn")
 
 
 def _word(served: Served) -> str:
@@ -228,9 +231,9 @@ def _on_its_way(made: Place, place: Json, leg: Leg) -> Place:
     if leg.state is LegState.DELIVERED:
         if place["problem"]:
             return replace(made, state="Delivered", tone="ok", has_newest=True)
-        why = "it arrived there, and is being spread or was deleted since"
+        why = "it arrived there, but has not reached every node yet or was deleted since"
         return replace(made, state="Delivered", tone="info", why=why)
-    why = leg.words or "its turn has not come yet"
+    why = leg.words or "it is waiting in the queue"
     return replace(made, state="On its way", tone="warn", why=why)
 
 
@@ -249,7 +252,7 @@ def _headline(
                 return _missing(place), tone, place
         silent = [node.name for node in nodes if node.tone == tone]
         if silent:
-            verb = "did not answer" if tone == "bad" else "did not hear of it yet"
+            verb = "did not answer" if tone == "bad" else "did not receive it yet"
             count = sum(node.has_newest for node in nodes)
             return f"On {count} of {len(nodes)} nodes: {_list(silent)} {verb}", "warn", None
     for place in regions:

@@ -89,7 +89,10 @@ def _why_not(node: NodeInfo, step: Step) -> str:
         return f"{node.node_id} is {node.state}: that is not possible now."
     if step is Step.REMOVE:
         return f"{node.node_id} answers: only a node that failed can be removed. Let it leave."
-    return f"{node.node_id} does that itself: open its admin at {node.admin_url or node.address}."
+    return (
+        f"Only {node.node_id} itself can do that: open its admin at "
+        f"{node.admin_url or node.address}."
+    )
 
 
 def _parted(node_id: str, step: Step) -> Facts:

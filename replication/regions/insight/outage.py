@@ -85,7 +85,7 @@ def simulate(
         known = ", ".join(sorted(members | set(backlogs)))
         raise ControlError(f"There is no {', '.join(sorted(unknown))} here, only {known}.")
     if not 0 <= lasts_seconds <= LASTS_SECONDS_MAX:
-        raise ControlError("An outage lasts 0 seconds to 30 days.")
+        raise ControlError("The duration must be between 0 seconds and 30 days.")
     now = region_facts()
     return Answer(
         region=without_nodes(nodes, now),

@@ -204,7 +204,7 @@ NEEDED: Otherwise = (
 NO_BUCKET: Otherwise = (
     Verdict.FAILED,
     "Changes for this bucket are set aside until the bucket exists.",
-    "Make the bucket there, or let the region make buckets.",
+    "Create the bucket there, or allow rs3gw to create buckets in that region.",
 )
 NO_TAGS: Otherwise = (
     Verdict.WARNING,

@@ -54,5 +54,5 @@ class ComparisonAdmin(JobAdmin):
     @admin.display(description="Causes")
     def why(self, job: Comparison) -> SafeString | str:
         causes = [f"{cause} {count}" for cause, count in sorted(job.causes.items())]
-        control = [] if job.is_control_equal else ["registers or buckets differ"]
+        control = [] if job.is_control_equal else ["settings or buckets differ"]
         return long_text(job.last_error or ", ".join([*control, *causes]))

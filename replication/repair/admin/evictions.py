@@ -38,7 +38,7 @@ class QuarantinedVersionAdmin(ReadOnlyModelAdmin):
     list_display_links = ["short_key"]
     list_filter = ["outcome"]
     search_fields = ["key", "=bucket"]
-    search_help_text = "Search by key, or by a whole bucket name"
+    search_help_text = "Search by key or exact bucket name"
     ordering = ["-pk"]
     actions = ["accept", "discard"]
     fields = [

@@ -64,7 +64,7 @@ class HealingJobAdmin(JobAdmin):
             return badge("Done in part", "warn")
         return super().status(job)
 
-    @admin.display(description="Looked at")
+    @admin.display(description="Checked")
     def looked_at(self, job: HealingJob) -> str:
         return (
             f"{job.done_bodies:,} of {job.total_bodies:,} bodies, "
@@ -97,7 +97,7 @@ class HealingItemAdmin(ReadOnlyModelAdmin):
     list_display = ["sha256", "what", "size", "live_copies", "attempts", "problem", "created_at"]
     list_filter = ["kind"]
     search_fields = ["=sha256"]
-    search_help_text = "A whole hash"
+    search_help_text = "Search by full hash"
 
     @admin.display(description="To be done")
     def what(self, item: HealingItem) -> SafeString:
@@ -118,7 +118,7 @@ class DamagedBodyAdmin(ReadOnlyModelAdmin):
     list_display = ["what", "status", "reason", "size", "path", "found_at", "repaired_at"]
     list_filter = ["is_needed"]
     search_fields = ["=sha256", "=entry"]
-    search_help_text = "A whole hash, or the bucket and key of an index entry"
+    search_help_text = "Search by full hash, or by the bucket and key of an index entry"
     ordering = ["-pk"]
     fields = ["sha256", "entry", "status", "reason", "size", "path", "found_at", "repaired_at"]
 

@@ -99,7 +99,7 @@ def close_gaps() -> int:
         try:
             known[node.node_id] = replication_transport.read_frontiers(transport.client(node))
         except transport.PeerError as error:
-            logger.info("%s does not tell what it has applied: %s", node.node_id, error)
+            logger.info("%s did not report which changes it has applied: %s", node.node_id, error)
     look(known)
     overdue = watch.overdue(
         frontiers(), known, now=clock.monotonic(), grace_seconds=settings.RS3GW_GAP_GRACE_SECONDS
@@ -160,7 +160,7 @@ def _pull(actor: int, node: NodeInfo, frontier: int) -> int:
         after, count = batch.through[0], count + len(batch.events)
     backfill.take_frontiers({str(actor): frontier})
     logger.info(
-        "took %d changes of writer %d from %s, up to %d", count, actor, node.node_id, frontier
+        "fetched %d changes of writer %d from %s, up to %d", count, actor, node.node_id, frontier
     )
     return count
 

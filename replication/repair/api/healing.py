@@ -82,11 +82,13 @@ class HealingSerializer(Serializer):
     """How the bodies of this node do."""
 
     violations = serializers.ListField(child=serializers.CharField())
-    withheld = serializers.CharField(help_text="Why failed members' shares are not rebuilt.")
+    withheld = serializers.CharField(
+        help_text="Why the copies of failed nodes are not being rebuilt."
+    )
     given_up = serializers.ListField(child=serializers.CharField())
     missing = LoadSerializer()
-    lost = serializers.IntegerField(help_text="Missing bodies that no node that answered had.")
-    suspects = serializers.IntegerField(help_text="Bodies that are to be read and compared.")
+    lost = serializers.IntegerField(help_text="Missing bodies that no reachable node has.")
+    suspects = serializers.IntegerField(help_text="Bodies that wait for a checksum test.")
     damaged = serializers.IntegerField(help_text="Damaged bodies that have no good copy here yet.")
     damaged_entries = serializers.IntegerField(
         help_text="Damaged entries of the index that have no good copy here yet."

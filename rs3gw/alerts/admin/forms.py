@@ -125,11 +125,14 @@ class MailServerForm(forms.Form):
         label="Server",
         max_length=253,
         strip=True,
-        error_messages={"invalid": "Write only its name, such as smtp.example.com."},
+        error_messages={"invalid": "Enter only the host name, such as smtp.example.com."},
     )
     security = forms.ChoiceField(label="Encryption", choices=list(mail.SECURITY.items()))
     port = CountField(
-        required=False, min_value=1, max_value=65_535, help_text="Empty: the usual one."
+        required=False,
+        min_value=1,
+        max_value=65_535,
+        help_text="Empty: the default for the chosen encryption.",
     )
     user = forms.CharField(required=False, max_length=200)
     password = forms.CharField(

@@ -66,7 +66,7 @@ class AlertRuleStateSerializer(AlertRuleSerializer):
     fired = serializers.IntegerField(
         help_text="How often it fired on this node in seven days, or would have."
     )
-    is_own = serializers.BooleanField(help_text="Whether it is not built in.")
+    is_own = serializers.BooleanField(help_text="Whether it is a custom rule.")
 
     def to_representation(self, instance: RuleState) -> dict[str, Any]:
         rule = {name: getattr(instance.rule, name) for name in Rule.__dataclass_fields__}
@@ -89,7 +89,7 @@ class AlertSerializer(serializers.Serializer[Any]):
     severity = serializers.CharField(source="rule.severity")
     text = serializers.CharField()
     node = serializers.CharField(
-        source="standing.node", help_text='Where; "" for the whole region.'
+        source="standing.node", help_text='The node; "" for the whole region.'
     )
     about = serializers.CharField(source="standing.about")
     value = serializers.FloatField(source="standing.value")

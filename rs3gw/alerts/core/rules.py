@@ -89,7 +89,7 @@ def check(rule: Rule) -> None:
     if rule.measure not in MEASURES:
         raise BadRule("measure", f"There is no such measure. Use one of: {', '.join(MEASURES)}.")
     if not 0 <= rule.threshold <= THRESHOLD_MAX:
-        raise BadRule("threshold", "A threshold is 0 or more.")
+        raise BadRule("threshold", "A threshold must be 0 or more.")
     if not 0 <= rule.clears_at <= rule.threshold:
         raise BadRule("clears_at", "The value to end at must be between 0 and the threshold.")
     if not 0 <= rule.for_seconds <= HELD_SECONDS_MAX:

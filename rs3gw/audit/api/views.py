@@ -35,7 +35,7 @@ class FindingSerializer(serializers.Serializer[Any]):
     """The result of a check."""
 
     entries = serializers.IntegerField()
-    broken_at = serializers.IntegerField(allow_null=True, help_text="Null when it is whole.")
+    broken_at = serializers.IntegerField(allow_null=True, help_text="Null if the log is intact.")
 
 
 class AuditViewSet(viewsets.ReadOnlyModelViewSet[AuditEntry]):

@@ -123,14 +123,14 @@ def read(chunks: Iterable[bytes], taker: Taker) -> Totals:
         if kind == END:
             told = {"totals": totals.to_json(), "sha256": before_end}
             if _object(payload) != told or next(records, None) is not None:
-                raise BackupBroken("it does not hold what its end says")
+                raise BackupBroken("its contents do not match the totals at its end")
             return totals
         if kind == ROWS:
             totals.rows += _take_rows(payload, taker)
         elif kind == BODY:
             _take_body(payload, records, taker, totals)
         else:
-            raise BackupBroken("it has parts where none can be")
+            raise BackupBroken("it has a record in the wrong place")
         before_end = digest.hexdigest()
     raise BackupBroken("it ends too early")
 
@@ -142,7 +142,7 @@ def _records(chunks: Iterable[bytes], note: Callable[[bytes], None]) -> Iterator
         while len(buffer) >= _HEAD.size:
             kind, length = _HEAD.unpack_from(buffer)
             if length > RECORD_BYTES_MAX:
-                raise BackupBroken("it has a part that is larger than any can be")
+                raise BackupBroken("a record exceeds the size limit")
             end = _HEAD.size + length
             if len(buffer) < end:
                 break
@@ -151,19 +151,19 @@ def _records(chunks: Iterable[bytes], note: Callable[[bytes], None]) -> Iterator
             note(record)
             yield kind, record[_HEAD.size :]
     if buffer:
-        raise BackupBroken("it ends in the middle of a part")
+        raise BackupBroken("it ends in the middle of a record")
 
 
 def _take_rows(payload: bytes, taker: Taker) -> int:
     try:
         if not 0 <= zstandard.frame_content_size(payload) <= 2 * RECORD_BYTES_MAX:
-            raise BackupBroken("it has rows that are larger than any can be")
+            raise BackupBroken("a block of rows exceeds the size limit")
         found = _object(zstandard.ZstdDecompressor().decompress(payload))
     except zstandard.ZstdError as error:
         raise BackupBroken(f"its rows cannot be read: {error}") from None
     table, columns, rows = found.get("table"), found.get("columns"), found.get("rows")
     if not isinstance(columns, list) or not isinstance(rows, list):
-        raise BackupBroken("it has rows that are none")
+        raise BackupBroken("its rows are malformed")
     if any(not isinstance(row, list) or len(row) != len(columns) for row in rows):
         raise BackupBroken("it has rows that do not fit their columns")
     taker.take_rows(str(table), columns, rows)
@@ -173,7 +173,7 @@ def _take_rows(payload: bytes, taker: Taker) -> int:
 def _take_body(payload: bytes, records: Iterator[Record], taker: Taker, totals: Totals) -> None:
     sha256 = payload.decode("ascii", "replace")
     if not _SHA256.fullmatch(sha256):
-        raise BackupBroken(f"it names a body {sha256[:80]!r}, which is no hash")
+        raise BackupBroken(f"the body name {sha256[:80]!r} is not a SHA-256 hash")
     count = [0]
     try:
         taker.take_body(sha256, _body(sha256, records, count))
@@ -197,9 +197,9 @@ def _body(sha256: str, records: Iterator[Record], count: list[int]) -> Iterator[
         if payload != b"whole":
             raise _BodyDamaged
         if found.hexdigest() != sha256:
-            raise BackupBroken(f"the body {sha256} is not what its name says")
+            raise BackupBroken(f"the body {sha256} does not match its hash")
         return
-    raise BackupBroken(f"the body {sha256} does not end")
+    raise BackupBroken(f"the body {sha256} is incomplete")
 
 
 def _dump(value: Mapping[str, Any]) -> bytes:
@@ -212,7 +212,7 @@ def _object(payload: bytes) -> dict[str, Any]:
     except (ValueError, RecursionError):
         found = None
     if not isinstance(found, dict):
-        raise BackupBroken("it has a part that cannot be read")
+        raise BackupBroken("a record cannot be read")
     return found
 
 

@@ -20,7 +20,7 @@ PROBLEMS_MAX = 20
 _TYPES = {
     bool: "true or false",
     int: "a whole number",
-    str: "a text; put it into quotes",
+    str: "text; put it in quotes",
     list: "a list",
     dict: "an object with fields",
 }
@@ -118,7 +118,7 @@ def _read_section(kind: Kind, objects: Mapping[Any, Any], problems: list[str]) -
 
 def _read_object(kind: Kind, name: object, given: object) -> Fields:
     if not isinstance(name, str):
-        raise ValueError("a name is a text; put it into quotes")
+        raise ValueError("a name must be text; put it in quotes")
     if not isinstance(given, dict | None):
         raise ValueError(f"give one or more of the fields {', '.join(kind.defaults)}")
     said = typed(given or {}, kind.defaults)

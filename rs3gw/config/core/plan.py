@@ -153,7 +153,7 @@ def _changes_of_others(saves: Iterable[Change], others: Others) -> Iterable[str]
     for change in saves:
         home = others.get(change.kind.section, {}).get(change.name)
         if home is not None:
-            yield f"{change}: it was made in {home}, whose configuration it belongs to."
+            yield f"{change}: it was made in {home}; change it in that region's configuration."
 
 
 def _changes_of_fixed(saves: Iterable[Change]) -> Iterable[str]:

@@ -25,9 +25,9 @@ _DEFAULTS = {
 
 def _rule(name: str, fields: Fields, muted_until: float = 0.0) -> Rule:
     if fields["severity"] not in set(Severity):
-        raise ValueError(f"severity is one of {', '.join(Severity)}")
+        raise ValueError(f"severity must be one of {', '.join(Severity)}")
     if not all(isinstance(channel, str) for channel in fields["channels"]):
-        raise ValueError("channels are names")
+        raise ValueError("channels must be a list of names")
     is_same = fields["clears_at"] == _SAME
     given = {
         **fields,

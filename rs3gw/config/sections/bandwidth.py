@@ -15,7 +15,7 @@ _SCOPES = (LimitScope.NODE, LimitScope.REGION, LimitScope.BUCKET)
 def _check(name: str, fields: Fields) -> Fields:
     scope, _, limited = name.partition("/")
     if scope not in _SCOPES or bool(limited) == (scope == LimitScope.NODE):
-        raise ValueError("a limit is for node, region/NAME or bucket/NAME")
+        raise ValueError("the name must be node, region/NAME or bucket/NAME")
     check_rate(fields["bytes_per_second"])
     parse_schedule(fields["schedule"])
     if not fields["bytes_per_second"] and not fields["schedule"]:

@@ -38,7 +38,7 @@ def _check(name: str, fields: Fields) -> Fields:
     if problem:
         raise ValueError(problem)
     if fields["versioning"] not in ("", *VERSIONING):
-        raise ValueError(f"versioning is one of {', '.join(VERSIONING)}")
+        raise ValueError(f"versioning must be one of {', '.join(VERSIONING)}")
     if fields["policy"]:
         parse_bucket_policy(text_of(fields["policy"]), bucket=name)
     quota_of(fields)

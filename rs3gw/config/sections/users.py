@@ -47,7 +47,7 @@ def _check(name: str, fields: Fields) -> Fields:
 def _check_policy(name: Any, policy: Any) -> None:
     problem = checks.policy_name_problem(str(name))
     if problem or not isinstance(policy, dict):
-        raise ValueError(problem or f"the policy {name} is an object with a Statement")
+        raise ValueError(problem or f"the policy {name} must be an object with a Statement")
     checks.check_user_policy(text_of(policy))
 
 

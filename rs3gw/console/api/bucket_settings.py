@@ -62,10 +62,12 @@ class DeleteGuardSerializer(serializers.Serializer[Any]):
     """The bucket's own limits; the cluster's apply where a field is missing."""
 
     count = serializers.IntegerField(
-        required=False, help_text="So many deletes in a window always pass; 0 for no guard."
+        required=False,
+        help_text="Deletes per window that need no approval; 0 turns the guard off.",
     )
     percent = serializers.FloatField(
-        required=False, help_text="So large a part of the bucket's objects passes too."
+        required=False,
+        help_text="Share of the bucket's objects that may also be deleted without approval.",
     )
     window_seconds = serializers.FloatField(required=False)
 
@@ -109,7 +111,7 @@ class RolloutSerializer(serializers.Serializer[Any]):
     done = serializers.ListField(child=serializers.CharField())
     waiting = serializers.ListField(
         child=serializers.CharField(),
-        help_text="Nodes that have not heard of it, are not done, or do not answer.",
+        help_text="Nodes that have not received or applied the change, or do not answer.",
     )
 
 

@@ -106,7 +106,9 @@ class ConsistencySerializer(serializers.Serializer[Any]):
         default=0,
         min_value=0,
         max_value=DEGRADE_SECONDS_MAX,
-        help_text="A synchronous bucket goes on asynchronously after as long; 0 for never.",
+        help_text=(
+            "Seconds after which a sync bucket stops waiting for a node that is down; 0 for never."
+        ),
     )
     effective_write = serializers.CharField(
         read_only=True, help_text="Who must confirm a write now: async, quorum or sync."
@@ -206,9 +208,11 @@ class BucketViewSet(
 
     @extend_schema(
         parameters=[
-            OpenApiParameter("prefix", OpenApiTypes.STR, description="Keys that start with it."),
+            OpenApiParameter("prefix", OpenApiTypes.STR, description="Only keys with this prefix."),
             OpenApiParameter("delimiter", OpenApiTypes.STR, description="Groups keys, often /."),
-            OpenApiParameter("start_after", OpenApiTypes.STR, description="Only keys after it."),
+            OpenApiParameter(
+                "start_after", OpenApiTypes.STR, description="Only keys after this one."
+            ),
             OpenApiParameter("limit", OpenApiTypes.INT, description=f"1 to {OBJECTS_MAX}."),
         ],
         filters=False,

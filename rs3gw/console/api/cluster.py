@@ -30,14 +30,14 @@ class StatusSerializer(serializers.Serializer[Any]):
     node_id = serializers.CharField()
     region = serializers.CharField()
     version = serializers.CharField()
-    commit = serializers.CharField(help_text="What it was built from; empty when not known.")
+    commit = serializers.CharField(help_text="Source revision of the build; empty if unknown.")
     state = serializers.CharField(help_text="Of this node.")
     enabled = serializers.BooleanField(help_text="Whether clustering is on.")
     mode = serializers.ChoiceField(choices=["sync", "async", "quorum"])
     replication_factor = serializers.IntegerField()
     health = HealthSerializer()
     quorum_available = serializers.BooleanField()
-    quorum_size = serializers.IntegerField(help_text="Nodes that a majority is counted over.")
+    quorum_size = serializers.IntegerField(help_text="Nodes that count for a majority.")
 
 
 class StatsSerializer(serializers.Serializer[Any]):
@@ -67,7 +67,7 @@ class ReplicationSerializer(serializers.Serializer[Any]):
     lanes = LaneSerializer(many=True)
     frontiers = serializers.DictField(
         child=serializers.IntegerField(),
-        help_text="Per writer, up to which of its changes this node has applied all.",
+        help_text="For each writer, the number up to which this node has applied all its changes.",
     )
 
 

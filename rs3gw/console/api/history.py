@@ -21,7 +21,7 @@ class HistoryQuerySerializer(serializers.Serializer[Any]):
         default=3600,
         min_value=60,
         max_value=link_history.SECONDS_MAX,
-        help_text="Up to three hours come by the minute, more by the quarter of an hour.",
+        help_text="Steps are one minute for up to three hours, and 15 minutes for longer periods.",
     )
 
 
@@ -33,7 +33,7 @@ class FiguresSerializer(serializers.Serializer[Any]):
     )
     p50_seconds = serializers.ListField(
         child=serializers.FloatField(allow_null=True),
-        help_text="Half of what arrived was younger; null when nothing arrived.",
+        help_text="Median lag of the changes that arrived; null if none arrived.",
     )
     p95_seconds = serializers.ListField(child=serializers.FloatField(allow_null=True))
     waiting = serializers.ListField(child=serializers.IntegerField(allow_null=True))
@@ -54,13 +54,15 @@ class HistorySerializer(serializers.Serializer[Any]):
     """Figures of links, in equal steps of time."""
 
     step_seconds = serializers.IntegerField()
-    target_seconds = serializers.FloatField(help_text="Up to which lag a link is on time.")
+    target_seconds = serializers.FloatField(
+        help_text="The highest lag at which a link counts as on time."
+    )
     at = serializers.ListField(
         child=serializers.IntegerField(), help_text="When each step began, in seconds since 1970."
     )
     conflicts = serializers.ListField(child=serializers.IntegerField(allow_null=True))
     whole = FiguresSerializer(help_text="All links together.")
-    links = PastLinkSerializer(many=True, help_text="Those that were furthest behind.")
+    links = PastLinkSerializer(many=True, help_text="The links with the highest lag.")
 
 
 class HistoryView(APIView):

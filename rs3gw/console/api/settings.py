@@ -16,7 +16,9 @@ class SettingSerializer(serializers.Serializer[Any]):
 
     name = serializers.CharField()
     section = serializers.CharField()
-    value = serializers.CharField(help_text="In words; of a secret only whether there is one.")
+    value = serializers.CharField(
+        help_text="The value as text; for a secret, only whether it is set."
+    )
     origin = serializers.CharField(help_text="environment, file, region or default.")
     meaning = serializers.CharField()
 

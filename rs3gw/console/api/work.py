@@ -16,21 +16,21 @@ from rs3gw.console.work import WorkState
 class WorkSerializer(serializers.Serializer[Any]):
     """A long-running job."""
 
-    work_id = serializers.CharField(help_text="Names it here: copy-12, healing-3.")
+    work_id = serializers.CharField(help_text="Its id on this node, such as copy-12 or healing-3.")
     title = serializers.CharField()
     state = serializers.CharField(help_text=f"One of {', '.join(WorkState)}.")
     done = serializers.IntegerField()
     total = serializers.IntegerField(help_text="0 while that is not known.")
-    unit = serializers.CharField(help_text="What done and total count.")
+    unit = serializers.CharField(help_text="Unit of done and total.")
     rate_per_second = serializers.FloatField()
     seconds_left = serializers.FloatField(allow_null=True)
-    started_by = serializers.CharField(help_text="Empty when nobody asked for it.")
+    started_by = serializers.CharField(help_text="Empty if it started automatically.")
     started_at = serializers.DateTimeField(allow_null=True)
     ended_at = serializers.DateTimeField(allow_null=True)
     failures = serializers.IntegerField()
     problem = serializers.CharField()
     actions = serializers.ListField(
-        child=serializers.CharField(), help_text="What may be done to it now."
+        child=serializers.CharField(), help_text="Actions that are possible now."
     )
 
 

@@ -312,7 +312,7 @@ def _slow_link(link: LinkFacts) -> Finding:
     found = _own_slow_link(link)
     if not link.node:
         return found
-    detail = f"{link.node} reports this of its own link. {found.detail}".strip()
+    detail = f"{link.node} reports this about its own link. {found.detail}".strip()
     return replace(found, detail=detail, acts=link.acts)
 
 

@@ -25,7 +25,7 @@ HINTS = {
         "A rule sends what is written to a bucket to another region."
     ),
     "replication.comparison": "Once an hour this node compares its index with another one.",
-    "replication.copyjob": "A new rule starts one when its bucket already has objects.",
+    "replication.copyjob": "A new rule starts a copy job when its bucket already has objects.",
     "replication.damagedbody": "All stored data that was checked so far is intact.",
     "replication.deletehold": (
         "When another region deletes more than the safety limit allows, its deletes wait "
@@ -34,9 +34,9 @@ HINTS = {
     "replication.delivery": "No change needed a second attempt.",
     "replication.eviction": "No node was down for so long that it must join again.",
     "replication.healingitem": "Nothing is missing and nothing has to be checked.",
-    "replication.healingjob": "The worker starts one by itself soon after the first start.",
+    "replication.healingjob": "The worker starts the first repair job soon after this node starts.",
     "replication.lane": (
-        "One appears for each other node, and for each region that a rule copies to."
+        "A lane appears for each other node, and for each region that a rule copies to."
     ),
     "replication.peerlink": "Links that failed, or that you forced on or off, are listed here.",
     "replication.quarantinedversion": (
@@ -45,16 +45,16 @@ HINTS = {
     "replication.register": "Settings that all nodes share appear here after the first change.",
     "replication.registerrevision": "Every change of rules, regions and settings is recorded here.",
     "replication.replicationeventrecord": "Changes leave this log when every node has them.",
-    "replication.replicationregion": "Connect another region, or an S3 endpoint of any make.",
-    "s3.accesskey": "Clients sign their requests with one; a new user comes with a key.",
     "s3.s3group": "A group gives the same policies to several users.",
     "s3.s3policy": "Write a policy once, and attach it to users and groups.",
+    "replication.replicationregion": "Connect another region, or any provider's S3 endpoint.",
+    "s3.accesskey": "Clients sign their requests with an access key. Each new user gets one.",
     "s3.s3user": "Accounts own buckets; their users may do what policies allow.",
-    "storage.bucket": "Make the first one here, or with any S3 client.",
+    "storage.bucket": "Create the first bucket here, or with any S3 client.",
     "storage.conflictrecord": (
         "When two nodes write the same key at once, you can compare and decide here."
     ),
-    "storage.multipartupload": "Uploads in parts appear here while clients send them.",
+    "storage.multipartupload": "Multipart uploads appear here while clients send them.",
     "storage.objectversion": "Objects appear here as soon as a client writes one.",
 }
 

@@ -188,7 +188,7 @@ def wait_ready(state: State, nodes: Sequence[dict[str, Any]]) -> None:
             _reap()
             is_alive = process_state(node["pids"]["web"])
             if not is_alive or clock.monotonic() > deadline:
-                raise StartError(f"{node['node_id']} does not become ready:\n{_log_tail(node)}")
+                raise StartError(f"{node['node_id']} did not become ready:\n{_log_tail(node)}")
             clock.sleep(POLL_SECONDS)
 
 

@@ -74,7 +74,7 @@ def parse_topology(text: str) -> list[tuple[str, int]]:
             raise PlanError(f"{piece!r} is not <region>:<nodes>, such as us-east-1:3")
         found.append((match[1], int(match[2])))
     if len({region for region, _ in found}) != len(found):
-        raise PlanError("each region is named once")
+        raise PlanError("name each region only once")
     return found
 
 

@@ -167,7 +167,7 @@ def test_a_member_that_cannot_decide_now_is_asked_again(member):
     ("answer", "said"),
     [
         (lambda body: lets_in(body, token="x" * 43), "not encrypted by a member"),
-        (lambda body: lets_in(body, cluster_id="other"), "another cluster"),
+        (lambda body: lets_in(body, cluster_id="other"), "does not match the secret"),
         (lambda body: {**lets_in(body), "public_key": "zz"}, "not encrypted by a member"),
     ],
 )

@@ -208,7 +208,7 @@ def test_a_node_that_is_behind_itself_begins_again_and_stays_counted(seeded, tic
     assert said[-1]["metadata"]["rs3gw.counted"] == "yes"
     assert said[-1]["is_member"] is False
     reasons = [step.reason for step in NodeTransition.objects.all()[:6]]
-    assert "an old copy of its data was put back" in reasons
+    assert "was restored from an old copy of its data" in reasons
     facts = two.table.get("node-1").facts
     assert (facts.lifecycle, facts.is_member) == (Lifecycle.ACTIVE, True)
     assert own_labels(facts.metadata) == {}
@@ -282,4 +282,4 @@ def test_an_old_copy_that_is_noticed_while_starting_is_in_the_history_too(seeded
 
     step = NodeTransition.objects.first()
     assert (step.old, step.new) == ("starting", "starting")
-    assert step.reason == "an old copy of its data was put back"
+    assert step.reason == "was restored from an old copy of its data"

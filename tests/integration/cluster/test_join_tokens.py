@@ -281,7 +281,7 @@ def test_a_token_is_made_within_bounds(seeded, monkeypatch):
     with pytest.raises(ClusterConflict, match="30 days"):
         tokens.create(lifetime_seconds=1, author="ann")
     monkeypatch.setattr(tokens, "TOKENS_MAX", 0)
-    with pytest.raises(ClusterConflict, match="Wait until"):
+    with pytest.raises(ClusterConflict, match="join tokens already"):
         tokens.create(lifetime_seconds=DAY_SECONDS, author="ann")
 
 

@@ -207,7 +207,7 @@ def test_a_renewed_certificate_is_used_without_a_restart_and_a_broken_one_is_not
     certificates.own().look()
     second = served()
     assert second != first
-    assert "ends in 5 days" in certificates.problem()
+    assert "expires in 5 days" in certificates.problem()
 
     (folder / "tls.key").write_text("nonsense")
     certificates.own().look()

@@ -176,7 +176,7 @@ def test_nobody_joins_in_the_name_of_another(caller, active):
     answer = caller.post("join", {"record": record("node-3").to_json()})
 
     assert answer.status_code == 400
-    assert "speaks for" in answer.json()["message"]
+    assert "record of another node" in answer.json()["message"]
 
 
 def test_nobody_joins_from_another_region(caller, active):

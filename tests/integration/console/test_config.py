@@ -212,7 +212,7 @@ def test_a_file_that_cannot_be_is_refused_with_all_reasons_and_changes_nothing(
         assert reason in refused.value.message
 
     for given, reason in (
-        ({"region": "eu-west-1"}, "Take the line `region` out"),
+        ({"region": "eu-west-1"}, "Remove the line `region`"),
         (
             {"rules": {"r": {"bucket": "gone", "region": "eu"}}},
             "its bucket is gone, which is not in buckets",

@@ -59,7 +59,7 @@ def test_a_link_that_fails_is_one_failure_of_all_that_waits(console, lane, make_
     PeerLink.objects.create(
         kind="member", destination="node-2", traffic="data", state="open", cause="peer_full"
     )
-    assert failures()[0].title == "node-2 has no room left"
+    assert failures()[0].title == "node-2 is out of disk space"
     operator_actions.retry_failures(
         cause="peer_full", kind="member", destination="node-2", state="waiting"
     )
@@ -72,4 +72,4 @@ def test_the_overview_says_what_helps_a_link_that_is_shut(console, lane, make_ev
         kind="member", destination="node-2", traffic="data", state="open", cause="peer_full"
     )
     page = console.get("/admin/").content.decode()
-    assert "It has no room left. Make room there." in page
+    assert "It is out of disk space. Free some space there." in page

@@ -47,10 +47,10 @@ def test_an_outage_is_thought_through_on_its_page(console, bucket, region, put_o
     put_object(bucket, "a", b"x" * 5000)
     ensure_lanes()
     url = reverse("admin:outage")
-    assert "Each node by itself" in console.get(url).content.decode()
+    assert "If a single node fails" in console.get(url).content.decode()
     page = console.get(url, {"node": "node-1", "region": "eu-west-1", "lasts": "86400"})
     text = page.content.decode()
-    assert "no majority" in text
+    assert "not a majority" in text
     assert page.context["found"].regions[0].missing_seconds >= 86_400
     assert "There is no nobody" in console.get(url, {"node": "nobody"}).content.decode()
 

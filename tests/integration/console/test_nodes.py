@@ -103,7 +103,7 @@ def test_a_node_leaves_after_its_effects_were_shown_and_is_kept_again(members, c
     page = console.get(url).content.decode()
     assert "Let node-1 leave the cluster?" in page
     assert "A majority is then 2 of 2" in page
-    assert "nothing can be decided" in page
+    assert "quorum writes are refused" in page
     effects = console.get("/api/cluster/nodes/node-1/effects", {"step": "leave"}).json()
     assert effects["effects"][0]["text"] in page
     assert not LeaveRun.objects.exists()
@@ -134,7 +134,7 @@ def test_a_failed_node_is_removed_and_a_living_one_is_not(members, console, put_
 
 def test_what_a_node_lacks_is_fetched_on_demand(members, console):
     url = reverse("admin:node-step", args=["node-1", "rebuild"])
-    assert "are looked for on this disk" in console.get(url).content.decode()
+    assert "are on its disk" in console.get(url).content.decode()
     console.post(url)
     assert HealingJob.objects.get().changed_by == "olga"
 
@@ -210,7 +210,7 @@ def test_the_search_finds_by_name_what_the_reader_may_see(console, bucket, regio
     assert "Europe" not in find("eu-west")
     assert "eu-west-1" in find("eu-west")
     assert "olga" in find("olg")
-    assert "Nothing is called" in find("nothing-like-it")
+    assert "Nothing matches" in find("nothing-like-it")
     assert "Lanes" in console.get(url, {"q": "lanes"}).content.decode()
 
 

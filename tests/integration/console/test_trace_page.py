@@ -35,7 +35,7 @@ def test_the_page_says_why_and_offers_a_copy(console, traced):
     assert b"is being copied to" in console.post("/admin/trace/act/", form, follow=True).content
     assert CopyJob.objects.get().key == KEY
     form = {"bucket": "photos", "key": KEY, "hurry": "eu-west-1"}
-    assert b"is tried now" in console.post("/admin/trace/act/", form, follow=True).content
+    assert b"Retrying the link" in console.post("/admin/trace/act/", form, follow=True).content
 
 
 def test_what_cannot_be_traced_is_said(console, bucket):

@@ -274,7 +274,7 @@ def test_what_a_leave_would_move_is_shown_before_it_is_made(region, put, client)
     assert client.get("/api/cluster/placement?node=node-1").status_code == 400
     out = StringIO()
     call_command("rebalance", "--dry-run", "--leaving", "node-1", stdout=out)
-    assert f"{50_000 * len(own) / 1024:.1f} KiB move in all" in out.getvalue()
+    assert f"{50_000 * len(own) / 1024:.1f} KiB to move in total" in out.getvalue()
     with pytest.raises(CommandError, match="for --dry-run"):
         call_command("rebalance", "--leaving", "node-1")
     assert Node.objects.count() == len(selectors.members()) == 3

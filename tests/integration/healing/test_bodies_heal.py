@@ -289,12 +289,12 @@ def test_a_job_can_be_paused_resumed_and_cancelled_and_goes_on_where_it_was(regi
 def test_walks_begin_by_themselves_and_follow_the_members(region, put, settings):
     for _ in range(2):
         worker.heal_round()
-    assert [job.reason for job in HealingJob.objects.all()] == ["first look at all bodies"]
+    assert [job.reason for job in HealingJob.objects.all()] == ["first check of all objects"]
     region.add("node-2")
     for _ in range(3):
         worker.heal_round()
     reasons = [job.reason for job in HealingJob.objects.order_by("id")]
-    assert reasons[1:] == ["the members that take bodies have changed"]
+    assert reasons[1:] == ["the nodes that store objects have changed"]
     assert walk.verdict_of(blobs.EMPTY_SHA256, 0) == Verdict.KEEP
 
 

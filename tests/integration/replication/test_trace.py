@@ -73,7 +73,10 @@ def test_a_key_is_traced_to_every_place(api, region, photos, west):
     )
     found = trace(api, key="a").json()
     assert found["verdict"].startswith("On 1 of 2 nodes. node-2 does not answer. eu-west-1 has ")
-    assert "the link rests until" in found["verdict"] and "(it does not answer)" in found["verdict"]
+    assert (
+        "the link is not retried until" in found["verdict"]
+        and "(it does not answer)" in found["verdict"]
+    )
     assert found["status"] == "PENDING"
     assert west.asked["incarnation"] == str(photos.incarnation)
     own, other = found["members"]

@@ -172,7 +172,7 @@ def test_all_rules_to_a_region_can_move_to_another_bucket_at_once(s3):
     assert read(s3)["Rules"] == rules("copies")
     apart = [rules("photos")[0], rules("copies")[1]]
     code, message = refusal(put, s3, *apart)
-    assert code == "InvalidRequest" and "lead to one bucket of a region" in message
+    assert code == "InvalidRequest" and "must have the same destination bucket" in message
 
 
 def test_a_rule_without_an_id_gets_one(s3):

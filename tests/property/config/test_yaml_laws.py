@@ -37,8 +37,8 @@ def test_words_without_quotes_are_read_as_json_would():
     ("text", "reason"),
     [
         ("a: &x [1]\nb: [*x, *x]", "line 2, column 5: aliases are not supported"),
-        ("a: 1\na: 2", "a is there twice"),
-        ("3: 4", "a name is a text"),
+        ("a: 1\na: 2", "a appears twice"),
+        ("3: 4", "a name must be text"),
         ("[" * 1000, f"more than {DEPTH_MAX}"),
         ("a: !!python/object/apply:os.system ['true']", "could not determine a constructor"),
         ("a: !!int x", "not valid YAML"),

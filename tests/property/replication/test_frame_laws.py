@@ -56,7 +56,7 @@ def test_frames_cannot_be_left_out_moved_or_cut_off():
 
 
 def test_a_stream_belongs_to_what_it_is_about():
-    with pytest.raises(BrokenStream, match="not what was sent"):
+    with pytest.raises(BrokenStream, match="damaged or was altered"):
         read(sent(b"hello"), about="blob y")
 
 
@@ -89,5 +89,5 @@ def test_what_does_not_shrink_is_not_tried_for_long(monkeypatch):
 def test_a_few_bytes_that_stand_for_many_are_refused():
     bomb = frames.zstandard.ZstdCompressor().compress(b"\0" * 50 * FRAME_BYTES)
     frame = frames._FRAME.pack(3, len(bomb)) + bomb
-    with pytest.raises(BrokenStream, match="too much"):
+    with pytest.raises(BrokenStream, match="too large"):
         read(frames._HEAD.pack(frames.MAGIC, frames.NO_KEY, SALT) + frame, needs_key=False)

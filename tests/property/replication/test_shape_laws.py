@@ -166,10 +166,10 @@ def test_an_edited_rule_leaves_behind_what_no_rule_is_about_any_more(ranked, for
     ("fields", "message"),
     [
         ({"priority": -1}, "priority"),
-        ({"destination_bucket": "No"}, "no bucket"),
+        ({"destination_bucket": "No"}, "not a valid bucket name"),
         ({"compression_level": 20}, "compression_level"),
         ({"transforms": ({"kind": "shout"},)}, "kind must be"),
-        ({"transforms": ({"kind": "tags"},)}, "set or remove"),
+        ({"transforms": ({"kind": "tags"},)}, 'needs "set" or "remove"'),
         ({"transforms": ({"kind": "headers", "set": {"host": "x"}},)}, "headers are"),
         ({"transforms": ({"kind": "recompress", "encoding": "br"},)}, "encoding"),
         ({"transforms": ({"kind": "custom"},)}, "name"),

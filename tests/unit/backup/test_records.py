@@ -41,7 +41,7 @@ def test_what_is_written_is_read_in_pieces_of_any_size():
 @pytest.mark.parametrize("name", ["../../etc/cron.d/evil", "/etc/passwd", SHA256[:-1], "a/../b"])
 def test_a_body_is_named_by_its_hash_and_by_no_path(name):
     taker = Taker()
-    with pytest.raises(BackupBroken, match="no hash"):
+    with pytest.raises(BackupBroken, match="not a SHA-256 hash"):
         read(written(sha256=name), taker)
     assert taker.bodies == {}
 

@@ -57,7 +57,8 @@ def test_an_answer_is_read_as_it_was_told():
 
 def test_people_are_spared_the_words_of_exceptions():
     assert (
-        in_words("cannot_apply", "KeyError: 'x'", it="node-2") == "node-2 failed to take the change"
+        in_words("cannot_apply", "KeyError: 'x'", it="node-2")
+        == "node-2 failed to apply the change"
     )
     assert in_words("refused", "InvalidStorageClass.") == (
         "it refuses the change (InvalidStorageClass)"

@@ -28,11 +28,11 @@ def test_a_leave_that_takes_the_second_copy_is_counted_and_the_worst_comes_first
     )
     assert said(Step.LEAVE, facts) == [
         ("bad", "photos refuses writes."),
-        ("bad", "b has 3.0 GiB free and would get 8.0 GiB: make room there first."),
+        ("bad", "b has 3.0 GiB free and would get 8.0 GiB: free some space there first."),
         ("warn", "3 buckets drop from 2 copies of each object to a single copy."),
         ("warn", "A majority is then 2 of 2: no other node may fail."),
         ("info", "12.0 GiB move to the others first, about 4 min."),
-        ("ok", "a goes when the others have all of it; until then you can resume."),
+        ("ok", "a leaves when the others have all its data. Until then you can resume it."),
     ]
 
 
@@ -49,7 +49,7 @@ def test_a_removal_says_what_goes_with_the_disk():
     assert texts == [
         "120 changes exist on its disk only.",
         "1 body (2.0 KiB) cannot be read: no node that answers has a copy.",
-        "A majority is then 2 of 3, and only 1 answers: nothing can be decided.",
+        "A majority is then 2 of 3, and only 1 answers: quorum writes are refused.",
     ]
 
 
@@ -57,8 +57,8 @@ def test_a_removal_says_that_others_wait_for_what_the_node_has():
     facts = Facts(node_id="c", members=3, answering=2, awaited_by=("b",))
     assert said(Step.REMOVE, facts)[0] == (
         "bad",
-        "b can then join without it. Changes that were confirmed by its disk and by others that "
-        "are lost too are gone for good.",
+        "b can then join without it. Changes that only this node and other lost nodes had "
+        "are gone for good.",
     )
 
 

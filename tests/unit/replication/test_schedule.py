@@ -49,9 +49,9 @@ def test_of_windows_that_overlap_the_first_one_counts():
 @pytest.mark.parametrize(
     ("change", "why"),
     [
-        ({"days": []}, "days is a list"),
-        ({"days": ["someday"]}, "days is a list"),
-        ({"days": [["mon"]]}, "days is a list"),
+        ({"days": []}, "days must be a list"),
+        ({"days": ["someday"]}, "days must be a list"),
+        ({"days": [["mon"]]}, "days must be a list"),
         ({"from": "24:00"}, "times such as 06:30"),
         ({"to": 6}, "times such as 06:30"),
         ({"bytes_per_second": 100}, "from 1024"),

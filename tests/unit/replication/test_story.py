@@ -139,9 +139,9 @@ def test_the_steps_tell_checks_failures_and_the_next_attempt():
         "Written in us-east-1",
         "sends it to eu-west-1",
         "Sending to eu-west-1 failed 3 times",
-        "Is tried again for eu-west-1",
+        "Retrying for eu-west-1",
     ]
-    assert found[3].detail == "the database had no time or no room for the change"
+    assert found[3].detail == "the database was busy or full"
     assert found[4].at.isoformat() == "2026-12-17T10:31:05+00:00" and found[4].delivery == 7
 
 

@@ -31,8 +31,8 @@ def say(members=THREE, west=None, leg=None, problem=""):
 
 def test_what_waits_is_named_with_its_reason():
     assert say(west=OLD, leg=RESTS) == (
-        "On 3 of 3 nodes. eu-west-1 has the version before this one; the newest waits since 12 s: "
-        "the link rests until 10:31:05 UTC (No route)."
+        "On 3 of 3 nodes. eu-west-1 has the version before this one; the newest has waited for "
+        "12 s: the link is not retried until 10:31:05 UTC (No route)."
     )
 
 
@@ -40,12 +40,12 @@ def test_what_waits_is_named_with_its_reason():
     ("west", "leg", "said"),
     [
         (NEW, None, "eu-west-1 has it."),
-        (OLDEST, Leg(state=LegState.WAITING), "has an older one; the newest waits since 12 s."),
+        (OLDEST, Leg(state=LegState.WAITING), "has an older one; the newest has waited for 12 s."),
         (served(4, age_seconds=0), None, "has a newer version, which was written elsewhere."),
-        (None, Leg(state=LegState.PARKED, reason="clock."), "the newest needs a person: clock."),
+        (None, Leg(state=LegState.PARKED, reason="clock."), "the newest needs an operator: clock."),
         (None, Leg(state=LegState.SKIPPED, reason="olga: old"), "was given up: olga: old."),
         (served(4, ServedKind.DELETED, age_seconds=0), None, "It was deleted in eu-west-1 since."),
-        (None, Leg(state=LegState.DELIVERED), "there, and is being spread or was deleted since."),
+        (None, Leg(state=LegState.DELIVERED), "not reached every node yet or was deleted since."),
         (None, None, "does not have it; no rule sends the newest there."),
     ],
 )
@@ -60,14 +60,14 @@ def test_a_region_that_says_nothing_may_have_it():
     )
     stranger = Answer(name="minio", problem="of another make", can_answer=False)
     said = verdict(THREE, [stranger], known=[NEW], legs={"minio": RESTS}, now_ms=NOW_MS)
-    assert "minio cannot be asked; the newest waits since 12 s" in said
+    assert "minio cannot be asked; the newest has waited for 12 s" in said
 
 
 def test_members_that_lack_it_or_are_silent_are_named():
     members = [THREE[0], Answer(name="node-2", served=OLD), Answer(name="node-3", problem="silent")]
     said = verdict(members, [], known=[NEW], legs={}, now_ms=NOW_MS)
     assert said == (
-        "On 1 of 3 nodes. node-2 has not heard of it yet. node-3 does not answer. "
+        "On 1 of 3 nodes. node-2 has not received it yet. node-3 does not answer. "
         "No rule sends it to another region."
     )
 
@@ -105,11 +105,12 @@ def test_every_rule_has_its_reason():
     assert {one.rule for one in found if one.is_chosen} == {"first", "elsewhere"}
     reasons = {one.rule: one.reason for one in found}
     assert reasons == {
-        "first": "it is paused: what it sends waits",
-        "second": "the rule first is asked first and decides",
+        "first": "it is paused, so its changes wait",
+        "second": "the rule first takes precedence",
         "elsewhere": "",
         "tagged": "the tag k is not 'v'",
         "off": "the rule is off",
-        "other": "it is about the bucket docs",
-        "late": "it was written long before the rule, which sends what the log still holds",
+        "other": "it applies to the bucket docs",
+        "late": "it was written long before the rule, which only sends changes "
+        "that are still in the log",
     }

@@ -19,7 +19,7 @@ def test_three_kinds_of_evidence_make_it_true():
     ("change", "reason"),
     [
         ({"waiting": 3, "waiting_seconds": 61.0}, "3 changes are on their way"),
-        ({"parked": 1}, "need a person"),
+        ({"parked": 1}, "need an operator"),
         ({"compared_age_seconds": None}, "never compared"),
         ({"is_equal": False}, "differed"),
         ({"compared_age_seconds": 3601}, "last compared"),

@@ -20,7 +20,7 @@ class Command(ReportCommand):
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
         newest = actions.add_parser("list", help="the newest entries")
-        newest.add_argument("--limit", type=int, default=50, help="at most so many")
+        newest.add_argument("--limit", type=int, default=50, help="maximum number to list")
         add_json(newest)
         add_json(
             actions.add_parser("check", help="exit code 1 if entries were changed or are missing")

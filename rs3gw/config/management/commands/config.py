@@ -20,15 +20,15 @@ CHANGES_STATUS = 2
 
 class Command(ReportCommand):
     help = (
-        "Write users, keys, buckets, regions, rules and bandwidth limits to a file; tell what a "
-        "file would change, with status 2 when there is something; or change it."
+        "Export users, keys, buckets, regions, rules and bandwidth limits to a file, show what a "
+        "file would change, or apply it."
     )
     _is_read = False
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
         export = actions.add_parser("export", help="write the configuration, without secrets")
-        export.add_argument("--output", "-o", help="a file; else it is printed")
+        export.add_argument("--output", "-o", help="file to write; default: standard output")
         plan = actions.add_parser("plan", help="show the changes; status 2 if there are any")
         apply = actions.add_parser("apply", help="apply the file")
         for action in (plan, apply):

@@ -14,9 +14,8 @@ class Command(ReportCommand, DjangosCheck):
     """`manage.py check [--upgrade [--json]]`, with all options of Django's command."""
 
     help = (
-        "Check the settings. With --upgrade, also tell what the first start of this release would "
-        "do to the data of this node, and whether now is a good moment: status 1 when it is not. "
-        "Nothing is changed."
+        "Check the settings. With --upgrade, also show how this release would migrate the node's "
+        "data, and exit with status 1 if the node should not be upgraded now. Nothing is changed."
     )
 
     def add_arguments(self, parser: CommandParser) -> None:

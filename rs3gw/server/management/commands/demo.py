@@ -15,10 +15,8 @@ class Command(BaseCommand):
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Add the options."""
-        parser.add_argument(
-            "--dir", type=Path, default=Path("rs3gw-demo"), help="where its data lies"
-        )
-        parser.add_argument("--base-port", type=int, default=9000, help="the first of its ports")
+        parser.add_argument("--dir", type=Path, default=Path("rs3gw-demo"), help="data directory")
+        parser.add_argument("--base-port", type=int, default=9000, help="first port to use")
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Run until Ctrl-C."""

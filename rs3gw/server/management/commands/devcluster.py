@@ -29,15 +29,15 @@ class Command(ReportCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         """Add the options."""
         parser.add_argument("action", choices=ACTIONS)
-        parser.add_argument("--dir", required=True, type=Path, help="where the cluster lives")
-        parser.add_argument("--node", default="", help="one node; all of them without it")
+        parser.add_argument("--dir", required=True, type=Path, help="data directory")
+        parser.add_argument("--node", default="", help="one node; default: all")
         add_json(parser)
         parser.add_argument("--topology", default="us-east-1:3,eu-west-1:1")
         parser.add_argument("--base-port", type=int, default=9000)
         parser.add_argument("--mode", choices=["async", "quorum", "sync"], default="quorum")
         parser.add_argument("--replication-factor", type=int, default=3)
         parser.add_argument("--database", choices=["sqlite", "postgres"], default="sqlite")
-        parser.add_argument("--tls", action="store_true", help="all ports speak TLS")
+        parser.add_argument("--tls", action="store_true", help="use TLS on all ports")
         parser.add_argument("--no-wait", action="store_true", help="restart: do not wait for it")
         parser.add_argument("--detach", action="store_true", help="return once it is ready")
 

@@ -13,7 +13,7 @@ from rs3gw.server import first_start
 class Command(ReportCommand):
     """Make identity, clock, first admin and first access key where they are missing."""
 
-    help = "Make what a new node needs: identity, first admin user, first access key."
+    help = "Create a new node's identity, first admin user and first access key."
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Add `--json`."""

@@ -14,9 +14,9 @@ class Command(ReportCommand):
     """`manage.py reseal [--json]`."""
 
     help = (
-        "Seal everything again that a key in RS3GW_SECRET_KEY_FALLBACKS has sealed, with "
-        "RS3GW_SECRET_KEY. The node may run, with the same settings. Ends with status 1 when "
-        "something cannot be opened."
+        "Re-encrypt with RS3GW_SECRET_KEY all secrets that were encrypted with a key in "
+        "RS3GW_SECRET_KEY_FALLBACKS. The node may be running, with the same settings. The exit "
+        "status is 1 if a secret cannot be decrypted."
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
@@ -43,15 +43,15 @@ class Command(ReportCommand):
         self.stdout.write(f"{outcome.resealed} rows were sealed again.")
         if not outcome.lost:
             self.stdout.write(
-                "Everything opens with RS3GW_SECRET_KEY alone. Remove "
+                "RS3GW_SECRET_KEY alone now decrypts all secrets. Remove "
                 "RS3GW_SECRET_KEY_FALLBACKS and restart the node."
             )
             return
-        self.stdout.write(f"{outcome.lost} rows cannot be opened by any key of this node:")
+        self.stdout.write(f"{outcome.lost} rows cannot be decrypted with any key of this node:")
         for row in outcome.lost_rows:
             self.stdout.write(f"  {row}")
         self.stdout.write(
             "If there was another secret key, add it to RS3GW_SECRET_KEY_FALLBACKS and run this "
-            "again. If not, they are lost: make these secrets anew. The keys that are in "
+            "again. If not, they are lost: create these secrets again. The keys that are in "
             "RS3GW_SECRET_KEY_FALLBACKS now are not needed any more."
         )

@@ -30,7 +30,7 @@ class Command(BaseCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         """Add the options."""
         parser.add_argument(
-            "--init", action="store_true", help="first make what a new node lacks, as init_node"
+            "--init", action="store_true", help="initialise a new node first, like init_node"
         )
         parser.add_argument(
             "--worker", action="store_true", help="run the worker too, as a child of this process"

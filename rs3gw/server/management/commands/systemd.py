@@ -20,8 +20,10 @@ class Command(BaseCommand):
         parser.add_argument(
             "--install",
             action="store_true",
-            help="write them, and make the user rs3gw, its folders, settings and secrets where "
-            "they are missing; starts nothing",
+            help=(
+                "install the services, and create the user rs3gw, its folders, settings and "
+                "secrets if they are missing; starts nothing"
+            ),
         )
 
     def handle(self, *args: Any, **options: Any) -> None:

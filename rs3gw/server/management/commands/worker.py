@@ -79,7 +79,9 @@ def _stop(working: Sequence["Beat | SupervisedWorker"], insisted: threading.Even
     deadline = clock.monotonic() + FINISH_SECONDS_MAX
     while not ended.wait(POLL_SECONDS):
         if insisted.is_set() or clock.monotonic() > deadline:
-            logger.warning("stopped in the middle of a task; it is done again after the start")
+            logger.warning(
+                "stopped in the middle of a task, which will run again after the next start"
+            )
             return False
     return True
 
