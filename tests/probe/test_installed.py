@@ -10,6 +10,7 @@ import zipfile
 import boto3
 import pytest
 import requests
+from django.core.management import call_command
 
 from rs3gw.version import VERSION
 from tests.probe.cluster import ROOT, free_base_port, is_running
@@ -107,6 +108,19 @@ def test_a_demo_of_two_regions_starts_in_an_empty_folder(run):
     finally:
         process.send_signal(signal.SIGINT)
         assert process.wait(60) == 0
+
+
+def test_a_demo_ends_when_another_terminal_stops_it(run, tmp_path):
+    where = ("--dir", str(tmp_path / "demo"))
+    port = str(free_base_port(1))
+    process, folder, _ = run("devcluster", "up", *where, "--topology", "a:1", "--base-port", port)
+    log = folder / "log"
+    try:
+        wait_until(lambda: "Ctrl-C" in log.read_text(), seconds=DEMO_SECONDS, what="the start")
+    finally:
+        call_command("devcluster", "down", *where)
+    assert process.wait(60) == 0
+    assert "The cluster was stopped." in log.read_text()
 
 
 def test_the_command_helps_where_there_is_no_node(run):

@@ -1,5 +1,6 @@
 """`manage.py devcluster`: several nodes on this machine, to try things and to test them."""
 
+import os
 import signal
 import threading
 from pathlib import Path
@@ -9,7 +10,7 @@ from django.core.management.base import CommandError, CommandParser
 
 from rs3gw.common import clock
 from rs3gw.common.report import ReportCommand, add_json
-from rs3gw.common.stopping import StopSignals
+from rs3gw.common.stopping import LOOK_SECONDS, StopSignals
 from rs3gw.server.devcluster import control
 from rs3gw.server.devcluster.plan import Options, PlanError, parse_topology
 from rs3gw.server.devcluster.postgres import PostgresMissingError
@@ -27,7 +28,6 @@ class Command(ReportCommand):
     requires_system_checks: list[str] = []
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Add the options."""
         parser.add_argument("action", choices=ACTIONS)
         parser.add_argument("--dir", required=True, type=Path, help="data directory")
         parser.add_argument("--node", default="", help="one node; default: all")
@@ -42,7 +42,6 @@ class Command(ReportCommand):
         parser.add_argument("--detach", action="store_true", help="return once it is ready")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Run one action."""
         directory = options["dir"].resolve()
         try:
             getattr(self, f"_{options['action']}")(directory, options)
@@ -85,7 +84,7 @@ class Command(ReportCommand):
         save(directory, state)
         self._print_summary(state, clock.monotonic() - started)
         if not options["detach"]:
-            self._stay(directory, options)
+            self._wait_for_stop(directory, options)
 
     def _print_summary(self, state: State, seconds: float) -> None:
         write = self.stdout.write
@@ -101,12 +100,18 @@ class Command(ReportCommand):
         write(f"  secret key  {state['secret_key']}\n")
         self.stdout.flush()
 
-    def _stay(self, directory: Path, options: dict[str, Any]) -> None:
-        self.stdout.write("Ctrl-C stops it; the data stays.")
-        self.stdout.flush()
+    def _wait_for_stop(self, directory: Path, options: dict[str, Any]) -> None:
+        """Wait for Ctrl-C, or for `down` in another terminal, which deletes the marker file."""
         signals = StopSignals()
         signals.install()
-        signals.wait()
+        marker = directory / f"{os.getpid()}.waiting"
+        marker.touch()
+        self.stdout.write("Ctrl-C stops it; the data stays.")
+        self.stdout.flush()
+        while not signals.asked.wait(LOOK_SECONDS):
+            if not marker.exists():
+                self.stdout.write("The cluster was stopped.")
+                return
         self._down(directory, options)
 
     def _down(self, directory: Path, options: dict[str, Any]) -> None:
@@ -119,6 +124,9 @@ class Command(ReportCommand):
             thread.start()
         for thread in threads:
             thread.join()
+        if not options["node"]:
+            for marker in directory.glob("*.waiting"):
+                marker.unlink(missing_ok=True)
 
     def _status(self, directory: Path, options: dict[str, Any]) -> None:
         report = control.report(load(directory))
