@@ -246,7 +246,7 @@ def is_avoided(node_id: str) -> bool:
     key = of_member(node_id)
     asked = get(key).permission(clock.now())
     if asked is Permission.PROBE:
-        _probe_behind(key)
+        start_probe(key)
     return asked is not Permission.SEND
 
 
@@ -284,7 +284,7 @@ def _hurry_member(node_id: str, hurry: Callable[..., Breaker]) -> None:
     for traffic in LinkTraffic:
         key = of_member(node_id, traffic)
         if _hurry(key, hurry) and traffic is LinkTraffic.CONTROL:
-            _probe_behind(key)
+            start_probe(key)
 
 
 def region_heard(name: str) -> None:
@@ -338,7 +338,7 @@ def ensure_rows() -> None:
         PeerLink.objects.filter(pk__in=gone).delete()
 
 
-def _probe_behind(key: LinkKey) -> None:
+def start_probe(key: LinkKey) -> None:
     """Probe a member in a thread of its own, once at a time."""
     if key in _probing:
         return

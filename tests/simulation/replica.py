@@ -243,7 +243,7 @@ class Replica:
     def receive(self, sender: str, data: bytes, now: float, rng: random.Random) -> bytes:
         """Apply a batch in one transaction and return the results."""
         batch = decode_batch(data)
-        return encode_results([self._apply_once(e, batch, now, rng) for e in batch.events])
+        return encode_results([self.apply_once(e, batch, now, rng) for e in batch.events])
 
     def answered(self, request_id: str, data: bytes, now: float, rng: random.Random) -> None:
         """Take in the answer to a request; an answer that comes too late changes nothing."""
@@ -402,7 +402,7 @@ class Replica:
         self.requests[request_id] = Request(peer, sent, end, now + REQUEST_SECONDS, is_push)
         self.outbound.append((peer, request_id, encode_batch(batch)))
 
-    def _apply_once(
+    def apply_once(
         self, event: ReplicationEvent, batch: Batch, now: float, rng: random.Random
     ) -> ItemResult:
         dot = (event.actor, event.seq)

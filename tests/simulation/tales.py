@@ -21,7 +21,7 @@ def a_rival_is_on_its_way(region: Region) -> None:
     region.weather = CALM
     region.skews = dict.fromkeys(region.nodes, 0.0)
     n2 = region.nodes["n2"]
-    take = n2._apply_once
+    take = n2.apply_once
     is_held = True
 
     def hold_the_put(event, *rest):
@@ -30,7 +30,7 @@ def a_rival_is_on_its_way(region: Region) -> None:
             return type(answer)(actor=answer.actor, seq=answer.seq, code="retry", reason="full")
         return take(event, *rest)
 
-    n2._apply_once = hold_the_put
+    n2.apply_once = hold_the_put
     put(region, "n0", "a")
     region.skews["n1"] = 0.5
     put(region, "n1", "a", None)

@@ -57,14 +57,14 @@ def test_a_lost_answer_makes_a_second_delivery_harmless():
 def test_an_event_that_fails_blocks_no_other():
     world = calm_world()
     node = world.nodes["n1"]
-    real = node._apply_once
+    real = node.apply_once
 
     def refuse_the_first(event, *rest):
         if event.key == "poison":
             return checkers.parked_result(event)
         return real(event, *rest)
 
-    node._apply_once = refuse_the_first
+    node.apply_once = refuse_the_first
     put(world, "n0", "poison")
     put(world, "n0", "after")
     world.wait_until_drained(world.nodes)

@@ -41,20 +41,20 @@ class Peer:
     def handle(self, path, data):
         name = path.rpartition("/")[2]
         self.received.append((name, data))
-        return getattr(self, f"_on_{name}")(data)
+        return getattr(self, f"on_{name}")(data)
 
-    def _on_join(self, data):
+    def on_join(self, data):
         self.learn(record_from_json(data["record"]))
         return {"node_id": self.node_id, "records": self.table.to_json()}
 
-    _on_leave = _on_join
+    on_leave = on_join
 
-    def _on_gossip(self, data):
+    def on_gossip(self, data):
         message = message_from_json(data)
         self.learn(*message.records)
         return answer(self.node_id, self.table, message).to_json()
 
-    def _on_heartbeat(self, data):
+    def on_heartbeat(self, data):
         known = [r for r in self.table if r.incarnation == data["incarnation"]]
         agrees = any(r.node_id != self.node_id and r.status != Status.LEFT for r in known)
         return {
@@ -65,10 +65,10 @@ class Peer:
             **({"members": self.members} if self.members else {}),
         }
 
-    def _on_probe(self, data):
+    def on_probe(self, data):
         return {"heard": [name for name in data["nodes"] if name in self.reaches]}
 
-    def _on_vote(self, data):
+    def on_vote(self, data):
         told = token_from_json(data["token"])
         known = merge(self.tokens.get(told.token_id, told), told)
         self.tokens[told.token_id] = known

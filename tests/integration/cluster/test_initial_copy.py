@@ -109,13 +109,13 @@ def test_of_many_members_a_new_disk_does_not_count_while_a_write_may_count_the_o
 def test_a_member_that_does_not_know_of_the_new_disk_yet_does_not_count(replaced, ticker, copied):
     peers = replaced("node-2", "node-3")
     three = peers["node-3"]
-    answer = three._on_heartbeat
-    three._on_heartbeat = lambda data: {**answer(data), "agrees": False}
+    answer = three.on_heartbeat
+    three.on_heartbeat = lambda data: {**answer(data), "agrees": False}
 
     ticker.run(3)
     assert copied == [("all", "node-2")]
 
-    three._on_heartbeat = answer
+    three.on_heartbeat = answer
     ticker.run(2)
     assert own().state is NodeState.ACTIVE
 

@@ -55,7 +55,7 @@ def test_a_node_that_fails_again_and_again_is_held_back(seeded, ticker, settings
 
 def test_a_probe_tells_who_answers(seeded):
     two, three = seeded("node-2", "node-3")
-    two._on_ping = lambda _: {"node_id": "node-2"}
+    two.on_ping = lambda _: {"node_id": "node-2"}
     three.is_down = True
     wanted = {"nodes": ["node-2", "node-3", "nobody", "node-1"]}
     with pytest.MonkeyPatch.context() as patch:

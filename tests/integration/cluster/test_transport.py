@@ -3,13 +3,13 @@
 import socket
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from ipaddress import ip_address
 
 import pytest
 
 from cluster import conf, connections, signals, transport
 from cluster.transport import PeerClient, PeerRefused, PeerUnreachable
-from rs3gw.common import allowed_addresses, clock, identity
+from rs3gw.common import clock, identity
+from rs3gw.common.allowed_addresses import refusal_of
 from rs3gw.common.signing import HEADER_ACTOR, HEADERS, UNSIGNED_BODY, verify
 from tests.servers import free_port, patience
 
@@ -123,8 +123,11 @@ def test_another_scope_is_signed_with_its_secret(server):
     assert proven.scope == "pair:eu"
 
 
-def test_a_region_that_is_the_service_of_a_cloud_is_sent_nothing(server, monkeypatch):
-    monkeypatch.setattr(allowed_addresses, "_METADATA", {ip_address("127.0.0.1")})
+def test_a_region_at_a_forbidden_address_is_sent_nothing(server, monkeypatch):
+    # Regions may be on loopback; withdraw that, so that the test's own server is forbidden.
+    monkeypatch.setattr(
+        "cluster.connections.refusal_of", lambda address, _: refusal_of(address, ())
+    )
     far = PeerClient(f"127.0.0.1:{server.server_port}", scope="pair:eu", secret="s" * 40)
 
     with pytest.raises(PeerUnreachable, match="RS3GW_LOCAL_TARGETS"):

@@ -25,7 +25,7 @@ CONTROL = links.of_member("node-2")
 @pytest.fixture(autouse=True)
 def _nobody_drains(monkeypatch):
     monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
-    monkeypatch.setattr(links, "_probe_behind", lambda key: None)
+    monkeypatch.setattr(links, "start_probe", lambda key: None)
 
 
 def row(key=KEY):
