@@ -82,9 +82,12 @@ def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[byt
     except ValueError:
         raise BackupError("The header of this backup is damaged.") from None
     is_open = False
-    stored, begun = tee(stored)
+    stored, start = tee(stored)
+    derived = _derived_key(start, key, salt)
+    # `tee` keeps every chunk in memory for as long as its second iterator exists.
+    del start
     try:
-        for plain in sealed.open_stream(stored, _fitting(begun, key, salt)):
+        for plain in sealed.open_stream(stored, derived):
             is_open = True
             yield plain
     except sealed.SealedBodyBroken as error:
@@ -93,7 +96,7 @@ def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[byt
         raise BackupError("The key is wrong, or the beginning of the backup is damaged.") from None
 
 
-def _fitting(begun: Iterator[bytes], key: BackupKey, salt: bytes) -> bytes:
+def _derived_key(begun: Iterator[bytes], key: BackupKey, salt: bytes) -> bytes:
     """Return the derived key of a backup.
 
     Releases before 0.2 used the byte order mark of a key file as a part of the key.

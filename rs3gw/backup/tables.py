@@ -9,6 +9,7 @@ from datetime import date, datetime
 from typing import Any
 
 from django.apps import apps
+from django.core.exceptions import ValidationError
 from django.core.management.color import no_style
 from django.db import connection, models, transaction
 from django.db.migrations.executor import MigrationExecutor
@@ -175,7 +176,7 @@ class Loader:
         statement = f"INSERT INTO {_quoted(model._meta.db_table)} ({names}) VALUES ({marks})"  # noqa: S608
         try:
             values = [[_stored(f, v) for f, v in zip(chosen, row, strict=True)] for row in rows]
-        except (ValueError, TypeError, models.ValidationError) as error:  # type: ignore[attr-defined]
+        except (ValueError, TypeError, ValidationError) as error:
             raise BackupBroken(f"a row of {table} is invalid: {error}") from None
         with connection.cursor() as cursor:
             cursor.executemany(statement, values)

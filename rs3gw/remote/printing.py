@@ -63,9 +63,9 @@ def plan(answer: Mapping[str, Any]) -> Iterator[str]:
 
 def cell(value: Any) -> str:
     """Return a value as one line, without control characters for the terminal."""
+    if value in (None, "", [], {}):
+        return "-"
     match value:
-        case None | "" | [] | {}:
-            return "-"
         case bool():
             return "yes" if value else "no"
         case str():

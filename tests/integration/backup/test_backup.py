@@ -13,7 +13,7 @@ from replication.log import bodies, bucket_writes, object_writes
 from replication.models import AppliedActor, Register
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables
-from rs3gw.backup.core.records import BackupError
+from rs3gw.backup.core.records import BackupBroken, BackupError
 from rs3gw.backup.keys import BackupKey, read_key
 from rs3gw.common import identity
 from rs3gw.s3.accounts import access_keys
@@ -161,3 +161,8 @@ def test_a_file_is_there_only_when_it_is_whole(node, tmp_path, monkeypatch):
     with pytest.raises(ZeroDivisionError):
         backup.create_file(tmp_path / "third", KEY, has_bodies=True)
     assert sorted(p.name for p in tmp_path.iterdir()) == sorted([path.name, "second"])
+
+
+def test_an_invalid_value_is_reported_as_damage(db):
+    with pytest.raises(BackupBroken, match="is invalid"):
+        tables.Loader(has_bodies=False).take("auth.group", ["id", "name"], [["x", "ops"]])

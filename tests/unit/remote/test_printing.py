@@ -57,3 +57,8 @@ def test_a_plan_tells_old_and_new_values():
         "    priority: 1 -> 2",
         "Not in the file, and kept without --prune: rule old",
     ]
+
+
+def test_an_object_in_a_cell_is_shown():
+    assert printing.cell({"prefix": "logs/"}) == '{"prefix": "logs/"}'
+    assert printing.cell({}) == "-"
