@@ -1,5 +1,7 @@
 """Connects replication with the cluster: gossip, joining and leaving nodes, and keys."""
 
+from functools import partial
+
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeState
 from cluster.peer.auth import register_scope_secret
@@ -18,7 +20,14 @@ from replication.log import (
 )
 from replication.log.direct_push import pusher
 from replication.log.peer_views import PAIR_PREFIX
-from replication.regions import log_hooks, pairing_keys, replication_status
+from replication.regions import (
+    delete_guard,
+    pairing_keys,
+    replication_status,
+    routing,
+    secrets_between_regions,
+)
+from replication.regions.copying.worker import resync
 from replication.regions.pairing import INVITE_SCOPE, invite_secrets
 from replication.repair import eviction, index_repair, reads, returned_members, writer_ids
 from replication.repair.anti_entropy import comparisons, gaps
@@ -28,7 +37,20 @@ from rs3gw.common import identity
 
 
 def connect() -> None:
-    other_regions.connect(log_hooks)
+    other_regions.connect(
+        other_regions.OtherRegions(
+            with_shared_settings=pairing_keys.sharing_regions,
+            shared_events=lambda name: partial(
+                pairing_keys.goes_to, region_name=name, shared=pairing_keys.agreed(name)
+            ),
+            region_route=routing.region_route,
+            copy_again=partial(resync, author=""),
+            accepted_secrets=pairing_keys.accepted_secrets,
+            opened=secrets_between_regions.from_region,
+            refusal=pairing_keys.refusal,
+            screen_deletes=delete_guard.screen,
+        )
+    )
     applier.on_damaged_rows.append(index_repair.repair_rows)
     node_state_changed.connect(_on_node_state_changed, dispatch_uid="replication-lanes")
     hooks.on_joining.append(backfill.copy_from)

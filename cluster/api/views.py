@@ -21,7 +21,7 @@ from cluster.api.serializers import (
 )
 from cluster.core.node import NodeInfo
 from cluster.models import LeaveRun
-from cluster.services import leave_progress, leaving, reachability
+from cluster.services import leaving, reachability
 from cluster.services.errors import ClusterConflict
 from rs3gw.common.api_operations import operation
 
@@ -92,7 +92,7 @@ def _own_run(node_id: str) -> LeaveRun:
     own = selectors.self_info()
     if node_id != own.node_id:
         raise NotFound(f"Ask {node_id} itself; this is {own.node_id}.")
-    run = leave_progress.latest_run()
+    run = LeaveRun.objects.first()
     if run is None:
         raise NotFound(f"{node_id} was never asked to leave.")
     return run

@@ -67,10 +67,6 @@ def open_run() -> LeaveRun | None:
     return LeaveRun.objects.filter(state__in=OPEN_STATES).first()
 
 
-def latest_run() -> LeaveRun | None:
-    return LeaveRun.objects.first()
-
-
 def begin(requested_by: str) -> LeaveRun:
     """Return the open leave, or a new one."""
     now = clock.utcnow()

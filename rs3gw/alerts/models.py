@@ -5,7 +5,7 @@ from django.db import models
 from rs3gw.alerts.core.decisions import Standing
 from rs3gw.alerts.core.episodes import Span
 from rs3gw.alerts.core.measures import MEASURES
-from rs3gw.alerts.core.rules import Rule, Severity
+from rs3gw.alerts.core.rules import Rule, Severity, make_rule
 
 NAME_CHARS_MAX = 63
 ABOUT_CHARS_MAX = 120
@@ -37,8 +37,7 @@ class AlertRule(models.Model):
         if self.measure not in MEASURES:
             return None
         fields = {name: getattr(self, name) for name in Rule.__dataclass_fields__}
-        fields |= {"severity": Severity(self.severity), "channels": tuple(self.channels)}
-        return Rule(**fields)
+        return make_rule(self.name, fields)
 
 
 class ChannelKind(models.TextChoices):

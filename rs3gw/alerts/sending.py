@@ -74,10 +74,10 @@ def _give_up(channel: AlertChannel, now: float) -> None:
 def _send(channel: AlertChannel, message: AlertMessage) -> bool:
     message.attempts += 1
     try:
-        tell(channel, message.document, message.message_id)
+        deliver(channel, message.document, message.message_id)
     except Rs3gwError as error:
         message.last_error = error.message
-        message.next_attempt_at = clock.now() + core.rest_seconds(message.attempts)
+        message.next_attempt_at = clock.now() + core.retry_seconds(message.attempts)
         logger.warning("the channel %s did not accept an alert: %s", channel.name, error.message)
     else:
         message.state, message.last_error = MessageState.SENT, ""
@@ -86,7 +86,7 @@ def _send(channel: AlertChannel, message: AlertMessage) -> bool:
     return message.state == MessageState.SENT
 
 
-def tell(channel: AlertChannel, document: Mapping[str, Any], message_id: str) -> None:
+def deliver(channel: AlertChannel, document: Mapping[str, Any], message_id: str) -> None:
     """Send a document to a channel now; raises `ChannelError` when it was not accepted."""
     if channel.kind == ChannelKind.MAIL:
         mail.send(
@@ -112,7 +112,7 @@ def test(channel: AlertChannel) -> None:
     """Send a test to a channel now; raises `ChannelError` when it was not accepted."""
     now, message_id = clock.now(), secrets.token_hex(core.ID_DIGITS // 2)
     document = core.test_document(sender(), now)
-    tell(channel, document, message_id)
+    deliver(channel, document, message_id)
     AlertMessage.objects.create(
         message_id=message_id,
         channel=channel.name,

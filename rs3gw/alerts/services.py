@@ -11,7 +11,7 @@ from django.core.validators import validate_email
 
 from replication.log.publishing import delete_register, put_register
 from rs3gw.alerts import replicated, selectors, sending
-from rs3gw.alerts.core.rules import NAME, NAME_ALLOWED, BadRule, Rule, check
+from rs3gw.alerts.core.rules import NAME, NAME_ALLOWED, Rule, check
 from rs3gw.alerts.errors import AlertError
 from rs3gw.alerts.models import AlertChannel, AlertRule, ChannelKind
 from rs3gw.common import clock
@@ -25,16 +25,9 @@ MUTE_SECONDS_MAX = 90 * 86_400
 MUTE_SECONDS_DEFAULT = 3600
 
 
-def check_rule(rule: Rule) -> None:
-    try:
-        check(rule)
-    except BadRule as error:
-        raise AlertError(str(error), error.field) from None
-
-
 def save_rule(rule: Rule, *, author: str) -> Rule:
     """Create or change a rule; raises `AlertError` when it is invalid."""
-    check_rule(rule)
+    check(rule)
     unknown = set(rule.channels) - {channel.name for channel in selectors.channels()}
     if unknown:
         raise AlertError(f"There is no channel {', '.join(sorted(unknown))}.", "channels")
@@ -70,36 +63,37 @@ def save_channel(name: str, kind: str, given: Mapping[str, Any], *, author: str)
     if kind != ChannelKind.WEBHOOK:
         raise AlertError(f"A channel is one of {', '.join(ChannelKind.values)}.", "kind")
     url, secret = given.get("url", ""), given.get("secret", "")
-    return save_webhook(name, url=url, secret=secret, **options)[1]
+    return save_webhook(name, url=url, secret=secret, **options)
 
 
 def save_webhook(
     name: str, *, url: str = "", secret: str = "", is_enabled: bool = True, author: str
-) -> tuple[AlertChannel, str]:
+) -> str:
     """Create or change a webhook. An empty `url` or `secret` keeps the stored one.
 
-    Returns the channel and the secret that was generated for it, else "".
+    Returns the secret that was generated for it, else "".
     """
-    found = _former(name, ChannelKind.WEBHOOK)
+    found = _stored_channel(name, ChannelKind.WEBHOOK)
     known = replicated.secrets_of(found) if found is not None else {}
     made = "" if secret or known else secrets.token_urlsafe(32)
     url, secret = url or known.get("url", ""), secret or made or known["secret"]
     place, sealed = _check_webhook(url, secret), replicated.sealed({"url": url, "secret": secret})
     value = {"kind": "webhook", "place": place, "sealed": sealed, "is_enabled": is_enabled}
-    return _put_channel(name, value, author), made
+    _put_channel(name, value, author)
+    return made
 
 
 def save_mail(
     name: str, *, recipients: Sequence[str] = (), is_enabled: bool = True, author: str
-) -> AlertChannel:
+) -> None:
     """Create or change a list of mail addresses. Without `recipients` the stored ones stay."""
-    found = _former(name, ChannelKind.MAIL)
+    found = _stored_channel(name, ChannelKind.MAIL)
     place = _check_recipients(recipients or (found.place.split(", ") if found else []))
     value = {"kind": "mail", "place": place, "sealed": replicated.sealed({})}
-    return _put_channel(name, {**value, "is_enabled": is_enabled}, author)
+    _put_channel(name, {**value, "is_enabled": is_enabled}, author)
 
 
-def _former(name: str, kind: ChannelKind) -> AlertChannel | None:
+def _stored_channel(name: str, kind: ChannelKind) -> AlertChannel | None:
     """Return the stored channel of a name, None for a new one."""
     if not NAME.fullmatch(name):
         raise AlertError(NAME_ALLOWED, "name")
@@ -111,10 +105,9 @@ def _former(name: str, kind: ChannelKind) -> AlertChannel | None:
     return found
 
 
-def _put_channel(name: str, value: Mapping[str, object], author: str) -> AlertChannel:
+def _put_channel(name: str, value: Mapping[str, object], author: str) -> None:
     value = {**value, "changed_by": author}
     put_register(scope=replicated.CHANNEL_SCOPE, name=name, value=value, author=author)
-    return AlertChannel.objects.get(name=name)
 
 
 def _check_recipients(given: Sequence[str]) -> str:
@@ -150,13 +143,13 @@ def _check_webhook(url: str, secret: str) -> str:
 def delete_channel(name: str, *, author: str) -> None:
     """Delete a channel, unless a rule notifies no other: it would notify all of them then."""
     channel = selectors.channel_of(name)
-    told = [rule for rule in selectors.rules() if name in rule.channels]
-    only = [rule.name for rule in told if rule.channels == (name,)]
+    notifying = [rule for rule in selectors.rules() if name in rule.channels]
+    only = [rule.name for rule in notifying if rule.channels == (name,)]
     if only:
         raise AlertError(
             f"These rules notify no other channel: {', '.join(only[:5])}. Change them first."
         )
-    for rule in told:
+    for rule in notifying:
         others = tuple(other for other in rule.channels if other != name)
         save_rule(replace(rule, channels=others), author=author)
     delete_register(scope=replicated.CHANNEL_SCOPE, name=channel.name, author=author)

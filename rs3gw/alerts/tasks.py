@@ -9,7 +9,7 @@ from celery import shared_task
 from cluster import selectors as cluster
 from replication.log.publishing import put_register
 from rs3gw.alerts import mail, measuring, replicated, selectors, sending
-from rs3gw.alerts.core.decisions import Key, Known, Step, decide
+from rs3gw.alerts.core.decisions import Facts, Key, Step, decide
 from rs3gw.alerts.core.episodes import CALM_SECONDS, GAP_SECONDS
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
@@ -23,7 +23,7 @@ def watch(**_: object) -> None:
     """Measure, and decide which alerts begin and end."""
     values, now = measuring.take(), clock.now()
     measuring.keep(values, now)
-    steps = decide(_known(values, now), now)
+    steps = decide(_facts(values, now), now)
     _act(steps, now)
     mail.offer_own_server()
 
@@ -38,7 +38,7 @@ def send(**_: object) -> None:
             _sending.release()
 
 
-def _known(values: Mapping[Key, float], now: float) -> Known:
+def _facts(values: Mapping[Key, float], now: float) -> Facts:
     """Return the input of `decide`. History is read only for rules that may fire or end."""
     rules, channels, firing = selectors.rules(), selectors.channels(), selectors.standings()
     own, routable = identity.load().node_id, [node.node_id for node in cluster.routable()]
@@ -53,12 +53,12 @@ def _known(values: Mapping[Key, float], now: float) -> Known:
     ]
     longest = max((rule.for_seconds for rule in hot), default=0.0)
     since = now - longest - CALM_SECONDS - GAP_SECONDS
-    return Known(
+    return Facts(
         node=own,
         nodes={node.node_id for node in cluster.members()},
-        speaks_for_region=own == min(routable, default=own),
+        reports_for_region=own == min(routable, default=own),
         rules=rules,
-        heard={rule.name for rule in rules if selectors.listeners(rule, channels)},
+        with_channels={rule.name for rule in rules if selectors.listeners(rule, channels)},
         spans=measuring.spans({rule.measure for rule in hot}, since=since),
         standings=firing,
     )
@@ -75,7 +75,7 @@ def _act(steps: Sequence[Step], now: float) -> None:
     rules, channels = {rule.name: rule for rule in selectors.rules()}, selectors.channels()
     for step in steps:
         standing = step.standing
-        if step.word is not None:
+        if step.notification is not None:
             rule = rules[standing.rule]
             sending.queue(rule, step, selectors.listeners(rule, channels), now)
         try:

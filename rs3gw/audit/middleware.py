@@ -14,7 +14,7 @@ log = logging.getLogger(__name__)
 READS = frozenset({"GET", "HEAD", "OPTIONS", "TRACE"})
 LOGIN = "/admin/login/"
 # They answer questions and change nothing, or say themselves what is worth an entry.
-QUESTIONS = ("/config/plan", "/delete-objects", "/preview", "/outage", "/presign", "/try")
+QUERY_PATHS = ("/config/plan", "/delete-objects", "/preview", "/outage", "/presign", "/try")
 REFUSALS_PER_MINUTE = 60
 
 
@@ -40,17 +40,17 @@ class AuditMiddleware:
         if response.status_code in (401, 403):
             # Strangers who send nothing to be checked are the business of the access log.
             is_known = request.user.is_authenticated or "Authorization" in request.headers
-            return is_known and self._has_room()
+            return is_known and self._may_record_refusal()
         if request.method in READS:
             return has_changes
         if request.path == LOGIN:
-            return request.user.is_authenticated or self._has_room()
+            return request.user.is_authenticated or self._may_record_refusal()
         if response.get("Location", "").startswith(f"{LOGIN}?"):
             # The session had ended, and nothing was done.
             return has_changes
-        return has_changes or not request.path.rstrip("/").endswith(QUESTIONS)
+        return has_changes or not request.path.rstrip("/").endswith(QUERY_PATHS)
 
-    def _has_room(self) -> bool:
+    def _may_record_refusal(self) -> bool:
         """Return whether another refusal may be recorded this minute: they could fill the log."""
         minute = int(clock.monotonic() // 60)
         if minute != self._minute:

@@ -52,24 +52,24 @@ class Finding:
     broken_at: int | None
 
 
-def record(doing: Doing) -> None:
-    told = [
+def record(entry: Doing) -> None:
+    changes = [
         {
             "what": change.what,
             "name": change.name,
             "fields": differences(change.before, change.after, sealed_prefix=secretbox.PREFIX),
         }
-        for change in doing.changes
+        for change in entry.changes
     ]
     row = AuditEntry(
         at=clock.utcnow().replace(microsecond=0),
-        who=_clean(doing.who, WHO_MAX),
-        via=doing.via,
-        address=doing.address[:64],
-        action=_clean(doing.action, ACTION_MAX),
-        outcome=doing.outcome,
-        status=doing.status,
-        changes=told,
+        who=_clean(entry.who, WHO_MAX),
+        via=entry.via,
+        address=entry.address[:64],
+        action=_clean(entry.action, ACTION_MAX),
+        outcome=entry.outcome,
+        status=entry.status,
+        changes=changes,
     )
     with transaction.atomic():
         AuditChain.objects.get_or_create(pk=1)
@@ -80,7 +80,7 @@ def record(doing: Doing) -> None:
         row.number = chain.count
         # Behind an end that was moved nothing follows, so that it is found for ever.
         chain.count -= 1
-        previous = chain.code if _has_its_ends(key, chain) else "moved"
+        previous = chain.code if _ends_are_intact(key, chain) else "moved"
         row.code = code_of(key, previous, row.number, _content(row))
         row.save(force_insert=True)
         chain.count, chain.code = row.number, row.code
@@ -99,7 +99,7 @@ def check() -> Finding:
     if broken is None:
         last = AuditEntry.objects.first()
         code, number = (last.code, last.number) if last else (chain.trimmed_code, chain.count)
-        if (code, number) != (chain.code, chain.count) or not _has_its_ends(key, chain):
+        if (code, number) != (chain.code, chain.count) or not _ends_are_intact(key, chain):
             broken = (last.number if last else chain.trimmed_count) + 1
     return Finding(kept, broken)
 
@@ -116,7 +116,7 @@ def trim() -> int:
             return 0
         chain = AuditChain.objects.get(pk=1)
         key = key_of(chain)
-        is_whole = _has_its_ends(key, chain)
+        is_whole = _ends_are_intact(key, chain)
         chain.trimmed_count, chain.trimmed_code = last.number, last.code
         chain.ends_code = ends_code(key, chain) if is_whole else ""
         chain.save()
@@ -153,7 +153,7 @@ def ends_code(key: bytes, chain: AuditChain) -> str:
     return code_of_ends(key, trimmed, newest)
 
 
-def _has_its_ends(key: bytes, chain: AuditChain) -> bool:
+def _ends_are_intact(key: bytes, chain: AuditChain) -> bool:
     return chain.count == 0 or chain.ends_code == ends_code(key, chain)
 
 

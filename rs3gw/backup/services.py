@@ -119,7 +119,7 @@ def _private(name: str, flags: int) -> int:
     return os.open(name, flags, 0o600)
 
 
-class _Look:
+class _ManifestReader:
     """Reads a backup and keeps only its manifest."""
 
     def __init__(self) -> None:
@@ -138,16 +138,16 @@ class _Look:
 
 def verify(file: IO[bytes], key: BackupKey) -> Summary:
     """Read and check a whole backup."""
-    look = _Look()
-    totals = _read(file, key, look)
-    return Summary(_without_secrets(look), totals)
+    reader = _ManifestReader()
+    totals = _read(file, key, reader)
+    return Summary(_without_secrets(reader), totals)
 
 
 def secrets_in(file: IO[bytes], key: BackupKey) -> dict[str, str]:
     """Return the secrets of the node in a backup, by the names of their settings."""
-    look = _Look()
-    _read(file, key, look)
-    return {name: str(text) for name, text in look.manifest["secrets"].items() if text}
+    reader = _ManifestReader()
+    _read(file, key, reader)
+    return {name: str(text) for name, text in reader.manifest["secrets"].items() if text}
 
 
 def keep_secrets(found: Mapping[str, str], directory: Path) -> list[Path]:
@@ -159,19 +159,19 @@ def keep_secrets(found: Mapping[str, str], directory: Path) -> list[Path]:
     return made
 
 
-def _without_secrets(look: _Look) -> Mapping[str, Any]:
-    return {name: value for name, value in look.manifest.items() if name != "secrets"}
+def _without_secrets(reader: _ManifestReader) -> Mapping[str, Any]:
+    return {name: value for name, value in reader.manifest.items() if name != "secrets"}
 
 
-def _read(file: IO[bytes], key: BackupKey, taker: Any) -> Totals:
+def _read(file: IO[bytes], key: BackupKey, consumer: Any) -> Totals:
     head = file.read(keys.HEAD_BYTES)
     try:
-        return read(keys.unseal(head, _chunks(file), key), taker)
+        return read(keys.unseal(head, _chunks(file), key), consumer)
     except BackupBroken as error:
         raise BackupError(f"The backup is damaged: {error}. Use another one.") from None
 
 
-class _Restoring(_Look):
+class _Restorer(_ManifestReader):
     """Restores a backup into this node, inside a transaction."""
 
     def __init__(self) -> None:
@@ -180,7 +180,7 @@ class _Restoring(_Look):
 
     def take_manifest(self, manifest: Mapping[str, Any]) -> None:
         super().take_manifest(manifest)
-        _require_fitting(manifest)
+        _require_compatible(manifest)
         self._loader = tables.Loader(has_bodies=bool(manifest["has_bodies"]))
         self._loader.clear()
 
@@ -193,8 +193,8 @@ class _Restoring(_Look):
             rows.upsert_inline(sha256, body.inline)
         body.install()
 
-    def settle(self) -> None:
-        self._loader.settle()
+    def reset_sequences(self) -> None:
+        self._loader.reset_sequences()
 
 
 def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
@@ -212,12 +212,12 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
     Path(settings.RS3GW_DATA_DIR).mkdir(parents=True, exist_ok=True)
     if tables.are_missing():
         call_command("migrate", verbosity=0, interactive=False)
-    taker = _Restoring()
+    consumer = _Restorer()
     try:
         with transaction.atomic():
-            totals = _read(file, key, taker)
-            taker.settle()
-            node = Identity(node_id=str(taker.manifest["node_id"]), actor=ids.new_actor())
+            totals = _read(file, key, consumer)
+            consumer.reset_sequences()
+            node = Identity(node_id=str(consumer.manifest["node_id"]), actor=ids.new_actor())
             # Should this process die after the commit, the next start completes the change.
             identity.propose(node)
             writer_ids.take_actor(node.actor)
@@ -225,7 +225,7 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
         raise BackupError(f"The backup is inconsistent: {error}") from None
     identity.adopt_proposed()
     clock_shards.shard_count.cache_clear()
-    return Summary(_without_secrets(taker), totals)
+    return Summary(_without_secrets(consumer), totals)
 
 
 def _require_stopped() -> None:
@@ -241,7 +241,7 @@ def _require_stopped() -> None:
     )
 
 
-def _require_fitting(manifest: Mapping[str, Any]) -> None:
+def _require_compatible(manifest: Mapping[str, Any]) -> None:
     if manifest.get("tables") != tables.release_of_tables():
         raise BackupError(
             f"The backup was made by release {manifest.get('release')} and this is "

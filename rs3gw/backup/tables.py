@@ -20,7 +20,7 @@ CHUNK_ROWS = 1000
 Model = type[models.Model]
 
 # People log in again, and the worker computes the sums of the index anew.
-_NEVER = frozenset(
+_NOT_BACKED_UP = frozenset(
     {"sessions.session", *(f"replication.index{name}" for name in ("change", "sum", "sumstate"))}
 )
 # What belongs to objects, or to what this node did with them and with its peers. Without them a
@@ -84,7 +84,7 @@ _WITH_BODIES = frozenset(
 
 
 def tables(*, has_bodies: bool) -> dict[str, Model]:
-    left_out = _NEVER if has_bodies else _NEVER | _WITH_BODIES
+    left_out = _NOT_BACKED_UP if has_bodies else _NOT_BACKED_UP | _WITH_BODIES
     found = apps.get_models(include_auto_created=True)
     return {
         model._meta.label_lower: model
@@ -181,7 +181,7 @@ class Loader:
         with connection.cursor() as cursor:
             cursor.executemany(statement, values)
 
-    def settle(self) -> None:
+    def reset_sequences(self) -> None:
         """Let new rows get numbers after those that were restored."""
         statements = connection.ops.sequence_reset_sql(no_style(), list(self._tables.values()))
         with connection.cursor() as cursor:

@@ -6,7 +6,7 @@ from django import forms
 
 from rs3gw.alerts import mail, selectors
 from rs3gw.alerts.core.measures import MEASURES, Unit
-from rs3gw.alerts.core.rules import Rule, Severity
+from rs3gw.alerts.core.rules import Rule, Severity, make_rule
 from rs3gw.alerts.errors import AlertError
 from rs3gw.common import typed_values
 from rs3gw.common.form_fields import CountField, DurationField, NumberField
@@ -77,14 +77,9 @@ class RuleForm(forms.Form):
             del self.fields["channels"]
 
     def to_rule(self) -> Rule:
-        given = dict(self.cleaned_data)
-        if given["clears_at"] is None:
-            given["clears_at"] = given["threshold"]
-        given["severity"] = Severity(given["severity"])
-        given["channels"] = tuple(given.get("channels", ()))
-        if self.rule is not None:
-            given |= {"name": self.rule.name, "muted_until": self.rule.muted_until}
-        return Rule(**given)
+        if self.rule is None:
+            return make_rule(self.cleaned_data["name"], self.cleaned_data)
+        return make_rule(self.rule.name, self.cleaned_data | {"muted_until": self.rule.muted_until})
 
 
 class WebhookForm(forms.Form):

@@ -47,12 +47,6 @@ class AlertRuleSerializer(serializers.Serializer[Any]):
             raise serializers.ValidationError(f"Use one of {', '.join(Severity)}.")
         return Severity(severity)
 
-    def to_rule(self, name: str, muted_until: float = 0.0) -> Rule:
-        given = {**self.validated_data, "channels": tuple(self.validated_data["channels"])}
-        if given["clears_at"] is None:
-            given["clears_at"] = given["threshold"]
-        return Rule(name=name, muted_until=muted_until, **given)
-
 
 class AlertRuleStateSerializer(AlertRuleSerializer):
     """A rule and its present state on the node that answers."""

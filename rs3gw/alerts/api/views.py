@@ -19,6 +19,7 @@ from rs3gw.alerts.api.serializers import (
     SavedAlertChannelSerializer,
     moment,
 )
+from rs3gw.alerts.core.rules import check, make_rule
 from rs3gw.alerts.errors import NoSuchAlert
 from rs3gw.common.api_operations import Data, operation
 
@@ -40,15 +41,11 @@ class AlertsView(APIView):
 
 
 class PreviewView(APIView):
-    @extend_schema(
-        operation_id="alerts_preview", request=AlertRuleSerializer, responses=AlertPreviewSerializer
-    )
-    def post(self, request: Request) -> Response:
+    @operation("alerts_preview", body=AlertRuleSerializer, answer=AlertPreviewSerializer)
+    def post(self, request: Request, data: Data) -> object:
         """Return when a rule would have fired on this node in the last seven days."""
-        form = AlertRuleSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        rule = form.to_rule("preview")
-        services.check_rule(rule)
+        rule = make_rule("preview", data)
+        check(rule)
         found = [
             {
                 "about": about,
@@ -57,7 +54,7 @@ class PreviewView(APIView):
             }
             for about, episode in selectors.would_have_fired(rule)
         ]
-        return Response(AlertPreviewSerializer({"times": len(found), "episodes": found}).data)
+        return {"times": len(found), "episodes": found}
 
 
 class RuleView(APIView):
@@ -67,15 +64,11 @@ class RuleView(APIView):
         selectors.rule_of(name)
         return _state_of(name)
 
-    @extend_schema(
-        operation_id="alerts_save", request=AlertRuleSerializer, responses=AlertRuleStateSerializer
-    )
-    def put(self, request: Request, name: str) -> Response:
+    @operation("alerts_save", body=AlertRuleSerializer, answer=AlertRuleStateSerializer)
+    def put(self, request: Request, data: Data, name: str) -> Response:
         """Create or change a rule on every node of the region."""
-        form = AlertRuleSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
         known = {rule.name: rule.muted_until for rule in selectors.rules()}
-        rule = form.to_rule(name, known.get(name, 0.0))
+        rule = make_rule(name, {**data, "muted_until": known.get(name, 0.0)})
         services.save_rule(rule, author=request.user.get_username())
         return _state_of(name)
 
@@ -89,8 +82,7 @@ class MuteView(APIView):
     @operation("alerts_mute", body=AlertMuteSerializer, answer=AlertRuleStateSerializer)
     def post(self, request: Request, data: Data, name: str) -> Response:
         """Notify nobody of a rule for a while; it is still watched."""
-        seconds = data["seconds"]
-        services.mute(name, seconds=seconds, author=request.user.get_username())
+        services.mute(name, seconds=data["seconds"], author=request.user.get_username())
         return _state_of(name)
 
 
@@ -109,8 +101,7 @@ class ChannelView(APIView):
     )
     def put(self, request: Request, data: Data, name: str) -> Response:
         """Create or change a channel on every node of the region."""
-        given, author = data, request.user.get_username()
-        secret = services.save_channel(name, given["kind"], given, author=author)
+        secret = services.save_channel(name, data["kind"], data, author=request.user.get_username())
         found = next(s for s in selectors.channel_states() if s.channel.name == name)
         return Response({**AlertChannelStateSerializer(found).data, "secret": secret})
 

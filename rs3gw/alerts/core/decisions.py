@@ -10,7 +10,7 @@ from rs3gw.alerts.core.rules import Rule
 Key = tuple[str, str]
 
 
-class Word(StrEnum):
+class Notification(StrEnum):
     FIRES = "fires"
     STILL_FIRES = "still_fires"
     RESOLVED = "resolved"
@@ -42,86 +42,86 @@ class Standing:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A change of an alert. `word` is the notification that is due, None for none."""
+    """A change of an alert. `notification` is the notification that is due, None for none."""
 
     standing: Standing
-    word: Word | None = None
-    told_before: float = 0.0
+    notification: Notification | None = None
+    notified_before: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Known:
+class Facts:
     """The input of a decision.
 
     Attributes:
-        speaks_for_region: Whether this node reports what concerns the whole region.
-        heard: Names of rules that have a channel.
+        reports_for_region: Whether this node reports what concerns the whole region.
+        with_channels: Names of rules that have a channel.
         spans: Measured values of all that may fire or end.
     """
 
     node: str
     nodes: Collection[str]
-    speaks_for_region: bool
+    reports_for_region: bool
     rules: Sequence[Rule]
-    heard: Collection[str]
+    with_channels: Collection[str]
     spans: Mapping[Key, Sequence[Span]]
     standings: Sequence[Standing]
 
 
-def decide(known: Known, now: float) -> list[Step]:
+def decide(facts: Facts, now: float) -> list[Step]:
     """Return the changes of alerts that are due now.
 
     Each node decides about its own alerts. One node decides about those of the region, and of nodes
     that were removed.
     """
-    firing = {(s.rule, s.node, s.about): s for s in known.standings if s.fires}
+    firing = {(s.rule, s.node, s.about): s for s in facts.standings if s.fires}
     steps = []
-    for rule in known.rules:
-        node = "" if rule.watched.is_of_region else known.node
-        if not rule.is_enabled or not (node or known.speaks_for_region):
+    for rule in facts.rules:
+        node = "" if rule.watched.is_of_region else facts.node
+        if not rule.is_enabled or not (node or facts.reports_for_region):
             continue
-        seen = {about for measure, about in known.spans if measure == rule.measure}
+        seen = {about for measure, about in facts.spans if measure == rule.measure}
         old = {about for name, where, about in firing if (name, where) == (rule.name, node)}
         for about in sorted(seen | old):
-            spans = known.spans.get((rule.measure, about), ())
+            spans = facts.spans.get((rule.measure, about), ())
             none = Standing(rule=rule.name, node=node, about=about, since=now, ended_at=now)
             was = firing.get((rule.name, node, about), none)
-            step = _next(rule, spans, was, now, is_heard=rule.name in known.heard)
+            step = _next(rule, spans, was, now, may_notify=rule.name in facts.with_channels)
             steps += [step] if step else []
-    return [*steps, *_orphans(known, firing.values(), now)]
+    return [*steps, *_orphans(facts, firing.values(), now)]
 
 
 def _next(
-    rule: Rule, spans: Sequence[Span], was: Standing, now: float, *, is_heard: bool
+    rule: Rule, spans: Sequence[Span], was: Standing, now: float, *, may_notify: bool
 ) -> Step | None:
     found = episodes(rule, spans, now, firing_since=was.since if was.fires else None)
-    is_heard = is_heard and now >= rule.muted_until
+    may_notify = may_notify and now >= rule.muted_until
     if not found or found[-1].ended_at is not None:
         if not was.fires:
             return None
-        word = Word.RESOLVED if is_heard and was.told_at else None
-        return Step(replace(was, ended_at=now), word, was.told_at)
+        notification = Notification.RESOLVED if may_notify and was.told_at else None
+        return Step(replace(was, ended_at=now), notification, was.told_at)
     standing = replace(was, since=found[-1].since, ended_at=0.0, value=spans[-1].value)
-    word = _due(rule, standing, now) if is_heard else None
-    if word is not None:
-        return Step(replace(standing, told_at=now), word, standing.told_at)
+    notification = _due(rule, standing, now) if may_notify else None
+    if notification is not None:
+        return Step(replace(standing, told_at=now), notification, standing.told_at)
     return None if was.fires else Step(standing)
 
 
-def _due(rule: Rule, standing: Standing, now: float) -> Word | None:
+def _due(rule: Rule, standing: Standing, now: float) -> Notification | None:
     if not standing.told_at:
-        return Word.FIRES
+        return Notification.FIRES
     is_due = rule.repeat_seconds and now - standing.told_at >= rule.repeat_seconds
-    return Word.STILL_FIRES if is_due else None
+    return Notification.STILL_FIRES if is_due else None
 
 
-def _orphans(known: Known, firing: Collection[Standing], now: float) -> Iterator[Step]:
+def _orphans(facts: Facts, firing: Collection[Standing], now: float) -> Iterator[Step]:
     """End alerts whose rule was disabled or whose node was removed, without a notification."""
-    enabled = {rule.name for rule in known.rules if rule.is_enabled}
+    enabled = {rule.name for rule in facts.rules if rule.is_enabled}
     for standing in firing:
-        is_gone = bool(standing.node) and standing.node not in known.nodes
-        is_mine = standing.node == known.node or (
-            known.speaks_for_region and (is_gone or not standing.node)
+        is_gone = bool(standing.node) and standing.node not in facts.nodes
+        is_mine = standing.node == facts.node or (
+            facts.reports_for_region and (is_gone or not standing.node)
         )
         if is_mine and (is_gone or standing.rule not in enabled):
             yield Step(replace(standing, ended_at=now))

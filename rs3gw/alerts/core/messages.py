@@ -6,16 +6,20 @@ from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from rs3gw.alerts.core.decisions import Standing, Step, Word
+from rs3gw.alerts.core.decisions import Notification, Standing, Step
 from rs3gw.alerts.core.measures import written
 from rs3gw.alerts.core.rules import Rule
 
 # A message that could not be delivered for so long is given up.
 KEPT_SECONDS = 86_400.0
-REST_SECONDS = 15.0
-REST_SECONDS_MAX = 900.0
+RETRY_SECONDS = 15.0
+RETRY_SECONDS_MAX = 900.0
 ID_DIGITS = 32
-_OPENINGS = {Word.FIRES: "", Word.STILL_FIRES: "Still: ", Word.RESOLVED: "Resolved: "}
+_OPENINGS = {
+    Notification.FIRES: "",
+    Notification.STILL_FIRES: "Still: ",
+    Notification.RESOLVED: "Resolved: ",
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,10 +35,10 @@ def sentence(rule: Rule, standing: Standing) -> str:
 
 
 def document(rule: Rule, step: Step, sender: Sender, now: float) -> dict[str, Any]:
-    standing, word = step.standing, step.word or Word.FIRES
+    standing, notification = step.standing, step.notification or Notification.FIRES
     return {
-        "kind": str(word),
-        "text": f"{_OPENINGS[word]}{sentence(rule, standing)}",
+        "kind": str(notification),
+        "text": f"{_OPENINGS[notification]}{sentence(rule, standing)}",
         "at": moment(now),
         **asdict(sender),
         "alert": {
@@ -66,8 +70,8 @@ def test_document(sender: Sender, now: float) -> dict[str, Any]:
 def message_id(channel: str, step: Step) -> str:
     """Return the id of a message. The same message has the same id on every attempt."""
     standing = step.standing
-    times = (f"{standing.since:.3f}", f"{step.told_before:.3f}")
-    parts = (channel, standing.rule, standing.node, standing.about, str(step.word), *times)
+    times = (f"{standing.since:.3f}", f"{step.notified_before:.3f}")
+    parts = (channel, standing.rule, standing.node, standing.about, str(step.notification), *times)
     return hashlib.sha256("\n".join(parts).encode()).hexdigest()[:ID_DIGITS]
 
 
@@ -81,6 +85,6 @@ def signature(secret: str, time: str, body: bytes) -> str:
     return f"v1={code.hexdigest()}"
 
 
-def rest_seconds(attempts: int) -> float:
+def retry_seconds(attempts: int) -> float:
     """Return the delay before the next attempt, after `attempts` >= 1 failures in a row."""
-    return min(REST_SECONDS_MAX, REST_SECONDS * 2.0 ** min(attempts - 1, 10))
+    return min(RETRY_SECONDS_MAX, RETRY_SECONDS * 2.0 ** min(attempts - 1, 10))

@@ -1,11 +1,14 @@
 """Alert rules: threshold, duration, severity and reminders; and the built-in ones."""
 
 import re
+from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum
 from functools import partial
+from typing import Any
 
 from rs3gw.alerts.core.measures import MEASURES, Measure, Unit, written
+from rs3gw.alerts.errors import AlertError
 from rs3gw.common.units import exact_duration
 
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
@@ -14,7 +17,7 @@ NAME_ALLOWED = (
 )
 TITLE_CHARS_MAX = 120
 DAY_SECONDS = 86_400
-HELD_SECONDS_MAX = 3 * DAY_SECONDS
+FOR_SECONDS_MAX = 3 * DAY_SECONDS
 REPEAT_SECONDS_MAX = 31 * DAY_SECONDS
 REPEAT_SECONDS_MIN = 300
 THRESHOLD_MAX = 1e12
@@ -29,14 +32,6 @@ class Severity(StrEnum):
 
 
 TONES = {Severity.CRITICAL: "bad", Severity.WARNING: "warn", Severity.INFO: "info"}
-
-
-class BadRule(ValueError):
-    """A rule is invalid; `field` names the wrong field."""
-
-    def __init__(self, field: str, message: str) -> None:
-        super().__init__(message)
-        self.field = field
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,23 +75,32 @@ class Rule:
         return f"above {limit(self.threshold)}{wait}"
 
 
+def make_rule(name: str, given: Mapping[str, Any]) -> Rule:
+    """Return a rule from the fields of a form, a request or a configuration file."""
+    fields = {**given, "name": name, "severity": Severity(given["severity"])}
+    fields["channels"] = tuple(given.get("channels", ()))
+    if fields["clears_at"] is None:
+        fields["clears_at"] = fields["threshold"]
+    return Rule(**fields)
+
+
 def check(rule: Rule) -> None:
-    """Raise `BadRule` if a rule is invalid."""
+    """Raise `AlertError` if a rule is invalid."""
     if not NAME.fullmatch(rule.name):
-        raise BadRule("name", NAME_ALLOWED)
+        raise AlertError(NAME_ALLOWED, "name")
     if not rule.title.strip() or len(rule.title) > TITLE_CHARS_MAX or not rule.title.isprintable():
-        raise BadRule("title", f"A title has 1 to {TITLE_CHARS_MAX} visible characters.")
+        raise AlertError(f"A title has 1 to {TITLE_CHARS_MAX} visible characters.", "title")
     if rule.measure not in MEASURES:
-        raise BadRule("measure", f"There is no such measure. Use one of: {', '.join(MEASURES)}.")
+        raise AlertError(f"There is no such measure. Use one of: {', '.join(MEASURES)}.", "measure")
     if not 0 <= rule.threshold <= THRESHOLD_MAX:
-        raise BadRule("threshold", "A threshold must be 0 or more.")
+        raise AlertError("A threshold must be 0 or more.", "threshold")
     if not 0 <= rule.clears_at <= rule.threshold:
-        raise BadRule("clears_at", "The value to end at must be between 0 and the threshold.")
-    if not 0 <= rule.for_seconds <= HELD_SECONDS_MAX:
-        raise BadRule("for_seconds", "The duration must be between 0 and 3 days.")
+        raise AlertError("The value to end at must be between 0 and the threshold.", "clears_at")
+    if not 0 <= rule.for_seconds <= FOR_SECONDS_MAX:
+        raise AlertError("The duration must be between 0 and 3 days.", "for_seconds")
     if rule.repeat_seconds and not REPEAT_SECONDS_MIN <= rule.repeat_seconds <= REPEAT_SECONDS_MAX:
-        raise BadRule(
-            "repeat_seconds", "Reminders can be sent every 5 minutes to 31 days, or never (0)."
+        raise AlertError(
+            "Reminders can be sent every 5 minutes to 31 days, or never (0).", "repeat_seconds"
         )
 
 
@@ -148,13 +152,11 @@ DEFAULTS = (
         for_seconds=30 * _MINUTE,
     ),
     Rule("Rs3gwQuarantine", "Objects in quarantine", "quarantined"),
-    Rule(
+    _info(
         "Rs3gwTombstonesHeld",
         "Records of deletes are not cleaned up",
         "tombstones_held",
         for_seconds=float(DAY_SECONDS),
-        severity=Severity.INFO,
-        repeat_seconds=7.0 * DAY_SECONDS,
     ),
     _info(
         "Rs3gwScrubLate",

@@ -48,7 +48,7 @@ class Totals:
         return {name: getattr(self, name) for name in self.__slots__}
 
 
-class Taker(Protocol):
+class Consumer(Protocol):
     """Receives the contents of a backup, in their order."""
 
     def take_manifest(self, manifest: Mapping[str, Any]) -> None:
@@ -106,7 +106,7 @@ class Writer:
         return record
 
 
-def read(chunks: Iterable[bytes], taker: Taker) -> Totals:
+def read(chunks: Iterable[bytes], consumer: Consumer) -> Totals:
     """Read a backup to its end, and check it. Nothing counts before this returns.
 
     Raises `BackupBroken` if it is damaged, cut off, or not a backup.
@@ -117,7 +117,7 @@ def read(chunks: Iterable[bytes], taker: Taker) -> Totals:
     manifest = _object(payload) if kind == MANIFEST else {}
     if manifest.get("format") != FORMAT:
         raise BackupBroken("it has a format that this release does not know")
-    taker.take_manifest(manifest)
+    consumer.take_manifest(manifest)
     before_end = digest.hexdigest()
     for kind, payload in records:
         if kind == END:
@@ -126,9 +126,9 @@ def read(chunks: Iterable[bytes], taker: Taker) -> Totals:
                 raise BackupBroken("its contents do not match the totals at its end")
             return totals
         if kind == ROWS:
-            totals.rows += _take_rows(payload, taker)
+            totals.rows += _take_rows(payload, consumer)
         elif kind == BODY:
-            _take_body(payload, records, taker, totals)
+            _take_body(payload, records, consumer, totals)
         else:
             raise BackupBroken("it has a record in the wrong place")
         before_end = digest.hexdigest()
@@ -154,7 +154,7 @@ def _records(chunks: Iterable[bytes], note: Callable[[bytes], None]) -> Iterator
         raise BackupBroken("it ends in the middle of a record")
 
 
-def _take_rows(payload: bytes, taker: Taker) -> int:
+def _take_rows(payload: bytes, consumer: Consumer) -> int:
     try:
         if not 0 <= zstandard.frame_content_size(payload) <= 2 * RECORD_BYTES_MAX:
             raise BackupBroken("a block of rows exceeds the size limit")
@@ -166,17 +166,19 @@ def _take_rows(payload: bytes, taker: Taker) -> int:
         raise BackupBroken("its rows are malformed")
     if any(not isinstance(row, list) or len(row) != len(columns) for row in rows):
         raise BackupBroken("it has rows that do not fit their columns")
-    taker.take_rows(str(table), columns, rows)
+    consumer.take_rows(str(table), columns, rows)
     return len(rows)
 
 
-def _take_body(payload: bytes, records: Iterator[Record], taker: Taker, totals: Totals) -> None:
+def _take_body(
+    payload: bytes, records: Iterator[Record], consumer: Consumer, totals: Totals
+) -> None:
     sha256 = payload.decode("ascii", "replace")
     if not _SHA256.fullmatch(sha256):
         raise BackupBroken(f"the body name {sha256[:80]!r} is not a SHA-256 hash")
     count = [0]
     try:
-        taker.take_body(sha256, _body(sha256, records, count))
+        consumer.take_body(sha256, _body(sha256, records, count))
     except _BodyDamaged:
         totals.damaged += 1
         return

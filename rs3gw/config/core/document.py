@@ -141,7 +141,7 @@ def typed(given: Fields, defaults: Fields) -> dict[str, Any]:
         if value is None:
             said[name] = default
         elif type(value) is not type(default):
-            raise ValueError(f"{name} is {_TYPES[type(default)]}")
+            raise ValueError(f"{name} must be {_TYPES[type(default)]}")
     return said
 
 

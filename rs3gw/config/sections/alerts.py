@@ -4,7 +4,7 @@ Mutes are not part of the configuration.
 """
 
 from rs3gw.alerts import selectors, services
-from rs3gw.alerts.core.rules import Rule, Severity, check
+from rs3gw.alerts.core.rules import Rule, Severity, check, make_rule
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.sections.section import Order, Section
 
@@ -28,17 +28,11 @@ def _rule(name: str, fields: Fields, muted_until: float = 0.0) -> Rule:
         raise ValueError(f"severity must be one of {', '.join(Severity)}")
     if not all(isinstance(channel, str) for channel in fields["channels"]):
         raise ValueError("channels must be a list of names")
-    is_same = fields["clears_at"] == _SAME
-    given = {
-        **fields,
-        "clears_at": fields["threshold"] if is_same else fields["clears_at"],
-        "severity": Severity(fields["severity"]),
-        "channels": tuple(fields["channels"]),
-    }
-    return Rule(name=name, muted_until=muted_until, **given)
+    clears_at = None if fields["clears_at"] == _SAME else fields["clears_at"]
+    return make_rule(name, {**fields, "clears_at": clears_at, "muted_until": muted_until})
 
 
-def _told(rule: Rule) -> Fields:
+def _fields_of(rule: Rule) -> Fields:
     """Return a rule's fields. Measurements are whole numbers, so limits are too."""
     whole = ("threshold", "clears_at", "for_seconds", "repeat_seconds")
     return {
@@ -52,11 +46,11 @@ def _told(rule: Rule) -> Fields:
 def _check(name: str, fields: Fields) -> Fields:
     rule = _rule(name, fields)
     check(rule)
-    return _told(rule)
+    return _fields_of(rule)
 
 
 def _read() -> dict[str, Fields]:
-    return {rule.name: _told(rule) for rule in selectors.changed_rules()}
+    return {rule.name: _fields_of(rule) for rule in selectors.changed_rules()}
 
 
 def _save(order: Order) -> None:

@@ -206,7 +206,7 @@ def test_a_file_that_cannot_be_is_refused_with_all_reasons_and_changes_nothing(
     assert len(lines) == 15
     for reason in (
         "user alice: there is no field emial",
-        "is_enabled is true or false",
+        "is_enabled must be true or false",
         "policy must be none, delay or reject",
     ):
         assert reason in refused.value.message

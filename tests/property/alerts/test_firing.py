@@ -6,7 +6,7 @@ from itertools import takewhile
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rs3gw.alerts.core.decisions import Known, Word, decide
+from rs3gw.alerts.core.decisions import Facts, Notification, decide
 from rs3gw.alerts.core.episodes import Span, episodes
 from rs3gw.alerts.core.measures import MEASURES, rounded
 from rs3gw.alerts.core.messages import message_id
@@ -46,12 +46,12 @@ def live(rule, values, *, node="node-1", muted=frozenset()):
     taken, standings = [], {}
     for number in range(len(values)):
         now = START + number * TICK
-        known = Known(
+        known = Facts(
             node=node,
             nodes={node},
-            speaks_for_region=True,
+            reports_for_region=True,
             rules=[rule],
-            heard=set() if number in muted else {rule.name},
+            with_channels=set() if number in muted else {rule.name},
             spans={(rule.measure, "eu"): written(values[: number + 1])},
             standings=list(standings.values()),
         )
@@ -75,10 +75,10 @@ def as_described(rule, values):
         calm = run(seen, lambda value: value <= rule.clears_at)
         if not fires and high and (high - 1) * TICK >= rule.for_seconds:
             fires = True
-            found.append((now, Word.FIRES, now - (high - 1) * TICK))
+            found.append((now, Notification.FIRES, now - (high - 1) * TICK))
         elif fires and (calm - 1) * TICK >= 60:
             fires = False
-            found.append((now, Word.RESOLVED, found[-1][2]))
+            found.append((now, Notification.RESOLVED, found[-1][2]))
     return found
 
 
@@ -86,13 +86,13 @@ def as_described(rule, values):
 def test_what_happens_is_what_is_described_and_what_the_preview_tells(rule, values):
     rule = replace(rule, repeat_seconds=0.0)
     expected = as_described(rule, values)
-    taken = [(now, step.word, step.standing.since) for now, step in live(rule, values)]
+    taken = [(now, step.notification, step.standing.since) for now, step in live(rule, values)]
     assert taken == expected
     found = episodes(rule, written(values), START + (len(values) - 1) * TICK)
     assert [episode.since for episode in found] == [
         since for _, w, since in expected if w == "fires"
     ]
-    over = [now for now, word, _ in expected if word is Word.RESOLVED]
+    over = [now for now, word, _ in expected if word is Notification.RESOLVED]
     assert [episode.ended_at for episode in found if episode.ended_at] == over
 
 
@@ -102,22 +102,23 @@ def test_people_hear_once_of_a_beginning_and_of_an_end_and_in_between_by_the_clo
 ):
     last, at = None, 0.0
     for now, step in live(rule, values, muted=muted):
-        if step.word is None:
+        if step.notification is None:
             last = None if step.standing.ended_at else last
             continue
-        if step.word is Word.FIRES:
+        if step.notification is Notification.FIRES:
             assert last is None
         else:
-            assert last in (Word.FIRES, Word.STILL_FIRES)
-        if step.word is Word.STILL_FIRES:
+            assert last in (Notification.FIRES, Notification.STILL_FIRES)
+        if step.notification is Notification.STILL_FIRES:
             assert rule.repeat_seconds and now - at >= rule.repeat_seconds
-        last, at = (None if step.word is Word.RESOLVED else step.word), now
+        last, at = (None if step.notification is Notification.RESOLVED else step.notification), now
 
 
 @given(RULES, VALUES)
 def test_every_message_has_a_name_of_its_own_that_comes_again_after_a_restart(rule, values):
     once, again = (
-        [message_id("ops", step) for _, step in live(rule, values) if step.word] for _ in range(2)
+        [message_id("ops", step) for _, step in live(rule, values) if step.notification]
+        for _ in range(2)
     )
     assert once == again
     assert len(set(once)) == len(once)

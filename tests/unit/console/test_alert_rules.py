@@ -5,7 +5,7 @@ from math import prod
 
 import pytest
 
-from rs3gw.alerts.core.decisions import Known, Standing, Word, decide
+from rs3gw.alerts.core.decisions import Facts, Notification, Standing, decide
 from rs3gw.alerts.core.episodes import Span
 from rs3gw.alerts.core.measures import Unit
 from rs3gw.alerts.core.rules import DEFAULTS, check
@@ -40,12 +40,12 @@ def test_prometheus_has_the_same_rules():
 
 def steps_of(node, up, *, standings=(), now=1000.0, dead="node-3"):
     """Return what a node does that sees another one dead for ten minutes."""
-    known = Known(
+    known = Facts(
         node=node,
         nodes={*up, dead},
-        speaks_for_region=node == min(up),
+        reports_for_region=node == min(up),
         rules=DEFAULTS,
-        heard={rule.name for rule in DEFAULTS},
+        with_channels={rule.name for rule in DEFAULTS},
         spans={("node_failed", dead): [Span(now - 600, now, 1.0)]},
         standings=standings,
     )
@@ -55,7 +55,7 @@ def steps_of(node, up, *, standings=(), now=1000.0, dead="node-3"):
 def test_one_of_the_living_speaks_of_a_dead_node_and_the_next_one_knows_it():
     assert steps_of("node-2", ["node-1", "node-2"]) == []
     [step] = steps_of("node-1", ["node-1", "node-2"])
-    assert (step.word, step.standing.about) == (Word.FIRES, "node-3")
+    assert (step.notification, step.standing.about) == (Notification.FIRES, "node-3")
     # The speaker is gone, too, and what it said is known.
     assert steps_of("node-2", ["node-2"], standings=[step.standing], now=1300.0) == []
 
@@ -63,9 +63,9 @@ def test_one_of_the_living_speaks_of_a_dead_node_and_the_next_one_knows_it():
 def test_what_nobody_stands_for_any_more_ends_without_a_word():
     gone = Standing(rule="Rs3gwDiskFull", node="node-9", since=1.0, told_at=1.0)
     steps = steps_of("node-1", ["node-1"], standings=[gone])
-    assert [(step.word, step.standing.node) for step in steps if step.standing.ended_at] == [
-        (None, "node-9")
-    ]
+    assert [
+        (step.notification, step.standing.node) for step in steps if step.standing.ended_at
+    ] == [(None, "node-9")]
 
 
 def test_a_mail_server_is_read_from_its_address_and_gets_no_password_in_clear():

@@ -34,11 +34,11 @@ class Command(ReportCommand):
         firing = selectors.firing(rules)
         states = selectors.states(rules, firing)
         if options["json"]:
-            told = [
+            alerts = [
                 {"rule": alert.rule.name, "text": alert.text, "since": alert.since}
                 for alert in firing
             ]
-            self.write_json({"firing": told, "rules": [_told(state) for state in states]})
+            self.write_json({"firing": alerts, "rules": [_as_json(state) for state in states]})
             return
         for alert in firing:
             self.stdout.write(f"{alert.rule.severity}: {alert.text}, since {alert.since:%F %T}")
@@ -64,7 +64,7 @@ def _cells(state: RuleState) -> tuple[str, ...]:
     return name, word, state.value_text, state.about or "-", fires, times
 
 
-def _told(state: RuleState) -> dict[str, object]:
+def _as_json(state: RuleState) -> dict[str, object]:
     return {
         "name": state.rule.name,
         "state": state.state[0].lower(),
