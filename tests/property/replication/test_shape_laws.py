@@ -173,7 +173,7 @@ def test_an_edited_rule_leaves_behind_what_no_rule_is_about_any_more(ranked, for
         ({"transforms": ({"kind": "headers", "set": {"host": "x"}},)}, "headers are"),
         ({"transforms": ({"kind": "recompress", "encoding": "br"},)}, "encoding"),
         ({"transforms": ({"kind": "custom"},)}, "name"),
-        ({"transforms": ({"kind": "custom", "name": "f", "x": 1},)}, "does not know x"),
+        ({"transforms": ({"kind": "custom", "name": "f", "x": 1},)}, "has no option x"),
     ],
 )
 def test_a_rule_that_cannot_work_says_why(fields, message):
@@ -183,5 +183,5 @@ def test_a_rule_that_cannot_work_says_why(fields, message):
 
 def test_a_bucket_goes_to_one_bucket_of_a_region():
     first = Rule(name="a", bucket="photos", region=THERE, destination_bucket="copies")
-    with pytest.raises(ValueError, match="by the rule a"):
+    with pytest.raises(ValueError, match="the rule a already"):
         check_rule(Rule(name="b", bucket="photos", region=THERE), [first])
