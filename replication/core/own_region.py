@@ -17,6 +17,8 @@ _SETTINGS = {
     "lifecycle": "a bucket's lifecycle rules stay in their region",
     # This setting protects a region from the deletes of others.
     "delete_guard": "each region sets its own safety limit for deletes",
+    # No other region may end this protection.
+    "history": "each region sets how long it keeps history",
     # Each region has disks of its own.
     "quota": "each region sets its own quotas",
     # This setting names another bucket of the region.

@@ -17,7 +17,15 @@ from django.db import OperationalError, connection, transaction
 from replication.core.events import PLACED, REGISTER_KINDS, EventKind, ReplicationEvent
 from replication.core.failures import Cause, tell
 from replication.core.own_region import why_it_stays
-from replication.log import bodies, bucket_state, entries, other_regions, outbox, registers
+from replication.log import (
+    bodies,
+    bucket_history,
+    bucket_state,
+    entries,
+    other_regions,
+    outbox,
+    registers,
+)
 from replication.log.bucket_state import Places
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.envelope import Batch, ItemResult
@@ -164,6 +172,8 @@ def _screen(batch: Batch, sender: Sender) -> tuple[list[ReplicationEvent], dict[
         if result is not None:
             refused[event.actor, event.seq] = result
     if not is_member:
+        accepted, kept = bucket_history.screen(accepted)
+        refused |= kept
         accepted, held = regions.screen_deletes(accepted, sender.region)
         for event in held:
             # This delete waits for a decision here; the sender has delivered it.

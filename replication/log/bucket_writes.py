@@ -20,6 +20,7 @@ from rs3gw.storage.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
     BucketNotEmpty,
+    HistoryKept,
     InvalidBucketName,
 )
 from rs3gw.storage.models import Bucket, MultipartUpload
@@ -41,6 +42,7 @@ SETTINGS = frozenset(
         "cors",
         "delete_guard",
         "encryption",
+        "history",
         "lifecycle",
         "logging",
         "notification",
@@ -122,6 +124,8 @@ def delete_bucket(*, bucket: Bucket) -> None:
         stamp, position = rows.take_stamp(shard, clock.now_ms())
         if not selectors.is_bucket_empty(bucket):
             raise BucketNotEmpty
+        if bucket.history:
+            raise HistoryKept("The bucket keeps its history. An operator must turn that off first.")
         seen = bucket_state.context_of_delete(bucket)
         if seen is None:
             raise BucketStillFilling

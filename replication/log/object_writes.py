@@ -19,7 +19,7 @@ from replication.log.selectors import importing_buckets
 from replication.models import AppliedActor
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.storage import attributes, clock_shards, commit, rows, selectors, versions
+from rs3gw.storage import attributes, clock_shards, commit, history, rows, selectors, versions
 from rs3gw.storage.attributes import VersionDot
 from rs3gw.storage.blobs import StagedBody
 from rs3gw.storage.core.attributes import Attribute, applied
@@ -175,6 +175,8 @@ class Delete:
         found = selectors.find_version(bucket, self.key, self.version_id)
         if self.condition is not None:
             self.condition(found)
+        if bucket.history and self.version_id is not None:
+            history.check_delete(bucket, self.key, self.version_id)
         # Rules select a delete by what its object was like.
         was = ObjectHeaders() if found is None else found.headers
         headers = ObjectHeaders(

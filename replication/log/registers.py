@@ -13,7 +13,12 @@ from rs3gw.common import clock, trail
 from rs3gw.storage.core.siblings import Stamp
 
 # Settings that are also columns of the bucket's row.
-IN_BUCKET_ROW = {"versioning": "versioning", "conflict_resolution": "resolution", "quota": "quota"}
+IN_BUCKET_ROW = {
+    "versioning": "versioning",
+    "conflict_resolution": "resolution",
+    "quota": "quota",
+    "history": "history",
+}
 Value = Mapping[str, object] | None
 Apply = Callable[[str, Value], None]
 # Given the current and the new value, returns whether the current one must stay.
@@ -73,8 +78,8 @@ def in_bucket_row(scopes: Iterable[str]) -> dict[str, str]:
     scopes = list(scopes)
     found = {field: read_newest(scopes, name) for name, field in IN_BUCKET_ROW.items()}
     texts = {field: "" if value is None else str(value["text"]) for field, value in found.items()}
-    if read_newest(scopes, "object_lock") is not None:
-        # Two nodes may have set an object lock and ended versioning at the same time.
+    if texts["history"] or read_newest(scopes, "object_lock") is not None:
+        # Two nodes may have set history or an object lock, and ended versioning at the same time.
         texts["versioning"] = "Enabled"
     return texts
 

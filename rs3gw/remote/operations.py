@@ -75,6 +75,18 @@ OPERATIONS: Sequence[Operation] = (
     Operation("buckets show", "GET", "/api/buckets/{name}/", "Show a bucket."),
     Operation("buckets create", "POST", "/api/buckets/", "Make a bucket.", needs="name"),
     Operation("buckets delete", "DELETE", "/api/buckets/{name}/", "Delete an empty bucket."),
+    Operation(
+        "buckets history", "GET", "/api/buckets/{name}/history/", "Show the history setting."
+    ),
+    Operation(
+        *("buckets keep-history", "PUT", "/api/buckets/{name}/history/", "Protect old versions."),
+        needs="days",
+        takes="delete_older",
+    ),
+    Operation(
+        *("buckets restore", "POST", "/api/buckets/{name}/restore/", "Restore an earlier state."),
+        takes="as_of since prefix delete_newer",
+    ),
     Operation("rules", "GET", "/api/rules/", "List replication rules.", columns=_RULE),
     Operation("rules show", "GET", "/api/rules/{name}/", "Show a rule."),
     Operation(

@@ -102,9 +102,15 @@ def check_policy(bucket: Bucket, text: str | bytes) -> None:
 
 
 def check_versioning(bucket: Bucket, status: str) -> None:
-    """Refuse to suspend versioning while Object Lock or replication rules need it."""
+    """Refuse to suspend versioning while history, Object Lock or replication rules need it."""
     if status != "Suspended":
         return
+    if bucket.history:
+        raise S3Error(
+            "InvalidBucketState",
+            "This bucket keeps its history, so its versioning cannot be suspended. An operator "
+            "must turn history off first.",
+        )
     if of(bucket).lock is not None:
         raise S3Error(
             "InvalidBucketState",

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
@@ -91,6 +92,7 @@ class S3Request:
         is_behind: Whether the client has seen changes that this node has not applied yet.
         lag_seconds: How far other nodes lag behind, when the client is told; else "".
         error_code: Of the answer; "" for a success.
+        as_of: The past time at which the bucket is shown, if its name has one.
         query: Parameters by name; of several with one name, the last.
         declared_sha256: The `x-amz-content-sha256` of the request; "" without one.
     """
@@ -105,6 +107,7 @@ class S3Request:
     is_behind: bool = False
     lag_seconds: str = ""
     error_code: str = ""
+    as_of: datetime | None = None
     _versions: dict[tuple[int, str, str | None], Entry | None] = field(default_factory=dict)
 
     def __post_init__(self) -> None:

@@ -18,9 +18,11 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3 import authentication, authorization, cors, encryption, metrics, traffic
 from rs3gw.s3.core import names, routes, signature_v4
 from rs3gw.s3.core.errors import S3Error, error_xml, status_of
+from rs3gw.s3.objects import past
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Answer, add_headers
+from rs3gw.storage.core.names import PAST_MARK
 from rs3gw.storage.errors import EntryDamaged
 
 logger = logging.getLogger(__name__)
@@ -129,7 +131,8 @@ def _run(request: S3Request, operation: str) -> HttpResponseBase:
         names.check_key(key)
     if SESSION_HEADER in request.headers:
         _catch_up(request)
-    authorization.check(request, operation)
+    authorize = past.authorize if PAST_MARK in request.target.bucket else authorization.check
+    authorize(request, operation)
     if operation in WRITES:
         apply_backpressure(request, operation)
     return OPERATIONS[operation](request)

@@ -186,3 +186,16 @@ class BodySealed(StorageError):
         "The object was stored using a form of Server Side Encryption. The correct parameters "
         "must be provided to retrieve the object."
     )
+
+
+class HistoryKept(StorageError):
+    code = "AccessDenied"
+    default_message = (
+        "The bucket's history protects this version. Delete the object without a version id, or "
+        "ask an operator to shorten the history."
+    )
+
+
+class NoHistory(StorageError):
+    code = "InvalidRequest"
+    default_message = "The bucket cannot be shown as it was at this time."

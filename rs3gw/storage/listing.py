@@ -8,11 +8,12 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
+from datetime import datetime
 from functools import partial
-from typing import ClassVar, Generic, NamedTuple, TypeVar, cast
+from typing import Generic, NamedTuple, TypeVar, cast
 
 from rs3gw.common.database import own_connection
-from rs3gw.storage import resolution, rows
+from rs3gw.storage import history, resolution, rows
 from rs3gw.storage.core import listing
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.core.row_sums import dump
@@ -33,6 +34,14 @@ _VERSIONS = (
     "SELECT {columns} FROM storage_objectversion "
     "WHERE bucket_id = %s AND state <> 'tombstone' AND key {op} %s {upper} "
     "ORDER BY bucket_id, key, hlc DESC, actor DESC, seq DESC LIMIT %s"
+)
+# The newest version of each key up to a time. The inner condition is spelled as in its index.
+_KEYS_AT = (
+    "SELECT {{columns}} FROM storage_objectversion v WHERE bucket_id = %s AND {state} "
+    "AND hlc <= {until:d} AND key {{op}} %s {{upper}} AND NOT EXISTS ("
+    "SELECT 1 FROM storage_objectversion n WHERE n.bucket_id = v.bucket_id AND n.key = v.key "
+    "AND NOT (n.state = 'tombstone') AND n.hlc BETWEEN v.hlc AND {until:d} "
+    "AND (n.hlc, n.actor, n.seq) > (v.hlc, v.actor, v.seq)) ORDER BY bucket_id, key LIMIT %s"
 )
 _OLDER = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
@@ -113,7 +122,7 @@ class _Range(Generic[E]):
     position: str
     is_inclusive: bool
     end: str | None
-    template: ClassVar[str] = _KEYS
+    template: str = _KEYS
 
     def read(self, limit: int) -> list[E]:
         upper = "" if self.end is None else "AND key < %s"
@@ -139,13 +148,21 @@ class _VersionRange(_Range[Entry]):
     """The same with all versions of each key."""
 
     __slots__ = ()
-    template = _VERSIONS
 
     def shows(self, entry: Entry) -> bool:
         return _is_shown(entry)
 
     def rest_of_key(self, last: Entry, limit: int) -> list[Entry]:
         return _older_than(self.bucket_id, last.key, (last.hlc, last.actor, last.seq), limit)
+
+
+class _PastRange(_Range[Entry]):
+    """The same with the version that each key had at a time."""
+
+    __slots__ = ()
+
+    def shows(self, entry: Entry) -> bool:
+        return not entry.is_delete_marker
 
 
 def list_keys(
@@ -155,10 +172,37 @@ def list_keys(
     delimiter: str = "",
     start_after: str = "",
     max_keys: int = 1000,
+    as_of: datetime | None = None,
 ) -> ListPage:
-    """Return one page of the current objects in key order, as in ListObjects."""
+    """Return one page of the objects in key order, as in ListObjects: now, or at a past time."""
+    if as_of is not None:
+        return _list_past(bucket, as_of, prefix, delimiter, start_after, max_keys)
     make = (rows.ENTRY_COLUMNS, _entries)
     return _list(bucket, make, prefix, delimiter, start_after, max_keys)
+
+
+def _list_past(
+    bucket: Bucket, as_of: datetime, prefix: str, delimiter: str, start_after: str, max_keys: int
+) -> ListPage:
+    def winner(newest: Entry) -> Entry:
+        # The newest version may have lost against a concurrent write.
+        if newest.is_latest or not (bucket.resolution or newest.version_id == NULL_VERSION):
+            return newest
+        return history.entry_at(bucket, newest.key, as_of) or replace(newest, is_delete_marker=True)
+
+    state = "state <> 'tombstone'" if bucket.resolution else "state = 'live'"
+    walked = _PastRange(
+        bucket.pk,
+        rows.ENTRY_COLUMNS,
+        lambda _, found: [winner(rows.to_entry(row)) for row in found],
+        *_first_position(prefix, delimiter, start_after),
+        listing.successor(prefix) if prefix else None,
+        _KEYS_AT.format(state=state, until=history.last_hlc(as_of)),
+    )
+    page: ListPage = listing.Page(keys_max=max_keys)
+    if max_keys:
+        _fill(page, walked, prefix, delimiter)
+    return page
 
 
 def list_lines(
@@ -219,7 +263,7 @@ def list_versions(
     position, is_inclusive = _first_position(prefix, delimiter, key_marker)
     end = listing.successor(prefix) if prefix else None
     made = (rows.ENTRY_COLUMNS, _entries)
-    walked = _VersionRange(bucket.pk, *made, position, is_inclusive, end)
+    walked = _VersionRange(bucket.pk, *made, position, is_inclusive, end, _VERSIONS)
     _fill(page, walked, prefix, delimiter)
     return page
 

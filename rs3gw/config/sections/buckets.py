@@ -7,7 +7,7 @@ import json
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from replication.log import backlog, bucket_writes
+from replication.log import backlog, bucket_history, bucket_writes
 from replication.log.consistency import of as consistency_of
 from replication.log.core import backpressure as pressure
 from replication.log.core import consistency
@@ -30,6 +30,7 @@ from rs3gw.storage.models import Bucket
 Setter = Callable[[Bucket, Any, str], None]
 VERSIONING = ("Enabled", "Suspended")
 _CAREFUL = {"write": "", "read": "local", "degrade_after_seconds": 0}
+_HISTORY: dict[str, Any] = {"days": 0, "delete_older": False}
 _STRATEGY = {"strategy": "last_write_wins", "resolver": "", "version": ""}
 
 
@@ -46,8 +47,11 @@ def _check(name: str, fields: Fields) -> Fields:
     guards.limits_from_json(fields["delete_guard"], delete_guard.default_limits())
     wanted = typed(fields["consistency"], _CAREFUL)
     strategy = typed(fields["conflict_resolution"], _STRATEGY)
+    history = typed(fields["history"], _HISTORY)
+    bucket_history.check(**history)
     return {
         **fields,
+        "history": without_defaults(history, _HISTORY),
         "consistency": _consistency(consistency.make(**wanted)),
         "conflict_resolution": _strategy(conflicts.check_strategy(**_renamed(strategy))),
     }
@@ -74,8 +78,10 @@ def _read() -> dict[str, Fields]:
 
 def _fields_of(bucket: Bucket) -> Fields:
     texts = bucket_settings.of(bucket).texts
+    kept = json.loads(bucket.history or "{}")
     return {
         "owner": bucket.owner,
+        "history": {name: kept[name] for name in _HISTORY if kept.get(name)},
         "versioning": bucket.versioning,
         **{name: getattr(bucket, name) or 0 for name in NO_QUOTA},
         "conflict_resolution": _strategy(conflicts.get_strategy(bucket)),
@@ -145,6 +151,7 @@ _OBJECTS: Mapping[str, Setter] = {
     "policy": _set_policy,
 }
 _SETTERS: Mapping[str, Setter] = {
+    "history": lambda bucket, value, author: bucket_history.save(bucket, **value, author=author),
     "versioning": _set_versioning,
     "consistency": _set_consistency,
     "conflict_resolution": _set_strategy,
@@ -162,6 +169,7 @@ BUCKETS = Section(
         noun="bucket",
         defaults={
             "owner": ROOT,
+            "history": {},
             "versioning": "",
             **NO_QUOTA,
             "conflict_resolution": {},
@@ -171,7 +179,7 @@ BUCKETS = Section(
             # At the end: from then on, other nodes have to confirm each change of a setting.
             "consistency": {},
         },
-        kept=frozenset({"versioning", "policy", *NO_QUOTA}),
+        kept=frozenset({"history", "versioning", "policy", *NO_QUOTA}),
         fixed=frozenset({"owner"}),
         refers={"owner": "users"},
         check=_check,

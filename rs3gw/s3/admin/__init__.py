@@ -1,6 +1,15 @@
 """The admin's pages of buckets, objects, accounts, users and access keys."""
 
-from rs3gw.s3.admin import access, browser, bucket_jobs, deleting, objects, search, settings
+from rs3gw.s3.admin import (
+    access,
+    browser,
+    bucket_jobs,
+    deleting,
+    history,
+    objects,
+    search,
+    settings,
+)
 from rs3gw.s3.admin.keys import AccessKeyAdmin
 from rs3gw.s3.admin.policies import S3GroupAdmin, S3PolicyAdmin
 from rs3gw.s3.admin.users import S3UserAdmin
@@ -14,6 +23,7 @@ __all__ = [
     "browser",
     "bucket_jobs",
     "deleting",
+    "history",
     "objects",
     "search",
     "settings",

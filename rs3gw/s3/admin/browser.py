@@ -81,7 +81,7 @@ def browse(request: HttpRequest) -> HttpResponse:
     """Show one folder of a bucket."""
     demand(request, "storage.view_objectversion")
     bucket = asked_bucket(request)
-    prefix, find = _asked_prefix(request), request.GET.get("find", "")
+    prefix, find = asked_prefix(request), request.GET.get("find", "")
     has_deleted = bool(bucket.versioning) and "deleted" in request.GET
     after = request.GET.get("after", "")
     entries, groups, following = _read(bucket, prefix + find, after, has_deleted=has_deleted)
@@ -109,6 +109,7 @@ def browse(request: HttpRequest) -> HttpResponse:
         "deleted_url": address("browse", **kept, deleted=None if has_deleted else "1"),
         "folder_url": address("new-folder", bucket=bucket.name, prefix=prefix),
         "restore_url": address("restore-bucket", bucket=bucket.name, prefix=prefix),
+        "history_url": address("bucket-history", bucket=bucket.name, prefix=prefix),
         "empty_url": address("empty-bucket", bucket=bucket.name, prefix=prefix),
         "delete_url": address("delete-objects", bucket=bucket.name, prefix=prefix),
         "move_url": address("move-objects", bucket=bucket.name, prefix=prefix),
@@ -120,7 +121,7 @@ def browse(request: HttpRequest) -> HttpResponse:
     return respond(request, "s3/browse.html", context)
 
 
-def _asked_prefix(request: HttpRequest) -> str:
+def asked_prefix(request: HttpRequest) -> str:
     """Return the folder that a request names; the search form sends it percent-encoded."""
     code = request.GET.get("in")
     return request.GET.get("prefix", "") if code is None else unquote(code)

@@ -110,12 +110,12 @@ def restore_bucket(request: HttpRequest) -> HttpResponse:
     context = {"title": "Restore objects", "form": form, **place(bucket, prefix)}
     if form.is_valid():
         moment = {form.cleaned_data["what"]: form.cleaned_data["moment"]}
+        chosen, since = Selection(bucket, prefix, as_of=moment.get("as_of")), moment.get("since")
         author = request.user.get_username()
         try:
             if "count" not in request.POST:
-                job = restoring.start(bucket=bucket, prefix=prefix, author=author, **moment)
-                return started(request, job)
-            context["count"], context["is_complete"] = restoring.count(bucket, prefix, **moment)
+                return started(request, restoring.start(chosen, since=since, author=author))
+            context |= restoring.count(chosen, since)
         except Rs3gwError as error:
             form.add_error("moment", error.message)
     return respond(request, "s3/restore.html", context)

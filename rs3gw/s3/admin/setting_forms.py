@@ -7,7 +7,7 @@ from typing import Any
 
 from django import forms
 
-from replication.log import bucket_writes
+from replication.log import bucket_history, bucket_writes
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import CountField
 from rs3gw.s3 import bucket_settings, setting_documents, traffic
@@ -21,6 +21,7 @@ from rs3gw.s3.lifecycle.core.documents import lifecycle_xml, parse_lifecycle
 from rs3gw.s3.lifecycle.preview import preview
 from rs3gw.s3.lifecycle.versions import rules_of
 from rs3gw.storage import quota_fields, selectors
+from rs3gw.storage.core.history import History
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.models import Bucket
 
@@ -151,6 +152,22 @@ class LockForm(SettingForm):
         versioning.full_clean()
         versioning.save(author)
         super().save(author)
+
+
+class HistoryForm(SettingForm):
+    days = _days("Keep history for how many days", "Empty turns history off.")
+    delete_older = _flag("Delete older versions for good, also those that are there already")
+
+    def current(self) -> Values:
+        kept = History.from_text(self.bucket.history)
+        return {"days": kept.days or None, "delete_older": kept.delete_older}
+
+    def clean(self) -> None:
+        """S3 has no document for history."""
+
+    def save(self, author: str) -> None:
+        days, deletes = self.cleaned_data["days"] or 0, self.cleaned_data["delete_older"]
+        bucket_history.save(self.bucket, days=days, delete_older=deletes, author=author)
 
 
 class QuotaForm(SettingForm):

@@ -13,6 +13,8 @@ from rs3gw.s3.core.policies.documents import parse_bucket_policy
 from rs3gw.s3.core.policies.model import is_public
 from rs3gw.s3.lifecycle.core.rules import LifecycleRule
 from rs3gw.s3.lifecycle.versions import rules_of
+from rs3gw.storage.core.history import History
+from rs3gw.storage.history import complete_since
 from rs3gw.storage.models import Bucket
 
 VERSIONING = {
@@ -51,6 +53,7 @@ def of(bucket: Bucket) -> dict[str, list[str]]:
     return {
         "versioning": [VERSIONING[bucket.versioning]],
         "lifecycle": [lifecycle_rule(rule) for rule in rules_of(bucket)],
+        "history": _history(bucket) if bucket.history else [],
         "object_lock": lock,
         "encryption": ["New objects are encrypted."] * ("encryption" in texts),
         "public_access_block": [
@@ -67,6 +70,15 @@ def of(bucket: Bucket) -> dict[str, list[str]]:
         "tagging": [f"{k} = {v}" for k, v in json.loads(texts.get("tagging", "{}")).items()],
         "logging": [f"Written to {logs['bucket']}/{logs['prefix']}"] if logs else [],
     }
+
+
+def _history(bucket: Bucket) -> list[str]:
+    kept = History.from_text(bucket.history)
+    return [
+        f"Kept for {_count(kept.days, 'day')}: no access key or lifecycle rule can delete it.",
+        f"Complete since {complete_since(bucket):%F %T} UTC. Older versions "
+        + ("are deleted." if kept.delete_older else "stay until something deletes them."),
+    ]
 
 
 def is_open_to_all(bucket: Bucket) -> bool:

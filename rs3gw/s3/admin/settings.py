@@ -38,6 +38,13 @@ DATA = {
         forms.VersioningForm,
         "Older versions can be restored, and take space until a lifecycle rule deletes them.",
     ),
+    "history": Setting(
+        "History",
+        forms.HistoryForm,
+        "You can see and restore the bucket as it was at any time within these days. No access key "
+        "can delete the versions that this needs. Versioning is turned on.",
+        "Off: clients can delete older versions for good.",
+    ),
     "lifecycle": Setting(
         "Lifecycle rules",
         forms.LifecycleForm,

@@ -18,6 +18,7 @@ from replication.log import bodies as bodies_service
 from replication.log.placement import holder_ids
 from replication.models import CopyJob
 from replication.regions.api.jobs import CopyJobSerializer
+from rs3gw.common.api_operations import Data, operation
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import quotas
 from rs3gw.s3.api import serializers
@@ -231,10 +232,6 @@ def _valid(serializer: type[Any], data: Any) -> dict[str, Any]:
     return dict(form.validated_data)
 
 
-def _started(job: CopyJob) -> Response:
-    return Response(CopyJobSerializer(job).data, status=status.HTTP_201_CREATED)
-
-
 class ZipView(APIView):
     """Many objects in one file."""
 
@@ -252,75 +249,69 @@ class ZipView(APIView):
 class EmptyView(APIView):
     """Emptying a bucket."""
 
-    @extend_schema(
-        operation_id="buckets_count",
-        parameters=[serializers.PrefixSerializer],
-        responses=serializers.VersionCountSerializer,
+    @operation(
+        "buckets_count",
+        query=serializers.PrefixSerializer,
+        answer=serializers.VersionCountSerializer,
     )
-    def get(self, request: Request, name: str) -> Response:
+    def get(self, request: Request, wanted: Data, name: str) -> Data:
         """Count what emptying would delete."""
-        wanted = _valid(serializers.PrefixSerializer, request.query_params)
         count, size_bytes = usage.count_below(selectors.get_bucket(name), **wanted)
-        return Response({"version_count": count, "size_bytes": size_bytes})
+        return {"version_count": count, "size_bytes": size_bytes}
 
-    @extend_schema(
-        operation_id="buckets_empty",
-        request=serializers.EmptySerializer,
-        responses={201: CopyJobSerializer},
+    @operation(
+        "buckets_empty", body=serializers.EmptySerializer, answer=CopyJobSerializer, status=201
     )
-    def post(self, request: Request, name: str) -> Response:
+    def post(self, request: Request, wanted: Data, name: str) -> CopyJob:
         """Start a job that deletes all objects of a bucket with their versions, but locked ones."""
-        wanted = _valid(serializers.EmptySerializer, request.data)
         bucket, author = selectors.get_bucket(name), request.user.get_username()
-        return _started(emptying.start(bucket=bucket, **wanted, author=author))
+        return emptying.start(bucket=bucket, **wanted, author=author)
 
 
 class MoveView(APIView):
     """Moving and renaming."""
 
-    @extend_schema(
-        operation_id="buckets_move",
-        request=serializers.MoveObjectsSerializer,
-        responses={201: CopyJobSerializer},
+    @operation(
+        "buckets_move", body=serializers.MoveObjectsSerializer, answer=CopyJobSerializer, status=201
     )
-    def post(self, request: Request, name: str) -> Response:
+    def post(self, request: Request, wanted: Data, name: str) -> CopyJob:
         """Start a job that moves or renames objects. It overwrites nothing."""
-        wanted = _valid(serializers.MoveObjectsSerializer, request.data)
         to = selectors.get_bucket(wanted.pop("to_bucket", name)), wanted.pop("to_prefix")
         chosen = Selection(selectors.get_bucket(name), **wanted)
-        return _started(moving.start_move(chosen, *to, author=request.user.get_username()))
+        return moving.start_move(chosen, *to, author=request.user.get_username())
 
 
 class DeleteView(APIView):
     """Deleting many objects."""
 
-    @extend_schema(
-        operation_id="buckets_delete_objects",
-        request=serializers.SelectionSerializer,
-        responses={201: CopyJobSerializer},
+    @operation(
+        "buckets_delete_objects",
+        body=serializers.SelectionSerializer,
+        answer=CopyJobSerializer,
+        status=201,
     )
-    def post(self, request: Request, name: str) -> Response:
+    def post(self, request: Request, wanted: Data, name: str) -> CopyJob:
         """Start a job that deletes objects. With versioning, they can be restored."""
-        wanted = _valid(serializers.SelectionSerializer, request.data)
         if not any(wanted.values()):
             raise S3Error("InvalidRequest", "Give a prefix or names, or empty the bucket.")
         chosen = Selection(selectors.get_bucket(name), **wanted)
-        return _started(moving.start_delete(chosen, author=request.user.get_username()))
+        return moving.start_delete(chosen, author=request.user.get_username())
 
 
 class RestoreBucketView(APIView):
     """Restoring many objects of a bucket."""
 
-    @extend_schema(
-        operation_id="buckets_restore",
-        request=serializers.RestoreObjectsSerializer,
-        responses={201: CopyJobSerializer},
+    @operation(
+        "buckets_restore",
+        body=serializers.RestoreObjectsSerializer,
+        answer=CopyJobSerializer,
+        status=201,
     )
-    def post(self, request: Request, name: str) -> Response:
+    def post(self, request: Request, wanted: Data, name: str) -> CopyJob:
         """Start a job that brings back what was deleted, or objects as they were at some moment."""
-        wanted = _valid(serializers.RestoreObjectsSerializer, request.data)
-        bucket, author = selectors.get_bucket(name), request.user.get_username()
-        return _started(restoring.start(bucket=bucket, **wanted, author=author))
+        how = {"since": wanted.pop("since", None), "delete_newer": wanted.pop("delete_newer")}
+        chosen = Selection(selectors.get_bucket(name), **wanted)
+        return restoring.start(chosen, **how, author=request.user.get_username())
 
 
 class RestoreView(APIView):

@@ -101,14 +101,17 @@ class MoveObjectsSerializer(SelectionSerializer):
     to_bucket = serializers.CharField(required=False, help_text="Default: the same bucket.")
 
 
-class RestoreObjectsSerializer(PrefixSerializer):
+class RestoreObjectsSerializer(SelectionSerializer):
     """What to restore: give one of the two moments."""
 
     since = serializers.DateTimeField(
         required=False, help_text="Bring back what was deleted from then on."
     )
     as_of = serializers.DateTimeField(
-        required=False, help_text="Bring back every object as it was then; newer ones stay."
+        required=False, help_text="Bring back every object as it was then."
+    )
+    delete_newer = serializers.BooleanField(
+        default=False, help_text="With as_of: give objects that did not exist then a delete marker."
     )
 
 

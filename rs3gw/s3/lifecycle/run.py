@@ -25,7 +25,7 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.core import object_lock
 from rs3gw.s3.lifecycle.core.rules import Act, ActKind, LifecycleRule, decide_key, decide_upload
-from rs3gw.s3.lifecycle.versions import PAGE_ROWS, parts_of, rules_of
+from rs3gw.s3.lifecycle.versions import PAGE_ROWS, history_rules, parts_of, rules_of
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchUpload
@@ -119,7 +119,7 @@ class Walk:
     def run(self, *, is_acting: bool) -> None:
         """Do the next part of the work, unless another thread does."""
         for bucket in sorted(selectors.list_buckets(), key=lambda bucket: bucket.name):
-            rules = rules_of(bucket)
+            rules = rules_of(bucket) + history_rules(bucket)
             if bucket.name < self.position.bucket or not any(rule.is_enabled for rule in rules):
                 continue
             if bucket.name != self.position.bucket:

@@ -13,12 +13,15 @@ from rs3gw.s3.core import object_lock
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.documents import from_json
 from rs3gw.s3.lifecycle.core.rules import (
+    Expiration,
     LifecycleRule,
+    NoncurrentExpiration,
     VersionFacts,
     expiration_header,
     storage_class,
 )
 from rs3gw.s3.response import Described
+from rs3gw.storage.core.history import History
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -145,3 +148,14 @@ def describe_expiration(response: Described, bucket: Bucket, entry: Entry) -> No
     )
     if value:
         response["x-amz-expiration"] = value
+
+
+def history_rules(bucket: Bucket) -> tuple[LifecycleRule, ...]:
+    """Return the rule that deletes versions older than a bucket's history, if it wants that."""
+    kept = History.from_text(bucket.history)
+    rule = LifecycleRule(
+        rule_id="history",
+        expiration=Expiration(expired_delete_marker=True),
+        noncurrent_expiration=NoncurrentExpiration(days=kept.days),
+    )
+    return (rule,) if kept.delete_older else ()

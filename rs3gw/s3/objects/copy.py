@@ -11,12 +11,14 @@ from rs3gw.s3.core import names, xml
 from rs3gw.s3.core.conditions import check_read
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.versions import describe_expiration
+from rs3gw.s3.objects import past
 from rs3gw.s3.objects.core import part_checksums
 from rs3gw.s3.objects.headers import describe_version, new_headers, request_tags
 from rs3gw.s3.objects.put import write_condition
 from rs3gw.s3.request import S3Request, checked_version
 from rs3gw.s3.response import iso, xml_answer
-from rs3gw.storage import blobs, selectors
+from rs3gw.storage import blobs, history, selectors
+from rs3gw.storage.core.names import PAST_MARK
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
 from rs3gw.storage.models import Bucket
 
@@ -40,13 +42,20 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
     """Return the version that a copy reads, and its bucket."""
     # In this header a plus stands for a space, unlike in a path.
     bucket_name, key, version_id = _source_address(request, plus=" ")
-    bucket = selectors.get_bucket(bucket_name)
+    then = past.resolve(bucket_name) if PAST_MARK in bucket_name else None
+    bucket = then[0] if then else selectors.get_bucket(bucket_name)
+    if then:
+        version_id = past.version_at(
+            request, authorization.Target(bucket, key, version_id), then[1]
+        )
     current = request.find_version(bucket, key, version_id)
-    if current is None and "+" in request.headers["x-amz-copy-source"]:
+    if current is None and not then and "+" in request.headers["x-amz-copy-source"]:
         # Some clients, such as minio-js, do not encode a plus in a key.
         _, key, version_id = _source_address(request, plus="+")
         current = request.find_version(bucket, key, version_id)
     authorization.require_source(request, authorization.Target(bucket, key, version_id), current)
+    if then:
+        history.check_moment(*then)
     if version_id is not None and current is not None and current.is_delete_marker:
         raise S3Error(
             "InvalidRequest",

@@ -23,6 +23,10 @@ def start(
     """
     if delete_bucket and prefix:
         raise ControlError("Give either a prefix or delete_bucket.")
+    if bucket.history:
+        raise ControlError(
+            f"{bucket.name} keeps its history. Delete the objects instead, or turn history off."
+        )
     options = {"delete_bucket": str(bucket.incarnation)} if delete_bucket else {}
     return jobs.start(CopyKind.EMPTY, bucket, prefix, options, author)
 

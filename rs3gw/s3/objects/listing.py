@@ -119,7 +119,10 @@ def list_objects(request: S3Request) -> HttpResponse:
     owner = bucket.owner if with_owner else ""
     reads.prepare_listing(bucket)
     page: Page[Any]
-    if changes_classes(bucket):
+    if request.as_of is not None:
+        page = listing.list_keys(**where, as_of=request.as_of)
+        lines = list(map(listing.Listed.of, page.entries))
+    elif changes_classes(bucket):
         # Transitions depend on tags and sizes, so whole entries are read.
         page = listing.list_keys(**where)
         lines = list(map(listing.Listed.of, labelled(bucket, page.entries)))
@@ -129,7 +132,7 @@ def list_objects(request: S3Request) -> HttpResponse:
     head = _head_v2 if is_v2 else _head_v1
     body = xml.document(
         "ListBucketResult",
-        xml.tag("Name", bucket.name),
+        xml.tag("Name", request.target.bucket),
         f"<Prefix>{xml.key_text(query.get('prefix', ''), encoding)}</Prefix>",
         head(request, page, encoding),
         page_xml(request, "MaxKeys", limit, is_truncated=page.is_truncated),

@@ -2,16 +2,18 @@
 
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from itertools import groupby, islice
+from typing import Any
 
 from replication.jobs.turns import Turn
 from replication.log.errors import ControlError, WriteIndeterminate
 from replication.models import CopyJob, CopyKind
-from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.objects import admin_actions, jobs
-from rs3gw.storage import listing, usage
+from rs3gw.s3.objects.selection import Selection
+from rs3gw.storage import history
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -19,53 +21,63 @@ COUNTED_MAX = 50_000
 
 
 def start(
+    chosen: Selection,
     *,
-    bucket: Bucket,
     since: datetime | None = None,
-    as_of: datetime | None = None,
-    prefix: str = "",
+    delete_newer: bool = False,
     author: str = "",
 ) -> CopyJob:
-    """Start to restore objects of a bucket with versions, by new versions with the old bytes.
+    """Start to restore objects as they were at `chosen.as_of`, by new versions with the old bytes.
 
     Args:
-        since: Bring back what was deleted from then on, as it was before.
-        as_of: Bring back every object as it was then. What did not exist then stays as it is.
+        since: Instead, bring back what was deleted from then on, as it was before.
+        delete_newer: Give objects that did not exist at `as_of` a delete marker.
 
     Raises:
-        ControlError: The bucket keeps no versions, or is being restored already.
+        NoHistory: The bucket has no versions of that time.
+        ControlError: The options do not fit together, or the bucket is being restored already.
     """
-    moment = since or as_of
-    if moment is None or (since and as_of):
+    bucket, moment = chosen.bucket, since or chosen.as_of
+    if moment is None or (since and chosen.as_of):
         raise ControlError("Give either since or as_of.")
-    if moment > clock.utcnow():
-        raise ControlError("Choose a moment in the past.")
-    if not bucket.versioning:
-        raise ControlError(f"{bucket.name} keeps no versions, so nothing can be brought back.")
-    options = {"since" if since else "as_of": moment.isoformat()}
-    return jobs.start(CopyKind.RESTORE, bucket, prefix, options, author)
+    history.check_moment(bucket, moment)
+    if delete_newer and (since or bucket.versioning != "Enabled"):
+        raise ControlError("To delete newer objects, give as_of and turn versioning on.")
+    options: dict[str, Any] = {"since" if since else "as_of": moment.isoformat()}
+    if chosen.names or delete_newer:
+        options |= {"names": list(chosen.names), "delete_newer": delete_newer}
+    return jobs.start(CopyKind.RESTORE, bucket, chosen.prefix, options, author)
 
 
-def count(bucket: Bucket, prefix: str, **moment: datetime) -> tuple[int, bool]:
-    """Return how many objects would come back, and whether all versions were examined."""
-    versions = listing.all_versions(bucket, prefix)
-    keys = groupby(islice(versions, COUNTED_MAX), lambda one: one.key)
-    found = sum(version_to_restore(list(entries), **moment) is not None for _, entries in keys)
-    return found, next(versions, None) is None
+def count(chosen: Selection, since: datetime | None = None) -> dict[str, int]:
+    """Count objects that would come back, and those that did not exist at that time."""
+    versions, restored, newer = chosen.versions(), 0, 0
+    for _, found in groupby(islice(versions, COUNTED_MAX), lambda one: one.key):
+        now, then = _now_and_then(chosen, list(found), since)
+        restored += then is not None and not is_same(then, now)
+        newer += then is None and not now.is_delete_marker
+    return {"count": restored, "newer_count": newer, "is_complete": next(versions, None) is None}
 
 
 def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
-    job = turn.job
+    job, options = turn.job, turn.job.options
+    since, as_of = (
+        datetime.fromisoformat(options[name]) if name in options else None
+        for name in ("since", "as_of")
+    )
+    chosen = Selection(bucket, job.key, options.get("names", ()), as_of)
     if not job.total_objects:
-        job.total_objects, _ = usage.count_below(bucket, job.key)
-    moments = {name: datetime.fromisoformat(text) for name, text in job.options.items()}
-    versions = listing.all_versions(bucket, job.key, after=job.cursor_key)
-    for key, found in groupby(versions, lambda one: one.key):
+        job.total_objects, _ = chosen.count(all_versions=True)
+    deletes = options.get("delete_newer") and bucket.versioning == "Enabled"
+    for key, found in groupby(chosen.versions(job.cursor_key), lambda one: one.key):
         entries = list(found)
+        now, then = _now_and_then(chosen, entries, since)
         if entries[0].last_modified <= job.started_at:
-            wanted = version_to_restore(entries, **moments)
-            if wanted is not None:
-                _restore(job, bucket, wanted)
+            if then is not None and not is_same(then, now):
+                _restore(job, bucket, then)
+            is_newer = deletes and then is None and not now.is_delete_marker
+            if is_newer and (error := jobs.delete_unchanged(bucket, [now])[0]):
+                jobs.note(job, now, error)
         job.done_objects += len(entries)
         job.cursor_key = key
         if not turn.goes_on():
@@ -73,27 +85,22 @@ def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     turn.finish(f"{job.left} objects could not be restored." if job.left else "")
 
 
-def version_to_restore(
-    entries: Sequence[Entry], *, since: datetime | None = None, as_of: datetime | None = None
-) -> Entry | None:
-    """Return which version of a key to bring back; None if the key stays as it is.
+def _now_and_then(
+    chosen: Selection, entries: Sequence[Entry], since: datetime | None
+) -> tuple[Entry, Entry | None]:
+    """Return the current one of a key's versions, and the object that it should be, if any."""
+    now = next((entry for entry in entries if entry.is_latest), entries[0])
+    if chosen.as_of and entries[0].last_modified > chosen.as_of:
+        return now, history.entry_at(chosen.bucket, now.key, chosen.as_of)
+    if since and now.is_delete_marker and now.last_modified >= since:
+        return now, next((entry for entry in entries if not entry.is_delete_marker), None)
+    return now, None if now.is_delete_marker else now
 
-    Args:
-        entries: All versions of the key, the newest first.
-        since: See `start`.
-        as_of: See `start`.
-    """
-    current = entries[0]
-    if since is not None:
-        if not current.is_delete_marker or current.last_modified < since:
-            return None
-        return next((entry for entry in entries if not entry.is_delete_marker), None)
-    assert as_of is not None
-    then = next((entry for entry in entries if entry.last_modified <= as_of), None)
-    if then is None or then.is_delete_marker:
-        return None
-    is_same = not current.is_delete_marker and current.etag == then.etag
-    return None if is_same else then
+
+def is_same(then: Entry, now: Entry) -> bool:
+    """Compare stored bytes and metadata: a copy under another encryption key may keep its ETag."""
+    headers = replace(now.headers, lock=then.headers.lock, imported=then.headers.imported)
+    return not now.is_delete_marker and now.bodies() == then.bodies() and headers == then.headers
 
 
 def _restore(job: CopyJob, bucket: Bucket, entry: Entry) -> None:

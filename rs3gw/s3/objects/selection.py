@@ -4,7 +4,8 @@ import io
 import zipfile
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain
+from datetime import datetime
+from itertools import chain, islice
 from typing import Any
 
 from django.http import StreamingHttpResponse
@@ -13,7 +14,7 @@ from replication.log import bodies
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.objects.admin_actions import attachment
-from rs3gw.storage import listing, selectors, usage
+from rs3gw.storage import history, listing, selectors, usage
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -25,29 +26,47 @@ ZIP_FILES_MAX = 100_000
 class Selection:
     """All objects whose keys start with `prefix`, or only those with these `names` behind it.
 
-    A name that ends with a slash is a folder.
+    A name that ends with a slash is a folder. With `as_of`, the objects are those of that time.
     """
 
     bucket: Bucket
     prefix: str = ""
     names: Sequence[str] = ()
+    as_of: datetime | None = None
 
     def entries(self, after: str = "") -> Iterator[Entry]:
-        """Yield the current objects in key order."""
+        """Yield the objects in key order."""
         for key, is_folder in self._places():
             is_truncated = is_folder
             while is_truncated:
-                page = listing.list_keys(bucket=self.bucket, prefix=key, start_after=after)
+                page = listing.list_keys(
+                    bucket=self.bucket, prefix=key, start_after=after, as_of=self.as_of
+                )
                 yield from page.entries
                 after = page.entries[-1].key if page.entries else after
                 is_truncated = page.is_truncated
-            if not is_folder and key > after and (entry := selectors.find_entry(self.bucket, key)):
+            if not is_folder and key > after and (entry := self._find(key)):
                 yield entry
 
-    def count(self) -> tuple[int, int]:
-        """Return how many objects there are, and their bytes."""
+    def _find(self, key: str) -> Entry | None:
+        if self.as_of:
+            return history.entry_at(self.bucket, key, self.as_of)
+        return selectors.find_entry(self.bucket, key)
+
+    def versions(self, after: str = "") -> Iterator[Entry]:
+        """Yield all versions and delete markers in key order, the newest of a key first."""
+        for key, is_folder in self._places():
+            for entry in listing.all_versions(self.bucket, key, after=after):
+                if not is_folder and entry.key != key:
+                    break
+                after = entry.key
+                yield entry
+
+    def count(self, *, all_versions: bool = False) -> tuple[int, int]:
+        """Return how many objects there are now, or how many versions, and their bytes."""
+        which = {} if all_versions else {"is_latest": True, "state": "live"}
         sums = [
-            usage.count_below(self.bucket, key, is_latest=True, state="live", **only)
+            usage.count_below(self.bucket, key, **which, **only)
             for key, is_folder in self._places()
             for only in [{} if is_folder else {"key": key}]
         ]
@@ -63,7 +82,10 @@ class Selection:
 
 def zip_response(chosen: Selection) -> StreamingHttpResponse:
     """Return the objects as a ZIP file that is written while it is sent."""
-    count, _ = chosen.count()
+    if chosen.as_of:
+        count = sum(1 for _ in islice(chosen.entries(), ZIP_FILES_MAX + 1))
+    else:
+        count, _ = chosen.count()
     if not 0 < count <= ZIP_FILES_MAX:
         message = f"Select 1 to {ZIP_FILES_MAX:,} objects, not {count:,}, or use an S3 client."
         raise S3Error("InvalidRequest", message)

@@ -1,6 +1,7 @@
 """Which names a bucket may have: S3's rules, and the names that our own pages need."""
 
 import re
+from datetime import UTC, datetime
 
 RESERVED_NAMES = frozenset({"admin", "api", "metrics", "healthz", "static"})
 # What Amazon keeps for names that it gives itself. Elsewhere such a bucket would be taken for an
@@ -8,6 +9,8 @@ RESERVED_NAMES = frozenset({"admin", "api", "metrics", "healthz", "static"})
 AMAZON_PREFIXES = ("xn--", "sthree-", "amzn-s3-demo-")
 AMAZON_SUFFIXES = ("-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3")
 _LABELS = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*")
+PAST_MARK = "--at-"
+_PAST = re.compile(rf"(.+){PAST_MARK}([0-9]{{8}})-([0-9]{{4}}|[0-9]{{6}})")
 _ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+")
 
 
@@ -38,4 +41,19 @@ def check_new_bucket_name(name: str) -> str:
     for end in AMAZON_SUFFIXES:
         if name.endswith(end):
             return f"Names that end with {end} are reserved. Choose another name."
+    if _PAST.fullmatch(name):
+        return "Such a name is the read-only view of a bucket at a past time. Choose another name."
     return check_bucket_name(name)
+
+
+def past_name(name: str, moment: datetime) -> str:
+    """Return the name under which S3 clients read a bucket as it was at a time in UTC."""
+    return f"{name}{PAST_MARK}{moment:%Y%m%d-%H%M%S}".removesuffix("00")
+
+
+def split_past_name(name: str) -> tuple[str, datetime] | None:
+    """Return bucket and time of a `past_name`; raise `ValueError` if there is no such time."""
+    found = _PAST.fullmatch(name)
+    if found is None:
+        return None
+    return found[1], datetime.fromisoformat(f"{found[2]}T{found[3]}").replace(tzinfo=UTC)

@@ -42,6 +42,7 @@ class Bucket(HasQuota, models.Model):
     is "" without a limit; see `rs3gw.storage.core.quotas`. `resolution` is the conflict strategy,
     "" for last write wins, and `resolution_in_force` the one that was applied to all conflicts.
     `writes_held_for` is the region that takes its writes instead of this one, or "".
+    `history` is "" if it is off; see `rs3gw.storage.core.history`.
     """
 
     name = KeyField(max_length=63)
@@ -59,6 +60,7 @@ class Bucket(HasQuota, models.Model):
     quota = models.TextField(blank=True, default="", db_default="", editable=False)
     writes_held_for = models.TextField(blank=True, default="", db_default="", editable=False)
     resolution = models.TextField(blank=True, default="", editable=False)
+    history = models.TextField(blank=True, default="", db_default="", editable=False)
     resolution_in_force = models.TextField(blank=True, default="", editable=False)
     created_at = models.DateTimeField(editable=False)
     create_actor = models.BigIntegerField(editable=False)

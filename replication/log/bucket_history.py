@@ -1,0 +1,87 @@
+"""Sets how long a bucket keeps its history, and protects it from changes of other regions."""
+
+from cluster import selectors as cluster_selectors
+from replication.core.events import EventKind, ReplicationEvent
+from replication.core.failures import Cause, tell
+from replication.log import bucket_writes, entries
+from replication.log.core.envelope import ItemResult
+from replication.log.errors import ControlError
+from rs3gw.common import clock
+from rs3gw.common.cache import cached
+from rs3gw.storage import history, rows, selectors, versions
+from rs3gw.storage.core.history import DAYS_MAX, History, needed_versions
+from rs3gw.storage.core.siblings import NULL_VERSION, Dot, join
+from rs3gw.storage.models import Bucket
+
+SETTING = "history"
+_NEEDS_VERSIONING = (
+    "the bucket keeps its history there: turn on versioning here and write the object again"
+)
+
+
+def check(*, days: int = 0, delete_older: bool = False) -> None:
+    if not 0 <= days <= DAYS_MAX:
+        raise ControlError(f"History is kept for 1 to {DAYS_MAX} days; 0 turns it off.")
+    if delete_older and not days:
+        raise ControlError("Give a number of days after which older versions are deleted.")
+
+
+def save(bucket: Bucket, *, days: int = 0, delete_older: bool = False, author: str) -> None:
+    """Keep history for so many days, which turns versioning on; 0 ends the protection."""
+    check(days=days, delete_older=delete_older)
+    if not days:
+        bucket_writes.delete_bucket_setting(bucket=bucket, name=SETTING, author=author)
+        return
+    if old := cluster_selectors.nodes_without(SETTING):
+        raise ControlError(
+            f"Upgrade {', '.join(old)} first: older releases do not protect history."
+        )
+    since = history.complete_since(bucket) or clock.utcnow()
+    kept = History(days, delete_older, int(since.timestamp() * 1000))
+    for name, text in (("versioning", "Enabled"), (SETTING, kept.to_text())):
+        bucket_writes.put_bucket_setting(bucket=bucket, name=name, value=text, author=author)
+
+
+@cached
+def _protected_names(_: str) -> frozenset[str]:
+    return frozenset(
+        name
+        for (name,) in rows.fetch_all("SELECT name FROM storage_bucket WHERE history <> ''", ())
+    )
+
+
+def screen(events: list[ReplicationEvent]) -> tuple[list[ReplicationEvent], dict[Dot, ItemResult]]:
+    """Return the events of another region that may be applied, and the results of the others."""
+    names = _protected_names("")
+    if not names:
+        return events, {}
+    passing, refused = [], {}
+    for event in events:
+        if event.bucket in names and (why := _refusal(event)):
+            result = ItemResult(actor=event.actor, seq=event.seq, code=why[0], reason=why[1])
+            refused[event.actor, event.seq] = result
+        else:
+            passing.append(event)
+    return passing, refused
+
+
+def _refusal(event: ReplicationEvent) -> tuple[str, str] | None:
+    """Return result code and reason if another region's change would destroy history here."""
+    is_new_version = event.kind == EventKind.PUT_OBJECT and event.version_id != NULL_VERSION
+    if is_new_version or event.kind not in entries.OBJECT_KINDS:
+        return None
+    bucket = selectors.find_incarnation(event.bucket_incarnation)
+    if bucket is None or not bucket.history:
+        return None
+    siblings = rows.read_siblings(bucket.pk, event.key)
+    same = [one for one in siblings if one.version_id == event.version_id]
+    change = versions.sibling_of(entries.event_entry(event, bucket))
+    needed = needed_versions(siblings, history.last_hlc(history.oldest_kept(bucket)))
+    if event.version_id not in needed or join(same, change).outcome != "applied":
+        return None
+    if change.is_marker and all(one.is_marker for one in same):
+        return None
+    is_visible = not change.is_tombstone or any(one.is_latest for one in same)
+    if event.version_id == NULL_VERSION and is_visible and not change.is_away:
+        return "parked", tell(Cause.CANNOT_APPLY, _NEEDS_VERSIONING)
+    return "superseded", ""

@@ -1,0 +1,71 @@
+"""Answers S3 requests to `photos--at-20261222-1000`: the bucket `photos` as it was then.
+
+They need the permissions for versions of the real bucket.
+"""
+
+from datetime import datetime
+
+from replication.repair import reads
+from rs3gw.s3 import authorization
+from rs3gw.s3.authorization import Target
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.request import S3Request
+from rs3gw.storage import history, selectors
+from rs3gw.storage.core.names import split_past_name
+from rs3gw.storage.errors import NoSuchKey
+from rs3gw.storage.models import Bucket
+
+_OF_OBJECTS = frozenset(
+    {"GetObject", "GetObjectAcl", "GetObjectAttributes", "GetObjectTagging", "HeadObject"}
+)
+# Which operation's permissions each one needs.
+_OF_BUCKET = {
+    "GetBucketLocation": "GetBucketLocation",
+    "HeadBucket": "HeadBucket",
+    "ListObjects": "ListObjectVersions",
+}
+
+
+def resolve(name: str) -> tuple[Bucket, datetime] | None:
+    """Return the bucket and the time that a name stands for; None for an ordinary name."""
+    # An earlier release may have created a bucket with such a name.
+    if selectors.find_bucket(name) is not None:
+        return None
+    try:
+        found = split_past_name(name)
+    except ValueError:
+        message = "Write a valid time in UTC, such as photos--at-20261222-1000."
+        raise S3Error("InvalidBucketName", message) from None
+    return found and (selectors.get_bucket(found[0]), found[1])
+
+
+def authorize(request: S3Request, operation: str) -> None:
+    """Point a request to the real bucket and the version of that time, and check permissions."""
+    found = None if operation == "CreateBucket" else resolve(request.target.bucket)
+    if found is None:
+        authorization.check(request, operation)
+        return
+    request.bucket, request.as_of = bucket, moment = found
+    if operation in _OF_OBJECTS:
+        target = Target(bucket, request.target.key, request.version_id)
+        request.version_id = version_at(request, target, moment)
+    elif operation not in _OF_BUCKET:
+        raise S3Error(
+            "AccessDenied",
+            f"This is a read-only view of {bucket.name}: you can list and download objects. "
+            f"Send {operation} to {bucket.name}.",
+        )
+    authorization.check(request, _OF_BUCKET.get(operation, operation))
+    history.check_moment(bucket, moment)
+
+
+def version_at(request: S3Request, target: Target, moment: datetime) -> str:
+    """Return the id of the version that a key had at a time."""
+    bucket, key = target.bucket, target.key
+    reads.prepare_read(bucket, key, is_behind=request.is_behind)
+    entry = history.entry_at(bucket, key, moment)
+    if entry is None or target.version_id not in (None, entry.version_id):
+        authorization.require(request, "s3:ListBucketVersions", Target(bucket, prefix=key))
+        history.check_moment(bucket, moment)
+        raise NoSuchKey
+    return entry.version_id
