@@ -88,14 +88,14 @@ def check() -> None:
 
 
 def expiry_seconds() -> float:
-    """Return when this node's certificate ends, in seconds since 1970; 0 without one."""
+    """Return when this node's certificate expires, in seconds since 1970; 0 without one."""
     if mode() is TlsMode.OFF:
         return 0.0
     return own().get().expires_at.timestamp()
 
 
 def problem() -> str:
-    """Return a warning if this node's certificate ends soon, else ""."""
+    """Return a warning if this node's certificate expires soon, else ""."""
     if mode() is TlsMode.OFF:
         return ""
     left_days = (own().get().expires_at - clock.utcnow()).total_seconds() / 86_400
@@ -121,7 +121,7 @@ def _read(certificate: Path, key: Path, trusted: Path) -> NodeTls:
     _require_own(found, certificate)
     serving = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     calling = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    # Members are known by the name of the node in their certificate, wherever they are.
+    # Members are identified by the node name in their certificate, not by their host name.
     calling.check_hostname = False
     serving.verify_mode, calling.verify_mode = ssl.CERT_OPTIONAL, ssl.CERT_REQUIRED
     for context in (serving, calling):

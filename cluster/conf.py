@@ -125,7 +125,7 @@ class _Keys:
     def learn(
         self, signing: str, *, accepted: Iterable[str], ended: Iterable[str], label: str
     ) -> None:
-        """Store what the table says; `label` is what this node reports of it to others."""
+        """Store the secrets from the table; `label` is what this node reports about them."""
         self._signing, self._accepted = signing, tuple(accepted)
         self.ended, self.label = tuple(ended), label
 

@@ -153,12 +153,12 @@ def _to_member(address: str, host: str, port: int, timeout_seconds: float) -> Tl
     except ssl.SSLError as error:
         if mode is TlsMode.REQUIRE:
             raise
-        doubt(address, error)
+        fall_back_to_plain(address, error)
         return None
     return connection
 
 
-def doubt(address: str, error: ssl.SSLError) -> None:
+def fall_back_to_plain(address: str, error: ssl.SSLError) -> None:
     """Call a node without TLS for a while, if that is allowed, because TLS has failed."""
     if certificates.mode() is TlsMode.OPTIONAL:
         _plain_until[address] = clock.monotonic() + PLAIN_SECONDS

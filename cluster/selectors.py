@@ -108,7 +108,7 @@ class _Cache:
         snapshot = self._snapshot if version == self._read_version else None
         if snapshot is not None and 0 <= now - snapshot.read_at < SNAPSHOT_SECONDS:
             return snapshot
-        # One thread reads; the others go on with what was true a moment ago.
+        # One thread reads; the others keep using the previous snapshot.
         if not self._lock.acquire(blocking=snapshot is None):
             assert snapshot is not None
             return snapshot
@@ -125,7 +125,7 @@ class _Cache:
         mark = database.mark()
         state = None if mark is None else (mark, identity.load())
         if state is not None and self._known is not None and self._known[0] == state:
-            # A secret that was replaced ends at its time, whether or not anything is written.
+            # A replaced secret expires on time, even if nothing was committed.
             signing_keys.learn(is_any=bool(conf.keys.label))
             return replace(self._known[1], read_at=now)
         fresh = _read(now)
@@ -151,7 +151,7 @@ def read() -> Snapshot:
 
 
 def forget(**_: object) -> None:
-    """Read the table again at the next question; call it after a change in this process."""
+    """Drop the cached snapshot; call it after this process has changed the table."""
     _cache.clear()
 
 

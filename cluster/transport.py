@@ -234,9 +234,9 @@ class PeerClient:
             return fresh, self._send(fresh, call)
         except BaseException as error:
             fresh.close()
-            # A peer that does not take this node's certificate says so only now.
+            # A peer that rejects this node's certificate reports it only after the handshake.
             if isinstance(error, ssl.SSLError) and self._is_inside:
-                connections.doubt(self.address, error)
+                connections.fall_back_to_plain(self.address, error)
             raise
 
     def _send(
@@ -257,7 +257,7 @@ class PeerClient:
             connection.putheader(name, value)
         if trace_parent := request_ids.trace_parent():
             connection.putheader(request_ids.HEADER, trace_parent)
-        # A length beside a transfer coding is how requests are smuggled: servers refuse it.
+        # Servers refuse Content-Length together with Transfer-Encoding (request smuggling).
         is_framed = "Content-Length" in call.headers or "Transfer-Encoding" in call.headers
         if call.body or (call.method != "GET" and not is_framed):
             connection.putheader("Content-Length", str(len(call.body)))

@@ -113,5 +113,5 @@ class RefuseView(APIView):
 class RevokeView(APIView):
     @operation("cluster_join_tokens_revoke", answer=JoinTokenSerializer)
     def post(self, request: Request, token_id: str) -> JoinToken:
-        """Make a token useless on every member."""
+        """Revoke a token on every member."""
         return tokens.revoke(token_id, author=request.user.get_username())

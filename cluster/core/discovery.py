@@ -58,8 +58,8 @@ def _step_of_starting(at: Situation) -> Step:
 
 
 def _step_of_joining(at: Situation) -> Step:
-    # A member that restarts has its data, and what it missed comes through the lanes, unless an
-    # old copy of its data was put back. Where nobody has been active there is nothing to copy.
+    # A restarted member still has its data and gets missed changes through the lanes, unless it was
+    # restored from an old copy. If no node has been active yet, there is nothing to copy.
     if at.peers and not at.has_compared:
         return Step.COMPARE
     if at.is_member or at.has_copied or not any(peer.is_member for peer in at.peers):

@@ -111,7 +111,7 @@ def merge_records(ours: MemberRecord, theirs: MemberRecord) -> MemberRecord:
     return max(ours, theirs, key=MemberRecord.order_key)
 
 
-def believe(record: MemberRecord, *, is_heard_directly: bool) -> MemberRecord:
+def ignore_rumours(record: MemberRecord, *, is_heard_directly: bool) -> MemberRecord:
     """Ignore doubts about a node that this one hears itself."""
     if is_heard_directly and record.status in {Status.SUSPECT, Status.FAILED}:
         return replace(record, status=Status.ALIVE)

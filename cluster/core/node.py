@@ -12,7 +12,7 @@ from enum import StrEnum
 from cluster.core.initial_copy import Awaited, awaited_from_label
 from cluster.core.protocol import FIRST_ONLY
 
-# Labels that nodes give themselves; as metadata, an older version hands them on unread.
+# Labels that nodes set on themselves. They are metadata, so older releases forward them unchanged.
 LABEL_STOPPING = "rs3gw.stopping"
 LABEL_COUNTED = "rs3gw.counted"
 LABEL_AWAITS = "rs3gw.awaits"
@@ -24,7 +24,7 @@ LABEL_TLS = "rs3gw.tls"
 LABEL_PROTOCOL = "rs3gw.protocol"
 LABEL_SETTINGS = "rs3gw.settings"
 LABEL_COMMIT = "rs3gw.commit"
-# What a node can do that older releases cannot, as words.
+# Names of the features that this node supports and older releases do not.
 LABEL_FEATURES = "rs3gw.features"
 
 

@@ -228,12 +228,12 @@ def _secrets_of(scope: str, scopes: Collection[str]) -> Sequence[str]:
         return conf.keys.accepted() if SCOPE_CLUSTER in scopes else []
     prefix, colon, name = scope.partition(":")
     if scope and not colon:
-        raise _noted_stranger()
+        raise _refuse_other_cluster()
     resolver = _resolvers.get(prefix) if prefix in scopes else None
     return resolver(name) if resolver is not None and name else []
 
 
-def _noted_stranger() -> WrongCluster:
+def _refuse_other_cluster() -> WrongCluster:
     """Return the refusal, and log it at most once a minute."""
     error, now = WrongCluster(), clock.monotonic()
     if now - _strangers.noted_at > STRANGERS_LOG_SECONDS:

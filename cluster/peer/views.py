@@ -53,7 +53,7 @@ def receive_gossip(sender: str, data: object) -> dict[str, object]:
     """Merge a peer's news, and answer with this node's table if they differ."""
     require_enabled()
     message = message_from_json(data)
-    # First, so that a record of this node that says "left" is not taken for a rumour.
+    # Do this first, so that this node does not refute a true report of its own removal.
     _consume(sender, message.sections)
     if message.records:
         member_table.absorb(message.records)
@@ -80,7 +80,7 @@ def receive_join(sender: str, data: object) -> dict[str, object]:
     now = selectors.read()
     if now.own.lifecycle == Lifecycle.LEFT:
         raise ClusterConflict(f"{now.own.node_id} has left the cluster.")
-    record = _own_word(sender, data)
+    record = _senders_record(sender, data)
     row = now.rows.get(sender)
     if row is not None and _is_other_node(row, record):
         raise NodeTaken(
@@ -112,10 +112,10 @@ def receive_probe(sender: str, data: object) -> dict[str, object]:
 def receive_leave(sender: str, data: object) -> dict[str, object]:
     """Note that a node is leaving or has left."""
     require_enabled()
-    return _take_word(_own_word(sender, data))
+    return _take_word(_senders_record(sender, data))
 
 
-def _own_word(sender: str, data: object) -> MemberRecord:
+def _senders_record(sender: str, data: object) -> MemberRecord:
     """Return the record of a message; a node may send only its own."""
     if not isinstance(data, dict):
         raise MalformedMessage

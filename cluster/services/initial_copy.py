@@ -37,8 +37,8 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
     `before` are members over which majorities were counted before this node was one of them. Raises
     `PeerError` if a member stops answering; the next call continues with another one.
     """
-    # Members that know of this node as it is now count no confirmation of its old disk any more,
-    # and ask those that it counts. So what they have when they are copied after that is enough.
+    # Members that know this node's current state no longer count confirmations by its old disk, and
+    # wait for the members that it counts. So a copy made after this announcement is complete.
     broadcast.announce()
     now = selectors.read()
     own, told = now.own, _ask_members(now)
@@ -54,13 +54,13 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
         _copy(memory, source)
         missing = awaited(own.node_id, member_sets, kept.union(memory.copied))
     if missing is not None or not memory.copied:
-        _say_awaited(own, missing)
+        _publish_awaited(own, missing)
         return False
     if own.metadata.get(LABEL_COUNTED) == LABEL_SET and _may_be_confirming(memory, member_sets):
         return False
     if not own.is_counted:
         # While it copied, writes were confirmed without it; from now on it is asked too.
-        _be_counted(memory, member_sets)
+        _start_counting(memory, member_sets)
         return catch_up(memory, member_sets)
     assert memory.source is not None
     for judge in hooks.on_copied:
@@ -80,7 +80,7 @@ def _may_be_confirming(memory: WorkerMemory, member_sets: Collection[frozenset[s
     return is_large and waited_seconds < settings.RS3GW_WRITE_TIMEOUT_SECONDS
 
 
-def _be_counted(memory: WorkerMemory, member_sets: Collection[frozenset[str]]) -> None:
+def _start_counting(memory: WorkerMemory, member_sets: Collection[frozenset[str]]) -> None:
     """Count for majorities from now on, and copy once more what the members have."""
     memory.copied = set()
     missing = awaited(member_table.own_record().node_id, member_sets, ())
@@ -134,7 +134,7 @@ def _copy(memory: WorkerMemory, source: NodeInfo) -> None:
     memory.copied.add(source.node_id)
 
 
-def _say_awaited(own: NodeInfo, missing: Awaited | None) -> None:
+def _publish_awaited(own: NodeInfo, missing: Awaited | None) -> None:
     """Publish which nodes this one waits for."""
     row = member_table.own_row()
     label = "" if missing is None else missing.to_label()

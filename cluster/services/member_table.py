@@ -18,7 +18,7 @@ from cluster.core.failure_detector import SUSPECT_AFTER_INTERVALS
 from cluster.core.membership import (
     MemberRecord,
     Status,
-    believe,
+    ignore_rumours,
     merge_records,
     refute,
 )
@@ -71,7 +71,7 @@ def _merge(heard: MemberRecord) -> None:
                 return
             continue
         ours = selectors.record_of(row)
-        merged = merge_records(ours, believe(heard, is_heard_directly=is_fresh(row)))
+        merged = merge_records(ours, ignore_rumours(heard, is_heard_directly=is_fresh(row)))
         fields = _fields(merged)
         is_well = fields["liveness"] == Liveness.ALIVE and fields["state"] != Lifecycle.LEFT
         if is_well and is_held(row):

@@ -111,14 +111,14 @@ def _settle(before: Snapshot, answers: Mapping[str, object], seen: Sequence[Node
     if electorate.settled == electorate.current or electorate.unmet:
         return
     agreeing = [node.node_id for node in seen if _has_same_table(answers[node.address], before)]
-    if not is_settled(electorate, [before.own.node_id, *agreeing, *_gone_by_themselves(before)]):
+    if not is_settled(electorate, [before.own.node_id, *agreeing, *_left_voluntarily(before)]):
         return
     is_smaller = bool(electorate.settled - electorate.current)
     if not is_smaller or all(may_count(electorate) for may_count in hooks.on_shrinking):
         _count_only(electorate)
 
 
-def _gone_by_themselves(before: Snapshot) -> list[str]:
+def _left_voluntarily(before: Snapshot) -> list[str]:
     """Return nodes that left on their own: they know it, and confirm nothing any more."""
     return [
         row.node_id
@@ -177,7 +177,7 @@ def _gossip_with(memory: WorkerMemory, addresses: Iterable[str], now: float) -> 
     own, sections = before.own.node_id, _produce_sections()
     messages = {}
     for address in addresses:
-        news = _untold(memory, address, sections, now)
+        news = _unsent_sections(memory, address, sections, now)
         messages[address] = opening(own, before.table, news).to_json()
     wait_seconds = _gossip_wait_seconds()
     answers, failures = memory.gossip.ask(PATH_GOSSIP, messages, timeout_seconds=wait_seconds)
@@ -237,7 +237,7 @@ def _produce_sections() -> dict[str, tuple[object, str]]:
     return produced
 
 
-def _untold(
+def _unsent_sections(
     memory: WorkerMemory, address: str, sections: Mapping[str, tuple[object, str]], now: float
 ) -> dict[str, object]:
     """Return the sections that a peer has not received in the last seconds."""

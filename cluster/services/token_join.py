@@ -100,7 +100,7 @@ def _require_new() -> None:
 
 
 def _ticket(token_id: str, token_key: str) -> _Ticket:
-    """Return what to show; the same after a restart, so that the members recognise this node."""
+    """Return the token and key pair. They survive a restart, so members recognise this node."""
     path = settings.RS3GW_DATA_DIR / KEY_FILE_NAME
     try:
         kept = json.loads(path.read_text(encoding="utf-8"))
@@ -140,7 +140,7 @@ def _wait(ticket: _Ticket, seeds: Sequence[str], report: Report) -> dict[str, ob
 
 
 def _ask_around(ticket: _Ticket, seeds: Sequence[str]) -> tuple[dict[str, object], _Problem]:
-    """Ask the seeds in turn; return the first answer, or else the problem most likely to pass."""
+    """Ask the seeds in turn; return the first answer, or else the most temporary problem."""
     problems = []
     for seed in seeds:
         try:

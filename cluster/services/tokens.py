@@ -88,7 +88,7 @@ def create(
 
 
 def revoke(token_id: str, *, author: str) -> Row:
-    """Make a token useless; raises `ClusterConflict` if a node has joined with it."""
+    """Revoke a token; raises `ClusterConflict` if a node has joined with it."""
     token = find(token_id)
     if token.state == TokenState.USED:
         raise ClusterConflict(f"{_node_of(token)} has joined with it. Remove that node instead.")

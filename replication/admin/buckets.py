@@ -1,4 +1,4 @@
-"""Buckets in the admin: made and deleted by the services that tell the other nodes."""
+"""Admin pages of buckets. They call the services that replicate each change."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -112,7 +112,7 @@ class ChangeBucketForm(StrategyForm):
 
 
 class ServedFilter(admin.SimpleListFilter):
-    """Buckets that exist, unless others are asked for."""
+    """Hides deleted buckets by default."""
 
     title = "state"
     parameter_name = "state"
@@ -161,7 +161,8 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
     @admin.display(description="State", ordering="state")
     def status(self, bucket: Bucket) -> SafeString:
         if bucket.state == BucketState.DELETE_CONFLICT:
-            # Another node had not heard of it, or a rule of another region goes on.
+            # Another node had not received the delete yet, or another region's rule still sends to
+            # the bucket.
             return badge("Written to after it was deleted", "warn")
         return state_badge(bucket, "state", TONES)
 
@@ -232,7 +233,7 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
         self.adopt(obj, saved)
 
     def response_post_save_add(self, request: HttpRequest, obj: Any) -> HttpResponseRedirect:
-        """Go on where objects can be put into the new bucket."""
+        """Open the file browser of the new bucket."""
         return HttpResponseRedirect(_page_of(obj, "browse"))
 
     def response_post_save_change(self, request: HttpRequest, obj: Any) -> HttpResponseRedirect:
@@ -255,6 +256,6 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
         self.log_deleted(request, obj)
 
     def response_delete(self, request: HttpRequest, obj_display: str, obj_id: Any) -> HttpResponse:
-        """Go on with the buckets that are left."""
+        """Return to the list of buckets."""
         super().response_delete(request, obj_display, obj_id)
         return HttpResponseRedirect(reverse("admin:buckets"))

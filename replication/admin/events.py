@@ -1,4 +1,4 @@
-"""The page of events: what does not arrive by cause, and the log of all changes."""
+"""The page "Events": failed deliveries grouped by cause, and the log of all changes."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -31,7 +31,7 @@ STATES = {
     "waiting": ("Waiting", "info"),
     "done": ("Copied", "ok"),
 }
-# Where an operator can do something about a cause: what the link says, and where it leads.
+# Label and target of the link to the page where an operator can fix a cause.
 PAGES: Mapping[str, tuple[str, str]] = {
     Page.RULES: ("Open rules", "admin:replication_bucketreplicationconfig_changelist"),
     Page.DAMAGED: ("Show damaged copies", "admin:replication_damagedbody_changelist"),
@@ -64,7 +64,7 @@ class LogForm(forms.Form):
 
 @page("events/", "events")
 def events_page(request: HttpRequest) -> HttpResponse:
-    """Show what does not arrive, by cause; of one cause all changes; or the log."""
+    """Show failures grouped by cause, the changes that failed for one cause, or the log."""
     if "log" in request.GET:
         return _log(request)
     if "cause" in request.GET or "delivery" in request.GET:
@@ -78,7 +78,7 @@ def events_page(request: HttpRequest) -> HttpResponse:
 
 
 def _page_of(failure: Failure) -> dict[str, str]:
-    """Return the link to where something can be done."""
+    """Return a link to the page where the operator can fix the cause."""
     place = failure.advice.page
     label, name = PAGES[failure.kind if place is Page.DESTINATION else place]
     search = {"q": failure.destination} if place is Page.DESTINATION else {}
@@ -86,7 +86,7 @@ def _page_of(failure: Failure) -> dict[str, str]:
 
 
 def _group_query(failure: Failure) -> str:
-    """Return what names the changes that failed for the same reason, in an address."""
+    """Return the query string that selects the changes that failed for the same reason."""
     names = ("cause", "kind", "destination", "state")
     return urlencode({name: getattr(failure, name) for name in names})
 
@@ -149,7 +149,7 @@ def _log(request: HttpRequest) -> HttpResponse:
 def _filter(
     title: str, name: str, choices: list[str], given: Mapping[str, Any]
 ) -> dict[str, object]:
-    """Return a filter as a chip that opens: each choice keeps the other filters."""
+    """Return a drop-down filter whose choices keep the other filters."""
     others = {key: value for key, value in given.items() if key != name}
     chosen = given.get(name, "")
     shown = [("All", _query(others), not chosen)]

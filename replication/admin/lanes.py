@@ -40,7 +40,7 @@ DELIVERY_TONES = {
 
 
 def _look_up(lanes: Iterable[Any]) -> None:
-    """Give each lane row what waits for it, by one look at the log for all of them."""
+    """Attach each lane's backlog to its row, reading the log only once."""
     statuses = {status.lane.pk: status for status in selectors.lanes_overview()}
     for lane in lanes:
         lane.now = statuses.get(lane.pk)
@@ -181,7 +181,7 @@ class LaneAdmin(ReadOnlyModelAdmin):
 
 
 class SettleForm(ActionForm):
-    """The actions on deliveries, with room for the reason of a skip."""
+    """The action form of deliveries, with a field for the reason of a skip."""
 
     reason = forms.CharField(required=False, max_length=200, label="Reason, when skipping:")
 

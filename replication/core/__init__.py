@@ -1,1 +1,1 @@
-"""Values and decisions that all rooms of replication share."""
+"""Values and pure functions that all parts of replication share."""

@@ -10,7 +10,7 @@ from enum import StrEnum
 
 
 class Cause(StrEnum):
-    """The first six are about a whole link, the eighth may be."""
+    """Why a delivery failed. The first six affect a whole link; the eighth can too."""
 
     BUSY = "busy"
     UNREACHABLE = "unreachable"

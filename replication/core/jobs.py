@@ -1,8 +1,8 @@
-"""Jobs: what they are to do, which node works on one, its state, and the time left.
+"""Jobs: their parameters, the node that runs them, their state, and the time left.
 
-Laws: all nodes that see the same others alive choose the same one; a job moves only when its node
-is gone; the state follows from what operators asked last and from the progress, in whatever order
-the two arrive.
+Nodes that see the same live members choose the same node for a job. A job moves only when its node
+is down. Its state follows from the operator's last request and its progress, in whatever order the
+two arrive.
 """
 
 from collections.abc import Collection, Mapping
@@ -46,7 +46,7 @@ class Order:
 
     @property
     def name(self) -> str:
-        """The job's name: the same order again is the same job, begun again."""
+        """The job's name. Repeating an order restarts the same job."""
         about = {
             # A key may be longer than a name, and have any characters.
             "object": [self.region, f"{hash_of(self.bucket, self.key):x}"],

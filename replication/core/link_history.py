@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 MINUTE_SECONDS = 60
 QUARTER_SECONDS = 900
-# Neighbouring classes of ages differ by a tenth, so percentiles are accurate to a twentieth.
+# Histogram buckets are 10 % apart, so percentiles are accurate to 5 %.
 _CLASS_FACTOR = 1.1
 _LEAST_SECONDS = 0.001
 
@@ -84,7 +84,7 @@ def in_a_row(spans: Sequence[Figures]) -> Figures:
 
 
 class Ages:
-    """The ages of delivered changes, counted in classes, so that any number needs little memory."""
+    """A histogram of the ages of delivered changes; its size does not grow with their number."""
 
     def __init__(self) -> None:
         self._counts: Counter[int] = Counter()
@@ -106,6 +106,6 @@ class Ages:
         for number in sorted(self._counts):
             wanted -= self._counts[number]
             if wanted <= 0:
-                # The middle of its class.
+                # The middle of its histogram bucket.
                 return float(_LEAST_SECONDS * _CLASS_FACTOR ** max(0.0, number - 0.5))
         return None

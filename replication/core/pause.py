@@ -9,7 +9,7 @@ REASON_CHARS_MAX = 200
 
 @dataclass(frozen=True, slots=True)
 class Pause:
-    """Of a pause by an older release nothing is known; without `until` a person has to end it."""
+    """A pause. Without `until` it lasts until resumed. Older releases record no details."""
 
     author: str = ""
     since: datetime | None = None

@@ -258,7 +258,7 @@ def precedes(event: ReplicationEvent, rule: Rule) -> bool:
 
 
 def decided_hlc(rules: Iterable[Rule], tagged_hlc: int = 0) -> int:
-    """Return since when it is decided whether a region has a copy of an object.
+    """Return the time of the last change that decided whether a region gets an object.
 
     Args:
         rules: The rules from its bucket to the region.

@@ -1,6 +1,6 @@
-"""Work that takes a while, can be paused, and goes on after a restart.
+"""Long-running jobs that can be paused and that survive a restart.
 
-`replication.models.jobs` says what a job is. It belongs to one node, or to the whole region: then
-`registers` tells the other nodes what is asked of it and how far it is. `steering` starts, pauses
-and cancels jobs, and `turns` works on them.
+The models are in `replication.models.jobs`. A job belongs to one node or to the whole region.
+`registers` replicates the parameters and progress of the region's jobs. `steering` starts, pauses
+and cancels jobs, and `turns` runs them.
 """

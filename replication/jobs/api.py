@@ -13,7 +13,7 @@ from replication.log.api.viewsets import ReadOnlyViewSet
 
 
 class ChangedByServices(ReadOnlyViewSet):
-    """Rows that actions change, each by a service that takes the row and its `author`."""
+    """A view set whose actions call a service with the row and its `author`."""
 
     def changed(self, change: Callable[..., object]) -> Response:
         row = self.get_object()

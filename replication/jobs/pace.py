@@ -1,4 +1,4 @@
-"""Transfers of jobs: no faster than a limit, and given up when the job is paused or cancelled."""
+"""Limits the bandwidth of a job's transfers, and aborts them when it is paused or cancelled."""
 
 import threading
 from collections.abc import Callable, Iterable, Iterator

@@ -1,4 +1,4 @@
-"""Jobs of the whole region: registers tell all nodes what is asked of a job and how far it is."""
+"""Replicates the parameters and progress of region-wide jobs to all nodes, as registers."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -19,13 +19,13 @@ def define_registers() -> None:
 
 
 def publish_job(name: str, value: Mapping[str, Any], author: str) -> CopyJob:
-    """Write what is asked of a job on all nodes; return its row here."""
+    """Replicate a job's parameters to all nodes; return its local row."""
     put_register(scope=JOB_SCOPE, name=name, value={**value, "author": author}, author=author)
     return CopyJob.objects.get(name=name)
 
 
 def publish_progress(job: CopyJob, *, is_done: bool) -> None:
-    """Tell all nodes how far a job is, so that another one can go on with it if this one fails."""
+    """Replicate a job's progress, so that another node can continue it if this one fails."""
     value = {
         **{name: getattr(job, name) for name in CopyJob.PROGRESS},
         "run": job.run,
@@ -41,7 +41,7 @@ def forget_job(name: str, author: str) -> None:
 
 
 def apply_job(name: str, value: registers.Value) -> None:
-    """Make a job's row what operators ask for."""
+    """Update a job's row from its register."""
     if value is None:
         CopyJob.objects.filter(name=name).delete()
         return
@@ -79,15 +79,15 @@ def apply_job(name: str, value: registers.Value) -> None:
 
 
 def apply_progress(name: str, value: registers.Value) -> None:
-    """Write into a job's row how far it is, unless that is about an earlier run."""
-    told: Mapping[str, Any] = value or {}
-    job = CopyJob.objects.filter(name=name, run=told.get("run", 0)).first()
+    """Store replicated progress in a job's row, unless it belongs to an earlier run."""
+    progress: Mapping[str, Any] = value or {}
+    job = CopyJob.objects.filter(name=name, run=progress.get("run", 0)).first()
     if job is None:
         return
-    worked_at = clock.from_ms(told["worked_ms"])
-    fields = {field: told[field] for field in CopyJob.PROGRESS if field in told}
-    if told["is_done"]:
+    worked_at = clock.from_ms(progress["worked_ms"])
+    fields = {field: progress[field] for field in CopyJob.PROGRESS if field in progress}
+    if progress["is_done"]:
         fields |= {"finished_at": worked_at, "compared_at": worked_at}
         fields["is_equal"] = not fields.get("left")
-    state = state_of(job.wish, is_done=told["is_done"])
+    state = state_of(job.wish, is_done=progress["is_done"])
     CopyJob.objects.filter(pk=job.pk).update(**fields, worked_at=worked_at, state=state)

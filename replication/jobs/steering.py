@@ -75,7 +75,7 @@ def former_of(order: Order) -> list[Mapping[str, Any]]:
 def start_here(
     kind: JobKind, reason: str, *, author: str = "", fields: Mapping[str, Any] | None = None
 ) -> HealingJob:
-    """Start a job of this node's bodies; the worker begins with it at its next round.
+    """Start a healing job on this node; the worker picks it up in its next round.
 
     Raises:
         ControlError: A job of that kind is open already.
@@ -132,7 +132,7 @@ def _steer(
     allowed: Any,
     options: Mapping[str, object] | None = None,
 ) -> None:
-    """Change what is asked of a job that is in one of the allowed states."""
+    """Run, pause or cancel a job, if it is in one of the allowed states."""
     if isinstance(job, CopyJob):
         job.refresh_from_db()
         asked: Mapping[str, object] | None = registers.read(JOB_SCOPE, job.name)

@@ -25,7 +25,7 @@ PROBLEM_CHARS_MAX = 2000
 
 
 class Turn(Generic[J]):
-    """One process at work on one job, until its time is over or the job is paused or cancelled.
+    """A time slice of one process on one job. It ends early if the job is paused or cancelled.
 
     Change the fields of `job`, such as its cursor, and call `save`.
     """
@@ -66,32 +66,32 @@ class Turn(Generic[J]):
         return not self._is_wanted or stopping.is_stopping()
 
     def is_over(self) -> bool:
-        """Return whether to stop, as far as this process knows; any thread may ask."""
+        """Return whether to stop, without reading the database; safe to call from any thread."""
         is_late = clock.monotonic() >= self._ends_at
         return is_late or not self._is_wanted or stopping.is_stopping()
 
     def is_cut_off(self) -> bool:
-        """Return whether nothing but its time has ended the turn."""
+        """Return whether the turn ended only because its time ran out."""
         is_late = clock.monotonic() >= self._ends_at
         return is_late and self._is_wanted and self._end is None and not stopping.is_stopping()
 
     def rest(self, seconds: float) -> None:
-        """Wait, but no longer than the turn goes on."""
+        """Sleep, at most until the turn ends."""
         until = clock.monotonic() + seconds
         while self.goes_on() and (left := until - clock.monotonic()) > 0:
             clock.sleep(min(left, LOOK_SECONDS))
 
     def say(self, problem: str) -> None:
-        """Show what keeps the job from getting on; "" takes the last problem back."""
+        """Set the job's error message; "" clears it."""
         self.job.last_error = problem[:PROBLEM_CHARS_MAX]
 
     def save(self) -> None:
-        """Write how far the job is, renew the lease, and see whether the job is still to run."""
+        """Save the progress, renew the lease, and check whether the job should still run."""
         rows = _rows(self.job).filter(lease_token=self.job.lease_token, state=JobState.RUNNING)
         self._is_wanted = bool(rows.update(**self._progress(), lease_until=_lease_of(self.job)))
 
     def finish(self, problem: str | None = None, state: JobState = JobState.DONE) -> None:
-        """End the job with this turn; `problem` replaces what was said last."""
+        """End the job with this turn; `problem` replaces its last error message."""
         self._end = state
         if problem is not None:
             self.say(problem)
@@ -129,7 +129,7 @@ def _is_always(_: Any) -> bool:
 
 
 def _no_check(_: Order) -> None:
-    """Let everything be ordered."""
+    """Accept every order."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -166,7 +166,7 @@ def work_on_all(jobs: Iterable[Job]) -> bool:
 
 
 def work_on(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
-    """Work on a job for a bounded time; return whether only that ended it."""
+    """Run one turn of a job; return whether it stopped only because its time ran out."""
     kind = kinds[job.kind]
     turn = Turn.take(job, seconds_max)
     if turn is None:

@@ -1,10 +1,11 @@
-"""Reading nothing out of date after this node was away, and listing what a majority has.
+"""Prevents stale reads after this node was down, and makes quorum listings complete.
 
-A node that starts, or goes on after a pause, holds what it held before. Until it has what the
-others wrote meanwhile, it is not ready, looks up keys at the others, and lets listings wait. A
-node that was cut off does the same but stays ready: it may be the only one that clients reach.
+After a start or a suspension, the node lacks what others wrote meanwhile. Until it has caught up,
+it reports that it is not ready, looks keys up on other nodes, and delays listings. A node that was
+cut off does the same but stays ready: it may be the only one that clients can reach.
 
-Each web process watches over itself. After a start, the first that has caught up speaks for all.
+Each web process detects its own suspensions. After a start, all processes count as caught up once
+the first one has.
 """
 
 import hashlib
@@ -45,7 +46,7 @@ def _begin(now: float, *, is_serving: bool = False) -> CatchUp:
 
 
 class _Watch:
-    """What one process knows of its own absence; requests wait here for its end."""
+    """Tracks whether this process has to catch up; requests wait here until it has."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
@@ -57,7 +58,7 @@ class _Watch:
         self._is_node_current = shared.numbers()
 
     def start(self) -> None:
-        """Assume that this process was away until now, and watch over it."""
+        """Start the watcher thread, assuming that this process has missed changes."""
         now = clock.monotonic()
         self._due_at = now + LOOK_SECONDS
         self._catch_up = self._after_start = _begin(now)
@@ -133,7 +134,7 @@ class _Watch:
 
 
 def _go_on(known: CatchUp, peers: Sequence[NodeInfo]) -> None:
-    """Ask the others what they have, or look what has arrived since."""
+    """Ask the others for their progress, or check which missing changes have arrived."""
     if not peers:
         known.is_over = True
     elif known.has_to_ask:
@@ -149,7 +150,7 @@ _watch = _Watch()
 
 
 def start() -> None:
-    """Watch over this process, which answers S3 from now on, and assume that it was away."""
+    """Start catching up; call it when this process begins to answer S3 requests."""
     _watch.start()
 
 
@@ -166,7 +167,7 @@ def wait_until_current() -> bool:
 
 
 def why_not_ready() -> str:
-    """Return why clients should not come yet and for how long, "" when they may."""
+    """Return why this node is not ready for clients, and for how long; "" if it is."""
     known = _watch.current()
     return "" if known is None or known.is_serving else known.explain(clock.monotonic())
 
@@ -187,7 +188,7 @@ def refresh(bucket: Bucket, key: str) -> None:
 # --- listings that ask a majority ----------------------------------------------------------------
 
 
-def hold_confirmed() -> None:
+def wait_for_confirmed() -> None:
     """Wait until this node has all changes that a majority has confirmed so far.
 
     Raises:
@@ -267,7 +268,7 @@ def digest_of(applied: Applied) -> str:
 
 
 def _applied_in(answer: Mapping[str, object]) -> Applied:
-    """Return what a member answered. An earlier release tells no more than the first gap."""
+    """Parse a member's answer. Earlier releases report only up to the first gap."""
     found = {}
     for actor, value in answer.items():
         frontier, islands = value if isinstance(value, list) else (value, [])

@@ -123,7 +123,7 @@ def end_settled() -> None:
 
 
 def for_gossip() -> dict[str, object]:
-    """Return what this node tells the others by gossip."""
+    """Return this node's gossip section."""
     own = cluster_selectors.self_info()
     # Read the membership first: a node that is a member has taken over what it copied.
     word = progress.own_progress()
@@ -151,7 +151,7 @@ def _skips() -> dict[str, list[list[int]]]:
 
 
 def save_from_gossip(node_id: str, section: object) -> None:
-    """Take in what a member tells by gossip; ignore what has another form."""
+    """Store a member's gossip section; ignore it if it is malformed."""
     node = cluster_selectors.member(node_id)
     if node is None or node.is_self or not isinstance(section, dict):
         return
@@ -234,7 +234,7 @@ def _note_own(own: NodeInfo, reason: str, teller: NodeInfo) -> None:
 
 
 def _hear_skipped(teller: NodeInfo, skipped: dict[str, list[list[int]]]) -> None:
-    """Close the gaps that a member will never fill; it may speak of its own writers only."""
+    """Close the gaps that a member reports it will never fill, for its own writers only."""
     own_id = identity.load().node_id
     ranges = [
         (int(actor), int(low), int(high))

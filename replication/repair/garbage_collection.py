@@ -1,13 +1,13 @@
-"""Deleting what every node has and nobody can need any more: events, tombstones and their remains.
+"""Deletes events, tombstones and related rows that no node needs any more.
 
-A tombstone goes when it is settled (`replication.log.core.progress`), so that nothing that it
-keeps away can come back. With it go changes of versions that are gone, rows of deleted buckets, old
-values of registers, and gaps in what was applied.
+A tombstone is deleted once it is settled (`replication.log.core.progress`), so the object cannot
+come back. Attributes of deleted versions, deleted buckets, old register values and gaps in the
+applied ranges are cleaned up too.
 
-An event may go when every lane of its shard has passed it, no delivery of it is open, no paused
-rule needs it, every registered member has applied it, and it is older than the retention. Its age
-alone is never enough. A destination that lacks too much is given up as a whole (`enforce_limits`):
-a member is evicted, and a remote region gets a new copy when it is back.
+An event is deleted when every lane of its shard has passed it, none of its deliveries is open, no
+paused rule needs it, every registered member has applied it, and it is older than the retention.
+Age alone is never enough. If a destination's backlog grows too large, `enforce_limits` gives it up:
+a member is evicted, and a remote region gets a full copy when it returns.
 """
 
 import json
@@ -146,7 +146,7 @@ def _forget(places: Sequence[tuple[int, str, str]], common: CommonProgress, befo
 
 
 def tidy() -> None:
-    """Delete what piles up beside the objects; run from time to time."""
+    """Delete obsolete rows other than object versions; runs periodically."""
     eviction.end_settled()
     progress.forget_former_members()
     region = progress.of_region()
@@ -183,7 +183,7 @@ def _learn_of_remote_writers(region: RegionProgress) -> None:
 
 
 def _forget_attributes(before: int) -> int:
-    """Delete changes of versions that are gone and cannot come back."""
+    """Delete the attribute changes of versions that are gone for good."""
     applied = selectors.applied()
     removed = looked_at = after = 0
     while looked_at < ATTRIBUTES_MAX:
@@ -335,7 +335,7 @@ def _forget_skips() -> None:
 
 
 def enforce_limits() -> None:
-    """Give up destinations that more waits for than may wait."""
+    """Give up destinations whose backlog exceeds the limits."""
     for row in MemberFrontier.objects.all():
         lanes.confirm_frontiers(row.node_id, {int(a): seq for a, seq in row.frontiers.items()})
     statuses = selectors.lanes_overview(counts_all=True)
@@ -375,15 +375,15 @@ def _judge_member(node_id: str, reason: str) -> None:
         node_id=node_id, actor=node.actor, incarnation=node.incarnation
     ).first()
     if told is None and node.liveness == Liveness.ALIVE:
-        # Its lanes have just begun at the oldest event, and it has not told yet what it has.
+        # Its lanes have just started at the oldest event, and it has not reported its progress yet.
         return
-    reason = reason or _lacks_what_is_gone(told)
+    reason = reason or _needs_trimmed_events(told)
     if reason:
         eviction.evict_by_limit(node, reason)
 
 
-def _lacks_what_is_gone(told: MemberFrontier | None) -> str:
-    """Return in words that a member waits for events that the log no longer holds, or ""."""
+def _needs_trimmed_events(told: MemberFrontier | None) -> str:
+    """Return the reason if a member needs events that were trimmed from the log, else ""."""
     if told is None:
         return ""
     frontiers: Mapping[str, int] = told.frontiers

@@ -1,8 +1,8 @@
-"""Replacing damaged rows of the index by those of a member that has them.
+"""Replaces damaged index rows with a member's copy.
 
-Each row has checksums, and who reads a row that does not match them gets an error. Here what is
-left of the row is kept for a person, as a file in the quarantine, and replaced by what members hold
-under its dot and its key. If no member has it, the row stays, and reading its object is an error.
+Reading a row that does not match its checksums raises an error. This module saves the damaged row
+as a file in quarantine, and replaces it with the members' entries for its dot and key. If no member
+has it, the row stays and its object cannot be read.
 """
 
 import contextlib
@@ -46,13 +46,13 @@ _lock = threading.Lock()
 
 
 def forget() -> None:
-    """Know of no damage, as a process that has just started; for tests."""
+    """Reset this process's record of damaged rows; for tests."""
     damaged_rows.take_noted()
     _tried.clear()
 
 
 def repair_rows(*row_ids: int) -> bool:
-    """Repair damaged rows that this process has met, and these; return whether any is sound now.
+    """Repair these rows and those this process found damaged; return whether any was repaired.
 
     It asks members, so no transaction may be open.
     """
@@ -112,8 +112,8 @@ def _repair(row_id: int) -> bool:
         _close([row_id])
         return True
     if row_sums.has_wrong_mark(row):
-        # Only the mark of the version that readers see is wrong, and it can be computed anew.
-        commit.run(partial(_mark_anew, row[1], row[2]))
+        # Only the flag for the latest version is wrong, and it can be recomputed.
+        commit.run(partial(_recompute_latest, row[1], row[2]))
         return True
     known = _damaged_beside(row)
     for found in known:
@@ -128,7 +128,7 @@ def _repair(row_id: int) -> bool:
     return True
 
 
-def _mark_anew(bucket_id: int, key: str) -> None:
+def _recompute_latest(bucket_id: int, key: str) -> None:
     _lock_key(bucket_id, key)
     versions.show_latest(bucket_id, key, rows.read_siblings(bucket_id, key))
 
@@ -145,7 +145,7 @@ def _damaged_beside(row: rows.Row) -> list[rows.Row]:
 
 
 def is_text(value: object) -> bool:
-    """Return whether a value may be a key; bytes that are no text come as surrogates."""
+    """Return whether a value can be a key; invalid UTF-8 arrives as surrogates."""
     return isinstance(value, str) and not _SURROGATE.search(value)
 
 
@@ -182,7 +182,7 @@ def _decoded(data: bytes) -> Batch | None:
 
 
 def _is_known(known: Sequence[rows.Row], batches: Iterable[Batch]) -> bool:
-    """Return whether members told of as many entries as are damaged here.
+    """Return whether members returned as many entries as are damaged here.
 
     An entry is recognised by its dot. If its dot is damaged too, it is among those that are not
     here.
@@ -208,7 +208,7 @@ def _replace(row_ids: Sequence[int], bucket_id: int, key: str, batches: Iterable
 
 
 def _keep(row: rows.Row) -> None:
-    """Keep what is left of a row for a person, and record it once."""
+    """Save a damaged row in quarantine, and record the damage once."""
     if DamagedBody.objects.filter(entry_row=row[0], repaired_at=None).exists():
         return
     place = Path("quarantine") / f"entry-{row[0]}.{clock.now_ms()}"

@@ -1,4 +1,4 @@
-"""Answering other members what this node holds: sums of its index, entries, bodies and keys."""
+"""Endpoints where other members read this node's index sums, entries, bodies and keys."""
 
 import json
 import re
@@ -46,7 +46,7 @@ SignedView = Callable[..., HttpResponseBase]
 
 
 class Refused(Rs3gwError):
-    """A question that is not answered."""
+    """This node refuses a member's request."""
 
     status = 400
 
@@ -57,7 +57,7 @@ class MalformedQuestion(Refused):
 
 
 class Outdated(Refused):
-    """A node that was evicted or removed gives something that may be older than deletes."""
+    """An evicted or removed node sent entries that could undo deletes."""
 
     code = "JoinAgain"
     status = 421
@@ -65,7 +65,7 @@ class Outdated(Refused):
 
 
 class HasNoVote(Refused):
-    """What this node holds must not count yet: it joins, or has just started."""
+    """This node does not count for a majority yet: it is joining or has just started."""
 
     code = "NoMember"
     status = 409
@@ -73,7 +73,7 @@ class HasNoVote(Refused):
 
 
 def _for_members(view: View) -> SignedView:
-    """Answer signed questions of members, and tell them why one is refused."""
+    """Wrap a view: accept only signed requests of members, and turn errors into answers."""
 
     @signed(body="hash", scopes=("cluster",))
     @wraps(view)
@@ -88,7 +88,7 @@ def _for_members(view: View) -> SignedView:
 
 @contextmanager
 def _reading(form: str = "") -> Iterator[None]:
-    """Refuse a question that cannot be read.
+    """Refuse a malformed request.
 
     Args:
         form: What to send instead; "" for what the error says.
@@ -134,7 +134,7 @@ def digest(request: HttpRequest) -> HttpResponse:
 
 @_for_members
 def written(request: HttpRequest) -> HttpResponse:
-    """Answer a page of what is left here of a writer's changes."""
+    """Return a page of one writer's changes that are still in the index."""
     numbers = [request.GET.get(name, "") for name in ("actor", "after_seq", "after")]
     if not all(_NUMBER.fullmatch(number) for number in numbers):
         raise MalformedQuestion("The request needs actor, after_seq and after.")
@@ -191,7 +191,7 @@ def frontier(request: HttpRequest) -> HttpResponse:
 
     With `highest`, gaps do not count. With `ranges`, which is a digest of what the sender has
     applied, the answer also names the changes behind gaps; it is empty when both have applied the
-    same. With `told`, a member with that writer id also hears how far it had said to be itself.
+    same. With `told`, a member with that writer id also gets the frontiers that it last reported.
     """
     if "ranges" in request.GET:
         if not cluster_selectors.self_info().is_whole:

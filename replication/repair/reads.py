@@ -1,9 +1,8 @@
-"""Asking other members before a request is answered from what this node holds.
+"""Fetches entries from other members before a request is answered from the local index.
 
-Reads are local. A node that has just come back would answer that objects do not exist which were
-written while it was away, so it asks the members that it reaches first. Whether it is behind is
-known in memory; only then it asks the database and the others. They answer from what they hold and
-ask nobody.
+Reads are local, so a node that was down would answer 404 for objects written meanwhile. While it is
+behind, it asks the reachable members first. That state is kept in memory, so an up-to-date node
+makes no extra query. The members answer from their own index and do not forward the request.
 """
 
 import json
@@ -43,19 +42,19 @@ _lock = threading.Lock()
 
 
 def forget() -> None:
-    """Know nothing, as a process that has just started; for tests."""
+    """Reset this process's state; for tests."""
     with _lock:
         _shortfall.forget(clock.monotonic())
 
 
 def hear(node_id: str, theirs: Mapping[int, int]) -> None:
-    """Take in how far a member has applied each writer."""
+    """Record a member's frontiers."""
     own = frontiers()
     with _lock:
         _shortfall.hear(node_id, theirs, own, clock.monotonic())
 
 
-def _whom_to_ask() -> list[NodeInfo]:
+def _members_to_ask() -> list[NodeInfo]:
     """Return the members that can be reached if this node is behind, else nobody."""
     peers = [node for node in cluster_selectors.routable() if not node.is_self]
     if not peers or cluster_selectors.self_info().lifecycle in _ON_THE_WAY:
@@ -80,7 +79,7 @@ def seek_missing_key(bucket: Bucket, key: str) -> bool:
     Returns:
         Whether anything came, so that looking again may find it.
     """
-    peers = _whom_to_ask()
+    peers = _members_to_ask()
     if not peers:
         return False
     question = quorum_reads.question_about(bucket, key)
@@ -102,9 +101,9 @@ def _take_key(data: bytes) -> bool:
 def seek_missing_bucket(name: str) -> bool:
     """Ask the others once for a bucket that is not known here; return whether anything came.
 
-    It comes with its settings, so that nobody gets access whom they keep out.
+    Its settings are fetched too, so its access rules apply from the first request.
     """
-    peers = _whom_to_ask()
+    peers = _members_to_ask()
     if not peers:
         return False
     path = f"{BUCKET_PATH}?{urlencode({'bucket': name})}"
@@ -125,7 +124,7 @@ def _take_bucket(data: bytes) -> bool:
 
 
 def _ask(peers: list[NodeInfo], method: str, path: str, body: bytes) -> list[bytes]:
-    """Return the answers that say something and come in time."""
+    """Return the non-empty answers that arrive in time."""
     answers = polling.ask(
         peers,
         lambda client: client.request(method, path, body=body, timeout_seconds=ASK_SECONDS).body,
@@ -165,7 +164,7 @@ def prepare_listing(bucket: Bucket) -> None:
     if not catch_up.wait_until_current():
         raise ReadRefused(catch_up.NOT_CURRENT)
     if consistency.of(bucket).read == ReadMode.QUORUM:
-        catch_up.hold_confirmed()
+        catch_up.wait_for_confirmed()
 
 
 def seek_key(bucket: Bucket, key: str) -> bool:

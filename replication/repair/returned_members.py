@@ -1,10 +1,10 @@
 """Comparing what an evicted member brings back with what the region holds.
 
-It was away for longer than deletes are remembered, so that it has an object proves nothing.
-`replication.repair.core.returned_members` decides about each object: most are in the region and
-stay; one that no member took is written again if it wins, and one that no member knows waits in
-quarantine for a person. Changes that waited in its log are dropped: sent now, they could bring back
-objects whose deletes the others have forgotten.
+The member was down for longer than tombstones are kept, so any of its objects may have been
+deleted. `replication.repair.core.returned_members` decides about each object: most are in the
+region and stay; one that no member took is written again if it wins, and one that no member knows
+waits in quarantine for a person. Changes that waited in its log are dropped: sent now, they could
+bring back objects whose deletes the others have forgotten.
 """
 
 import json
@@ -26,7 +26,14 @@ from replication.models import (
     QuarantinedVersion,
     ReplicationEventRecord,
 )
-from replication.repair.core.returned_members import Answer, Brought, Fate, Known, judge, uncovers
+from replication.repair.core.returned_members import (
+    Answer,
+    Fate,
+    Known,
+    ReturnedValue,
+    judge,
+    uncovers,
+)
 from rs3gw.common import clock, identity
 from rs3gw.storage import attributes, clock_shards, commit, resolution, rows, versions
 from rs3gw.storage.attributes import VersionDot
@@ -42,7 +49,7 @@ TIMEOUT_SECONDS = 30.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Scene:
+class _ReviewContext:
     """What the review knows.
 
     Attributes:
@@ -69,23 +76,23 @@ def review(node: NodeInfo) -> int:
     notice = progress.own_eviction()
     if notice is None:
         return 0
-    scene = _scene(node, {int(actor): seq for actor, seq in notice.own_frontier.items()})
+    review = _scene(node, {int(actor): seq for actor, seq in notice.own_frontier.items()})
     sent: set[tuple[int, int]] = set()
-    # Deletes last: until then it is visible which values lose against them.
-    count = _review_rows(scene, node, sent, deletes=False)
-    _review_rows(scene, node, sent, deletes=True)
-    commit.run(lambda: _drop_unsent(notice, scene.old, sent))
+    # Review deletes last: they are needed to see which values lose against them.
+    count = _review_rows(review, node, sent, deletes=False)
+    _review_rows(review, node, sent, deletes=True)
+    commit.run(lambda: _drop_unsent(notice, review.old, sent))
     outcome = f"joined again from {node.node_id}; {count} objects in quarantine"
     Eviction.objects.filter(pk=notice.pk).update(ended_at=clock.utcnow(), outcome=outcome)
     logger.warning("this node %s", outcome)
     return count
 
 
-def _scene(node: NodeInfo, old: Mapping[int, int]) -> _Scene:
+def _scene(node: NodeInfo, old: Mapping[int, int]) -> _ReviewContext:
     registered = cluster_selectors.registered_peers()
     told = {row.node_id: row.frontiers for row in MemberFrontier.objects.all()}
     reachable = [n for n in cluster_selectors.routable() if not n.is_self and n != node]
-    return _Scene(
+    return _ReviewContext(
         source=transport.client(node),
         others=[transport.client(n) for n in reachable if n.node_id != node.node_id],
         old=old,
@@ -97,14 +104,14 @@ def _scene(node: NodeInfo, old: Mapping[int, int]) -> _Scene:
 
 
 def _review_rows(
-    scene: _Scene, node: NodeInfo, sent: set[tuple[int, int]], *, deletes: bool
+    review: _ReviewContext, node: NodeInfo, sent: set[tuple[int, int]], *, deletes: bool
 ) -> int:
     """Decide about all values or all deletes; return how many were set aside."""
     count = after = 0
     while page := _page(after, deletes=deletes):
         after = page[-1].row_id or 0
-        known = _ask_all(scene, page)
-        fates = [(e, _judge(scene, e, k)) for e, k in zip(page, known, strict=True)]
+        known = _ask_all(review, page)
+        fates = [(e, _judge(review, e, k)) for e, k in zip(page, known, strict=True)]
         sent |= {(entry.actor, entry.seq) for entry, fate in fates if fate == Fate.SEND}
         commit.run(partial(_carry_out, fates, node))
         count += sum(fate == Fate.SET_ASIDE for _, fate in fates)
@@ -120,16 +127,16 @@ def _page(after: int, *, deletes: bool) -> list[Entry]:
     return rows.intact_entries(rows.read_rows(ids))
 
 
-def _ask_all(scene: _Scene, page: Sequence[Entry]) -> list[Known]:
+def _ask_all(review: _ReviewContext, page: Sequence[Entry]) -> list[Known]:
     """Return what the members know of each entry; only the source has to answer."""
-    first = _ask(scene.source, page)
+    first = _ask(review.source, page)
     unclear = [
         index
         for index, entry in enumerate(page)
-        if not first[index].has_row or entry.seq > scene.shared.get(entry.actor, entry.seq)
+        if not first[index].has_row or entry.seq > review.shared.get(entry.actor, entry.seq)
     ]
     more: dict[int, tuple[Answer, ...]] = {}
-    for client in scene.others if unclear else ():
+    for client in review.others if unclear else ():
         try:
             answers = _ask(client, [page[index] for index in unclear])
         except transport.PeerError as error:
@@ -195,13 +202,13 @@ def what_is_known(keys: Iterable[Sequence[object]]) -> list[list[str]]:
     return found
 
 
-def _judge(scene: _Scene, entry: Entry, known: Known) -> Fate:
+def _judge(review: _ReviewContext, entry: Entry, known: Known) -> Fate:
     best = winner(_same_version(entry), resolution.picker(entry.bucket_id))
-    is_own = entry.actor in scene.old
-    value = Brought(
+    is_own = entry.actor in review.old
+    value = ReturnedValue(
         is_own=is_own,
-        is_old=entry.seq <= scene.old.get(entry.actor, entry.seq),
-        is_shared=is_own and entry.seq <= scene.shared[entry.actor],
+        is_old=entry.seq <= review.old.get(entry.actor, entry.seq),
+        is_shared=is_own and entry.seq <= review.shared[entry.actor],
         is_winner=best is not None
         and (best.stamp.actor, best.stamp.seq) == (entry.actor, entry.seq),
         is_named=entry.version_id != NULL_VERSION,
@@ -231,7 +238,7 @@ def _carry_out(fates: Sequence[tuple[Entry, Fate]], node: NodeInfo) -> None:
 
 
 def _write_again(entry: Entry, bucket: Bucket) -> None:
-    """Write a value as a new change, which follows the value itself and all that is beside it."""
+    """Write a value as a new change that supersedes the value and its siblings."""
     shard = clock_shards.shard_of(bucket.name, entry.key)
     stamp, position = rows.take_stamp(shard, clock.now_ms())
     own = identity.load().node_id
@@ -288,7 +295,7 @@ def holder_of(row: QuarantinedVersion) -> str:
 
 
 def _drop_unsent(notice: Eviction, old: Mapping[int, int], sent: set[tuple[int, int]]) -> None:
-    """Delete from the log what this node had written of objects before it was told to join again.
+    """Delete the object events that this node logged before it was told to join again.
 
     Changes that it had passed on for a remote region go too: all of them were reviewed.
     """

@@ -1,10 +1,9 @@
-"""Giving a node a new writer id when an old copy of its data was put back.
+"""Gives a node a new writer id after it was restored from an old copy of its data.
 
-Otherwise its next changes would have sequence numbers that its peers have seen already, and would
-be ignored. It would also lack changes of others that it had confirmed. So a node that starts asks
-the others how far they are in what it wrote, and how far it had said to be in what they wrote. If
-it holds less, it writes under a new id from then on. Changes of the old id that its log still holds
-keep their dots and are sent as before.
+Otherwise it would reuse sequence numbers, and its peers would ignore those changes. It would also
+lack changes that it had confirmed. So a starting node asks its peers how many of its changes they
+have, and which frontiers it last reported. If it has less than that, it takes a new id. Events
+under the old id keep their dots and are sent as before.
 """
 
 import json
@@ -35,7 +34,7 @@ def is_behind(highest: Mapping[int, int]) -> bool:
 
 
 def has_forgotten(told: Mapping[int, int]) -> bool:
-    """Return whether this node holds less than it had said to have applied of some writer."""
+    """Return whether one of this node's frontiers is lower than it once reported."""
     own = selectors.frontiers()
     return any(seq > own.get(actor, 0) for actor, seq in told.items())
 
@@ -56,7 +55,7 @@ def is_old_copy(peers: Sequence[NodeInfo]) -> bool:
 
 
 def _ask(peer: NodeInfo) -> tuple[dict[int, int], dict[int, int]]:
-    """Return how far a peer is in each writer's log, and how far this node had told it to be."""
+    """Return a peer's frontiers, and those that this node last reported to it."""
     client = cluster_transport.client(peer)
     path = f"{FRONTIER_PATH}?highest=1&told={identity.load().actor}"
     try:

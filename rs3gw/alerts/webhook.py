@@ -1,4 +1,4 @@
-"""Posts to an address that a person entered, within time limits, where this node may connect."""
+"""Posts to a webhook, with time limits and only to allowed addresses."""
 
 import http.client
 import socket
@@ -47,7 +47,7 @@ def _connection(host: str, port: int, *, is_secure: bool) -> Iterator[http.clien
         context = ssl.create_default_context()
         sock = context.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)
         connection = http.client.HTTPSConnection(host, port, context=context)
-    # The socket bounds each wait; who sends a byte now and then is stopped by the timer.
+    # The socket timeout limits each read; the timer stops a server that answers byte by byte.
     sock.settimeout(WHOLE_SECONDS)
     timer = threading.Timer(WHOLE_SECONDS, _hang_up, [sock])
     timer.daemon = True
@@ -76,5 +76,5 @@ def _hang_up(sock: socket.socket) -> None:
     try:
         socket.socket.shutdown(sock, socket.SHUT_RDWR)
     except OSError:
-        # It has ended by itself.
+        # The connection is already closed.
         return

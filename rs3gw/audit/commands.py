@@ -7,9 +7,9 @@ from contextlib import contextmanager
 
 from rs3gw.common import trail
 
-# They run for as long as the node does, or have nodes of their own.
+# Not audited: these run as long as the node does, or start their own nodes.
 SERVICES = frozenset({"serve", "worker", "devcluster", "demo"})
-# Django's own commands, which change people and note nothing.
+# Django's own commands change people without reporting it to the audit trail.
 DJANGOS = frozenset({"changepassword", "createsuperuser"})
 
 

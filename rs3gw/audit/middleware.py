@@ -13,7 +13,7 @@ log = logging.getLogger(__name__)
 
 READS = frozenset({"GET", "HEAD", "OPTIONS", "TRACE"})
 LOGIN = "/admin/login/"
-# They answer questions and change nothing, or say themselves what is worth an entry.
+# Requests to these paths are recorded only if they report a change.
 QUERY_PATHS = ("/config/plan", "/delete-objects", "/preview", "/outage", "/presign", "/try")
 REFUSALS_PER_MINUTE = 60
 
@@ -38,7 +38,7 @@ class AuditMiddleware:
         self, request: HttpRequest, response: HttpResponse, *, has_changes: bool
     ) -> bool:
         if response.status_code in (401, 403):
-            # Strangers who send nothing to be checked are the business of the access log.
+            # Requests without credentials appear only in the access log.
             is_known = request.user.is_authenticated or "Authorization" in request.headers
             return is_known and self._may_record_refusal()
         if request.method in READS:
@@ -78,7 +78,7 @@ class AuditMiddleware:
                 )
             )
         except DatabaseError:
-            # What was done is done; the node's own log keeps the trace.
+            # The change is already made, so record it in the node's log instead.
             log.exception("No entry in the audit log for %s %r", request.method, request.path)
 
 

@@ -11,12 +11,12 @@ class AuditChain(models.Model):
 
     count = models.BigIntegerField(default=0)
     code = models.CharField(max_length=64, default=BEGINNING)
-    # What lies before the oldest entry that is kept.
+    # Number and code of the last entry that was trimmed.
     trimmed_count = models.BigIntegerField(default=0)
     trimmed_code = models.CharField(max_length=64, default=BEGINNING)
-    # What the codes are made with; sealed, so that it outlives the secret key it came from.
+    # The HMAC key. It is stored encrypted, so that it survives a rotation of the secret key.
     sealed_key = models.CharField(max_length=255, blank=True, default="")
-    # Of all numbers and codes above, so that nobody moves an end.
+    # HMAC of the numbers and codes above; it reveals truncation.
     ends_code = models.CharField(max_length=64, blank=True, default="")
 
     def __str__(self) -> str:

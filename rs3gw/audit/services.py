@@ -1,12 +1,10 @@
-"""Appends entries to the audit log, checks its chain, and removes old entries."""
+"""Appends entries to the audit log, and checks its chain."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import timedelta
 from typing import Any
 
-from django.conf import settings
 from django.db import transaction
 from django.db.models import F
 
@@ -78,9 +76,10 @@ def record(entry: Doing) -> None:
         chain = AuditChain.objects.get(pk=1)
         key = key_of(chain)
         row.number = chain.count
-        # Behind an end that was moved nothing follows, so that it is found for ever.
+        # If the ends were tampered with, break the chain here, so that every later check reports
+        # it.
         chain.count -= 1
-        previous = chain.code if _ends_are_intact(key, chain) else "moved"
+        previous = chain.code if ends_are_intact(key, chain) else "moved"
         row.code = code_of(key, previous, row.number, _content(row))
         row.save(force_insert=True)
         chain.count, chain.code = row.number, row.code
@@ -99,28 +98,9 @@ def check() -> Finding:
     if broken is None:
         last = AuditEntry.objects.first()
         code, number = (last.code, last.number) if last else (chain.trimmed_code, chain.count)
-        if (code, number) != (chain.code, chain.count) or not _ends_are_intact(key, chain):
+        if (code, number) != (chain.code, chain.count) or not ends_are_intact(key, chain):
             broken = (last.number if last else chain.trimmed_count) + 1
     return Finding(kept, broken)
-
-
-def trim() -> int:
-    """Remove entries older than RS3GW_AUDIT_RETENTION, and return how many."""
-    if not settings.RS3GW_AUDIT_RETENTION_SECONDS:
-        return 0
-    before = clock.utcnow() - timedelta(seconds=settings.RS3GW_AUDIT_RETENTION_SECONDS)
-    with transaction.atomic():
-        AuditChain.objects.filter(pk=1).update(count=F("count"))
-        last = AuditEntry.objects.filter(at__lt=before).first()
-        if last is None:
-            return 0
-        chain = AuditChain.objects.get(pk=1)
-        key = key_of(chain)
-        is_whole = _ends_are_intact(key, chain)
-        chain.trimmed_count, chain.trimmed_code = last.number, last.code
-        chain.ends_code = ends_code(key, chain) if is_whole else ""
-        chain.save()
-        return AuditEntry.objects.filter(number__lte=last.number).delete()[0]
 
 
 def _links() -> Iterator[Link]:
@@ -153,7 +133,7 @@ def ends_code(key: bytes, chain: AuditChain) -> str:
     return code_of_ends(key, trimmed, newest)
 
 
-def _ends_are_intact(key: bytes, chain: AuditChain) -> bool:
+def ends_are_intact(key: bytes, chain: AuditChain) -> bool:
     return chain.count == 0 or chain.ends_code == ends_code(key, chain)
 
 

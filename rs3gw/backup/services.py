@@ -22,7 +22,7 @@ from rs3gw.storage import blobs, clock_shards, collector, rows, s3_bodies
 
 READ_BYTES = 1024 * 1024
 SUFFIX = ".rs3gw-backup"
-# Without these, what the node had sealed or encrypted stays closed.
+# A restored node needs these to decrypt its data.
 _SECRETS = {
     "RS3GW_SECRET_KEY": "SECRET_KEY",
     "RS3GW_SECRET_KEY_FALLBACKS": "RS3GW_SECRET_KEY_FALLBACKS",
@@ -84,7 +84,7 @@ def _body_files() -> Iterator[Path]:
         directory = blobs.file_path(f"{prefix:02x}").parent
         yield from sorted(directory.glob("*"))
     for path in sorted(blobs.trash_path("any").parent.glob("*")):
-        # One that was needed again after it was thrown away.
+        # A body in the trash may have been referenced again.
         if collector.is_named(path.name):
             yield path
 
@@ -254,7 +254,7 @@ def _require_compatible(manifest: Mapping[str, Any]) -> None:
             f"The backup is of the node {manifest.get('node_id')!r}, and RS3GW_CLUSTER_NODE_ID is "
             f"{name!r}. Give the node its old name."
         )
-    # What was the secret key then may be a former one now.
+    # The backup's secret key may be one of the fallback keys by now.
     known = set().union(*(_lines(getattr(settings, setting)) for setting in _SECRETS.values()))
     lacking = [name for name in _SECRETS if not _lines(manifest["secrets"].get(name)) <= known]
     if lacking:

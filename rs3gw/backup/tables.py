@@ -23,8 +23,8 @@ Model = type[models.Model]
 _NOT_BACKED_UP = frozenset(
     {"sessions.session", *(f"replication.index{name}" for name in ("change", "sum", "sumstate"))}
 )
-# What belongs to objects, or to what this node did with them and with its peers. Without them a
-# restored node is like a new one that knows its people, buckets, regions, rules and keys.
+# Objects and replication state. A node restored without them is like a new one that has its people,
+# buckets, regions, rules and keys.
 _WITH_BODIES = frozenset(
     {
         *(
@@ -111,7 +111,7 @@ def snapshot() -> Iterator[None]:
     """Read the database as it is at one moment, while others go on writing."""
     if connection.vendor == "sqlite":
         connection.ensure_connection()
-        # Not by a cursor: that would take the lock of writers.
+        # Bypass Django's cursor, which would take the write lock.
         connection.connection.execute("BEGIN")
         try:
             yield
@@ -191,7 +191,7 @@ class Loader:
 
 def _stored(field: Any, value: Any) -> Any:
     if isinstance(field, models.JSONField):
-        # Also null, which is a value here and not the lack of one.
+        # In a column that is not nullable, None is JSON's null, not SQL's NULL.
         is_lacking = value is None and field.null
         return None if is_lacking else connection.ops.adapt_json_value(value, field.encoder)
     return field.get_db_prep_save(field.to_python(value), connection)

@@ -1,7 +1,7 @@
 """Exports, plans and applies the configuration of this region.
 
-Every change is made by the service that the admin and REST call for it, one after the other. Where
-one fails the others that were made stay, and the next run goes on from there.
+Changes are applied one by one, through the same services as the admin and REST use. If one fails,
+the earlier ones stay, and the next run continues from there.
 """
 
 from collections.abc import Callable, Mapping
@@ -86,7 +86,6 @@ def apply(
     Args:
         wanted: What `plan` returned just now.
         secret_of: Returns the secret of a name that the configuration gives, None without one.
-        author: Who wants it.
         report: Called after each change.
 
     Raises:

@@ -1,9 +1,8 @@
 """Reads and writes the subset of YAML that configuration files use.
 
-Texts come from outside. They are bounded in length and depth; an alias is refused, for a few lines
-of them can stand for gigabytes; and so is a name that stands twice in one object. Plain words are
-read as JSON would: `no` and `2012-10-17` and `22:00` are texts, not a truth value, a date and a
-number.
+The input is untrusted, so its length and depth are limited. Aliases are refused, because a few
+lines can expand to gigabytes; so are duplicate keys. Unquoted values follow JSON: `no`,
+`2012-10-17` and `22:00` are strings, not a boolean, a date and a number.
 """
 
 import re
@@ -32,7 +31,7 @@ _KINDS = (*_PLAIN, "str", "seq", "map")
 
 
 class _Loader(yaml.SafeLoader):
-    """A loader of values that JSON has too."""
+    """Loads only the types that JSON has."""
 
     yaml_implicit_resolvers: dict[str, Any] = {}
     yaml_constructors = {
@@ -77,11 +76,11 @@ for _kind, (_pattern, _beginnings) in _PLAIN.items():
 
 
 class _Dumper(yaml.SafeDumper):
-    """A dumper whose texts come back as they were."""
+    """Writes strings so that they are read back unchanged."""
 
 
 def _write_text(dumper: yaml.SafeDumper, text: str) -> ScalarNode:
-    # Written as they are, these ends of lines would be read as spaces.
+    # Unquoted, these line breaks would be read as spaces.
     style = '"' if _ODD_ENDS & set(text) else None
     return dumper.represent_scalar(f"{_TAG}str", text, style=style)
 
@@ -108,5 +107,5 @@ def read_yaml(text: str) -> Any:
 
 
 def write_yaml(value: Any) -> str:
-    """Return a value as YAML that people read, and that any version of YAML reads alike."""
+    """Return readable YAML that means the same in YAML 1.1 and 1.2."""
     return yaml.dump(value, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=100)

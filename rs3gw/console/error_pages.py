@@ -1,4 +1,4 @@
-"""What people and programs get for an address that is forbidden or does not exist."""
+"""The 403 and 404 answers of the admin and the REST API."""
 
 from django.contrib import admin
 from django.http import HttpRequest, HttpResponse, JsonResponse

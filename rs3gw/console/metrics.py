@@ -21,7 +21,7 @@ from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 from rs3gw.storage.selectors import SERVED_STATES, largest_buckets
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
-# As Prometheus wants it: the worse, the greater.
+# Higher values are worse.
 BREAKER_VALUES = {"closed": 0.0, "half_open": 1.0, "open": 2.0}
 BUCKETS_NAMED_MAX = 1000
 DEFAULT_STRATEGY = "last_write_wins"

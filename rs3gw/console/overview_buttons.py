@@ -15,7 +15,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import back, page
 from rs3gw.common.undo import Undo, say_done
 
-# What is done to each lane, what is said of it, and what undoes it.
+# For each action: the function applied to each lane, the success message, and the undo action.
 LINK_ACTIONS: dict[str, tuple[Callable[[Lane], None], str, str]] = {
     "pause": (operator_actions.pause_lane, "Paused the link to {}.", "resume"),
     "resume": (operator_actions.resume_lane, "Resumed the link to {}.", "pause"),

@@ -16,7 +16,7 @@ def refuse(request: HttpRequest, reason: str = "") -> HttpResponse:
 def _cause(request: HttpRequest, reason: str) -> dict[str, str]:
     """Return the likely cause, and the origin that the browser sent."""
     origin = request.headers.get("Origin", "")
-    # Browsers say where a page is from; pages cannot.
+    # The browser sets this header; a page cannot forge it.
     if request.headers.get("Sec-Fetch-Site", "same-origin") != "same-origin":
         return {"cause": "another site"}
     if "://" in origin and origin != f"{request.scheme}://{request.get_host()}":

@@ -1,4 +1,4 @@
-"""What other pages warn of, as findings: the overview never says less than they do."""
+"""Repeats the warnings of other pages as findings on the overview."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

@@ -16,7 +16,7 @@ def show(request: HttpRequest) -> HttpResponse:
         "title": "Search",
         "text": text,
         "found": search(text, request.user),
-        # Hits are asked for while somebody types, not again and again.
+        # Results load while the user types; the page does not poll.
         "is_live": False,
     }
     return respond(request, "console/search.html", context, live=("found",))

@@ -23,7 +23,7 @@ NODE_TONES = {
 }
 
 
-# A link that has failed a few times is shut only when that goes on.
+# A failing link is still tried until its circuit breaker opens.
 STILL_TRIED = failures.ShutLink(why="it does not answer", blocked="")
 
 

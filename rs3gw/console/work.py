@@ -30,7 +30,7 @@ from rs3gw.console.core.acts import Act
 
 ENDED_MAX = 10
 OPEN_MAX = 200
-# What is said after an action, and the action that undoes it.
+# The success message of each action, and the action that undoes it.
 SAID = {
     "pause": ("Paused: {}.", "resume"),
     "resume": ("Resumed: {}.", "pause"),
@@ -149,7 +149,7 @@ class NoSuchWork(Rs3gwError):
     default_message = "This job no longer exists, or does not support this action."
 
 
-class MayNot(Rs3gwError):
+class NotPermitted(Rs3gwError):
     """The user lacks the permission for the action."""
 
     code = "AccessDenied"
@@ -332,7 +332,7 @@ def steer(work_id: str, action: str, *, user: AbstractBaseUser | AnonymousUser) 
     if kind is None or row is None or action not in kind.actions:
         raise NoSuchWork
     if not user.has_perm(kind.permission):  # type: ignore[union-attr]
-        raise MayNot
+        raise NotPermitted
     kind.actions[action](row, user.get_username())
     row.refresh_from_db()
     return kind.work_of(row)
@@ -350,7 +350,7 @@ def act(request: HttpRequest, action: str) -> HttpResponse:
     work_id = request.POST.get("work", "")
     try:
         changed = steer(work_id, action, user=request.user)
-    except MayNot:
+    except NotPermitted:
         raise PermissionDenied from None
     except Rs3gwError as error:
         messages.error(request, error.message)

@@ -18,6 +18,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.private_file import write_durably
 from rs3gw.remote import printing
 from rs3gw.remote.client import Client, RemoteError
+from rs3gw.remote.credentials import make_client
 from rs3gw.remote.operations import COMPLETING, OPERATIONS, URL, Operation
 
 ROWS = 1000
@@ -91,31 +92,6 @@ def _common(*, hidden: bool) -> list[click.Parameter]:
     ]
 
 
-def _client(*, is_known: bool = True, seconds: float = 60) -> Client:
-    given = click.get_current_context().find_root().ensure_object(dict)
-    url = given.get("url") or env.raw(URL)
-    if not url:
-        raise click.UsageError(f"Say which node: --url https://node:9000, or set {URL}.")
-    token: str | None = ""
-    if is_known:
-        token = given.get("token") or _token_in(given.get("token_file")) or env.raw("RS3GW_TOKEN")
-        if not token:
-            raise click.UsageError("Set RS3GW_TOKEN_FILE; `rs3gw login` puts a token there.")
-    return Client(
-        url,
-        token=token or "",
-        ca_file=given.get("ca_file", ""),
-        timeout_seconds=given.get("timeout", seconds),
-    )
-
-
-def _token_in(file: str | None) -> str:
-    try:
-        return Path(file).read_text(encoding="utf-8").strip() if file else ""
-    except (OSError, UnicodeDecodeError) as error:
-        raise RemoteError(f"The token file cannot be read: {error}") from None
-
-
 def _say(answer: Any, lines: Callable[[Any], Iterable[str]]) -> None:
     if _is_json():
         click.echo(json.dumps(answer, indent=2, ensure_ascii=False))
@@ -138,7 +114,7 @@ def _rows(client: Client, operation: Operation) -> Any:
 
 
 def _run(operation: Operation, given: Mapping[str, Any]) -> None:
-    client = _client(seconds=operation.seconds)
+    client = make_client(seconds=operation.seconds)
     if operation.columns:
         columns = operation.columns.split()
         answer = _rows(client, operation)
@@ -219,9 +195,9 @@ _PRUNE = click.Option(["--prune"], is_flag=True, help="Remove what the file does
 def _export(output: str | None) -> None:
     """Write the configuration as YAML, without secrets."""
     if _is_json():
-        _say(_client().ask("GET", "/api/config/"), printing.facts)
+        _say(make_client().ask("GET", "/api/config/"), printing.facts)
         return
-    text = _client().ask("GET", "/api/config/", query={"format": "yaml"}, is_any=True)
+    text = make_client().ask("GET", "/api/config/", query={"format": "yaml"}, is_any=True)
     with click.open_file(output or "-", "wb") as target:
         target.write(text)
 
@@ -230,7 +206,7 @@ def _export(output: str | None) -> None:
 def _plan(file: TextIO, *, prune: bool) -> None:
     """Show what a file would change; the exit status is 2 if there are changes."""
     wanted = {"configuration": _text_of(file), "prune": prune}
-    answer = _client().ask("POST", "/api/config/plan/", body=wanted)
+    answer = make_client().ask("POST", "/api/config/plan/", body=wanted)
     _say(answer, printing.plan)
     if answer["changes"]:
         click.get_current_context().exit(DIFFERS_STATUS)
@@ -239,7 +215,7 @@ def _plan(file: TextIO, *, prune: bool) -> None:
 @_own(config, _FILE, _PRUNE, click.Option(["--yes"], is_flag=True, help="Do not ask."))
 def _apply(file: TextIO, *, prune: bool, yes: bool) -> None:
     """Show what a file would change, ask, and apply it."""
-    client = _client()
+    client = make_client()
     wanted = {"configuration": _text_of(file), "prune": prune}
     plan = client.ask("POST", "/api/config/plan/", body=wanted)
     if not _is_json():
@@ -267,7 +243,7 @@ def _login(user: str) -> None:
     file = given.get("token_file") or os.environ.get("RS3GW_TOKEN_FILE")
     if not file:
         raise click.UsageError("Say where to keep the token: --token-file, or RS3GW_TOKEN_FILE.")
-    client = _client(is_known=False)
+    client = make_client(needs_token=False)
     label = f"rs3gw on {platform.node()}"[:LABEL_CHARS_MAX]
     wish = {"username": user, "password": _hidden("Password"), "name": label}
     try:
@@ -300,7 +276,7 @@ def _api(method: str, path: str, fields: tuple[str, ...], data: BinaryIO | None)
     """Send any request; `rs3gw routes` lists them. Fields of a GET become its query."""
     said = dict(_pair(field) for field in fields)
     is_query = method == "GET" or data is not None
-    answer = _client().ask(
+    answer = make_client().ask(
         method,
         quote(path if path.startswith("/") else f"/api/{path}", safe="/%?&=+,:;@~"),
         query=said if is_query else None,
@@ -316,7 +292,7 @@ def _api(method: str, path: str, fields: tuple[str, ...], data: BinaryIO | None)
 @_own(remote, click.Argument(["word"], default=""))
 def _routes(word: str) -> None:
     """List the requests for `rs3gw api`; with a word, only those that contain it."""
-    paths = _client().ask("GET", "/api/schema/", query={"format": "json"})["paths"]
+    paths = make_client().ask("GET", "/api/schema/", query={"format": "json"})["paths"]
     rows = [
         {"method": method.upper(), "path": path, "does": said.get("description", "").split("\n")[0]}
         for path, methods in paths.items()

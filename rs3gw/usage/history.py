@@ -97,7 +97,7 @@ def _changed_sizes(today: date) -> list[dict[str, Any]]:
 
 @signed(body="hash", scopes=("cluster",))
 def answer_peer(request: HttpRequest) -> JsonResponse:
-    """Answer the rows after an id; from the first one if that id was of another disk."""
+    """Return the rows after an id, or from the start if that id belongs to an earlier disk."""
     source = identity.load().actor
     is_same = request.GET.get("source") == str(source)
     after = (parse_count(request.GET.get("after", "")) or 0) if is_same else 0

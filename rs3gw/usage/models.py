@@ -1,4 +1,4 @@
-"""The usage history. Every node has that of the whole region."""
+"""Tables of the usage history. Every node stores the history of the whole region."""
 
 from django.db import models
 

@@ -17,7 +17,7 @@ from replication.log.core.progress import (
     may_evict,
     ranges_of,
 )
-from replication.repair.core.returned_members import Answer, Brought, Fate, Known, uncovers
+from replication.repair.core.returned_members import Answer, Fate, Known, ReturnedValue, uncovers
 from rs3gw.common import hlc
 from rs3gw.storage.core.siblings import Sibling, winner
 from tests.simulation.replica import Disk, Dot, LaneRow, Replica
@@ -235,7 +235,7 @@ class Member(Replica):
                 reachable=1 + len(set(reachable) - {self.node_id}),
                 evicted=len(self.disk.evicted),
             )
-            if decides and (self._is_beyond(name) or self._lacks_what_is_gone(name)):
+            if decides and (self._is_beyond(name) or self._needs_trimmed_events(name)):
                 self.evict(name, self.disk.view[name].incarnation)
 
     def _is_beyond(self, name: str) -> bool:
@@ -249,7 +249,7 @@ class Member(Replica):
         waiting = len(behind) + len(lane.retry)
         return bool(exceeded(LIMITS, events=waiting, size_bytes=0, age_seconds=0))
 
-    def _lacks_what_is_gone(self, name: str) -> bool:
+    def _needs_trimmed_events(self, name: str) -> bool:
         incarnation, told = self.disk.told.get(name, (0, None))
         if told is None or incarnation != self.disk.view[name].incarnation:
             return False
@@ -368,7 +368,7 @@ class Member(Replica):
         same = [s for s in values if s.version_id == value.version_id]
         answers = [other.knows(place, value) for other in asked]
         known = Known(answers[0], tuple(answers[1:]))
-        brought = Brought(
+        brought = ReturnedValue(
             is_own=is_own,
             is_old=seq <= old,
             is_shared=is_own and seq <= shared,

@@ -18,7 +18,7 @@ FOLLOW = ""
 
 
 class BackpressureForm(ActionForm):
-    """The actions on buckets, with room for a policy."""
+    """The action form of buckets, with a field for the policy."""
 
     policy = forms.ChoiceField(
         required=False,
@@ -33,15 +33,15 @@ class BackpressureForm(ActionForm):
 
 
 class BackpressureAdmin:
-    """What bucket pages show and set of backpressure."""
+    """Adds backpressure settings to the admin pages of buckets."""
 
     @admin.display(description="Backpressure")
     def backpressure(self, bucket: Bucket) -> str:
-        """Return what the bucket says itself."""
+        """Return the bucket's own setting."""
         own = bucket_writes.get_backpressure(bucket)
         return json.dumps(own) if own else "the cluster's default"
 
-    @admin.action(description="Set backpressure", permissions=["press"])
+    @admin.action(description="Set backpressure", permissions=["backpressure"])
     def set_backpressure(self, request: HttpRequest, queryset: QuerySet[Bucket]) -> None:
         """Set the policy of buckets; limits that were set by REST stay."""
         policy, author = request.POST.get("policy", FOLLOW), request.user.get_username()
@@ -53,7 +53,7 @@ class BackpressureAdmin:
                 return
         messages.success(request, f"{len(queryset)} changed.")
 
-    def has_press_permission(self, request: HttpRequest) -> bool:
+    def has_backpressure_permission(self, request: HttpRequest) -> bool:
         """Return whether a person may change buckets."""
         return request.user.has_perm("storage.change_bucket")
 

@@ -29,9 +29,9 @@ CAUSES = {
 
 
 class ForceForm(ActionForm):
-    """The actions on links, with room for how long a forced state holds."""
+    """The action form of links, with a field for how long to force a state."""
 
-    # Checked by the action: Django says of a form it refuses that no action was chosen.
+    # The action validates this: Django reports any invalid action form as "No action selected".
     minutes = forms.CharField(required=False, initial="60", label="Force for (minutes):")
 
 

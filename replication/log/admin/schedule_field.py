@@ -38,7 +38,7 @@ class ScheduleInput(forms.Textarea):
 
 
 class ScheduleField(forms.Field):
-    """Gives the windows as the REST API takes them. Their JSON may be pasted too."""
+    """Returns windows in the REST API's format. Pasted JSON is accepted too."""
 
     widget = ScheduleInput({"rows": 3, "spellcheck": "false"})
 

@@ -43,7 +43,7 @@ class RetrySerializer(Serializer):
     """A failure, as `/api/failures/` names it."""
 
     cause = serializers.CharField(max_length=24)
-    # Not choices, because the same words have other meanings elsewhere in the API description.
+    # Not a ChoiceField: the OpenAPI description has other enums with this name.
     kind = serializers.CharField(max_length=6, help_text="member or region.")
     destination = serializers.CharField(max_length=63)
     state = serializers.CharField(

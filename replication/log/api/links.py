@@ -1,4 +1,4 @@
-"""`/api/cluster/links`: links to other nodes and regions, and how to hold one open or closed."""
+"""`/api/cluster/links`: links to other nodes and regions, and how to force one open or closed."""
 
 from rest_framework import serializers
 from rest_framework.exceptions import NotFound
@@ -19,7 +19,7 @@ from rs3gw.common.api_operations import Data, operation
 class LinkSerializer(ModelSerializer):
     """The circuit breaker of one destination and one kind of traffic."""
 
-    # Not choices, because the same words have other meanings elsewhere in the API description.
+    # Not a ChoiceField: the OpenAPI description has other enums with this name.
     kind = serializers.CharField(help_text="member or region.")
     traffic = serializers.CharField(help_text="data: replicated changes; control: confirmations.")
     state = serializers.CharField(help_text="closed, open or half_open.")
@@ -86,7 +86,7 @@ class LinksView(APIView):
 
     @operation("cluster_links_force", body=ForceSerializer, answer=LinkSerializer)
     def post(self, request: Request, data: Data) -> object:
-        """Hold a link open or closed for some time, release it, or probe it now."""
+        """Force a link open or closed for some time, release it, or probe it now."""
         named = {name: data[name] for name in ("kind", "destination", "traffic")}
         link = PeerLink.objects.filter(**named).first()
         if link is None:

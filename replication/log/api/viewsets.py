@@ -20,7 +20,7 @@ else:
 
 
 class NewestFirst(CursorPagination):
-    """Pages of a log that may be huge: no counting, and no row twice while it grows."""
+    """Cursor pagination for a large log: no count, and no repeated rows while it grows."""
 
     ordering = "-id"
     page_size = 100
@@ -29,13 +29,13 @@ class NewestFirst(CursorPagination):
 
 
 class NamedViewSet(ModelViewSet):
-    """Rows that people name; the name is the address and does not change."""
+    """Rows whose URL contains their name, which cannot change."""
 
     lookup_field = "name"
     lookup_value_regex = "[^/]+"
 
     def author(self) -> str:
-        """Return who asks."""
+        """Return the name of the requesting user."""
         return str(self.request.user.get_username())
 
     def refuse_other_name(self, name: str, wanted: str) -> None:

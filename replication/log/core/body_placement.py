@@ -126,7 +126,7 @@ def without(plan: Plan, node_id: str) -> Plan:
 
 
 def violations(plan: Plan, replication_factor: int) -> tuple[str, ...]:
-    """Return, as sentences for an operator, what placement cannot promise; empty if all is well."""
+    """Return the placement requirements that cannot be met, as sentences for an operator."""
     takers = [member for member in plan.members if member.weight > 0]
     found = []
     if len(takers) < replication_factor:
@@ -291,7 +291,7 @@ def next_walk(
 
 
 def rest_seconds(worked_seconds: float, tranquility: float) -> float:
-    """Return how long to rest after so much work; a tranquility of 2 leaves a third for work."""
+    """Return how long to sleep after some work; with a tranquility of 2, twice as long."""
     return max(0.0, worked_seconds) * max(0.0, tranquility)
 
 

@@ -108,7 +108,7 @@ class Breaker:
     force_until: float = 0.0
 
     def forced(self, now: float) -> BreakerState | None:
-        """Return the state in which an operator holds it now, or None."""
+        """Return the state that an operator has forced, or None."""
         return self.force if now < self.force_until else None
 
     def effective_state(self, now: float) -> BreakerState:
@@ -216,7 +216,7 @@ def hurried(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
 
 
 def forced(breaker: Breaker, state: BreakerState | None, *, until: float) -> Breaker:
-    """Return the breaker as an operator holds it until a time; None ends that.
+    """Return the breaker forced into a state until a time; None stops forcing.
 
     Raises:
         ValueError: The state is half open.

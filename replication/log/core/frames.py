@@ -21,7 +21,7 @@ MAGIC = b"rs3gwF1\n"
 FRAME_BYTES = 256 * 1024
 SALT_BYTES = 32
 KEY_ID_BYTES = 8
-# Compression must save a twentieth. If it does not, the next frames are sent as they are.
+# Compression must save 5 %. If it does not, the next frames are sent uncompressed.
 SAVING_MIN = 0.05
 UNTRIED_FRAMES = 15
 _HEAD = struct.Struct(f">{len(MAGIC)}s{KEY_ID_BYTES}s{SALT_BYTES}s")

@@ -75,7 +75,7 @@ Levels = Mapping[str, Level]
 
 
 def refilled(level: Level, bytes_per_second: float, now: float) -> Level:
-    """Return the state after the time since its last change has paid for taken bytes.
+    """Return the state after the bytes granted since its last change have paid off debts.
 
     If the clock went back a little, no time has passed; after a large jump, its time is taken over.
     """
@@ -159,8 +159,8 @@ def wait_seconds(
 def _grants_before(level: Level, traffic: Traffic, missing: float) -> float:
     """Return how many bytes a limit has to grant until a class has paid what is missing."""
     needed = missing / WEIGHTS[traffic]
-    # While this class pays that much for each unit of its weight, another one pays no more for each
-    # of its own, and nothing once it owes nothing.
+    # Other classes get at most the same number of bytes per unit of weight, and never more than
+    # they owe.
     return sum(
         min(account.owed, needed * WEIGHTS[other]) if other != traffic else missing
         for other, account in level.accounts.items()

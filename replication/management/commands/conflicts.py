@@ -1,4 +1,4 @@
-"""Conflicts from the command line: what there is, what differs, and the decision."""
+"""`rs3gw conflicts`: lists, shows and resolves conflicts."""
 
 import argparse
 from collections.abc import Sequence

@@ -87,10 +87,10 @@ def _cells(job: Job) -> tuple[str, ...]:
 
 
 def follow(job: Job) -> None:
-    """Wait while a worker is at a job.
+    """Wait until a job is no longer waiting or running.
 
     Raises:
-        CommandError: The job does not get on.
+        CommandError: The job makes no progress.
     """
     seen, deadline = -1, 0.0
     while job.state in (JobState.WAITING, JobState.RUNNING):

@@ -1,4 +1,4 @@
-"""Ask what an outage would mean."""
+"""`rs3gw outage`: predicts the effects of losing nodes or regions."""
 
 import argparse
 from dataclasses import asdict

@@ -1,4 +1,4 @@
-"""Show what a change of the members would move, or have bodies moved to where they belong."""
+"""`rs3gw rebalance`: moves bodies to the nodes where they belong, or previews that."""
 
 import argparse
 from dataclasses import asdict

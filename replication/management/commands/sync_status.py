@@ -1,4 +1,4 @@
-"""Say of each destination whether it is in sync."""
+"""`rs3gw sync_status`: shows whether each destination is in sync."""
 
 import argparse
 from dataclasses import asdict

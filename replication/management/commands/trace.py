@@ -1,4 +1,4 @@
-"""Say where one key is, and why it is not somewhere."""
+"""`rs3gw trace`: shows which nodes and regions have an object, and why others do not."""
 
 import argparse
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Ask what a rule would do before it is saved."""
+"""`rs3gw what_if`: previews a rule without saving it."""
 
 import argparse
 import json

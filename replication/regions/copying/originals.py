@@ -1,4 +1,4 @@
-"""What this region holds and a copy should hold too, page by page, as lanes would send it."""
+"""Reads the local versions that a remote copy should have, page by page, as events."""
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -44,7 +44,7 @@ _CHANGES = (
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """All versions of some keys that follow each other.
+    """All versions of a range of consecutive keys.
 
     Attributes:
         until: The last of the keys; "" when there are no more.
@@ -57,7 +57,7 @@ class Page:
 
 
 def read_page(bucket_id: int, after: str, rows_max: int, *, until: str = "") -> Page:
-    """Return whole keys after `after` and up to `until`, with about `rows_max` versions."""
+    """Return all versions of the keys in (`after`, `until`], about `rows_max` in total."""
     statement = _PAGE.format(upper="AND key <= %s" if until else "")
     bounds = (after, until) if until else (after,)
     found = [
@@ -125,7 +125,7 @@ def remote_writers() -> dict[int, str]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Aim:
-    """Which objects of a bucket are meant for a copy.
+    """Selects the objects of a bucket that rules send to one region.
 
     Attributes:
         ranked: Its enabled rules that lead to the region, as `by_rank` has them.
@@ -148,7 +148,7 @@ class Aim:
         return self.remote.get(actor, settings.RS3GW_REGION)
 
     def parcel(self, event: ReplicationEvent) -> Parcel | None:
-        """Return an event as it is sent, None when it is not meant for the copy now."""
+        """Return an event ready to be sent, or None if no rule selects it now."""
         rule = choose(self.ranked, event, own_region=settings.RS3GW_REGION)
         if rule is None or rule.is_paused or self.only_rule not in {"", rule.name}:
             return None
@@ -158,7 +158,7 @@ class Aim:
 
 
 def of_page(aim: Aim, page: Page, through_hlc: int) -> list[Original]:
-    """Return what of a page is meant for the copy, an entry before its changes."""
+    """Return the selected events of a page, each entry before its attribute changes."""
     return [
         original
         for entry in page.entries

@@ -1,10 +1,10 @@
-"""Comparing a bucket with its copy in another region: the question and its answer.
+"""Both sides of the request that compares a bucket with its copy in another region.
 
-A region of our own kind is asked with sums and dots. The sender to any other region is a
-`RemoteIndex` itself: the one to S3 endpoints lists keys.
+An rs3gw region is compared by sums and dots. The sender to an S3 endpoint implements `RemoteIndex`
+itself, by listing keys.
 
-A region is told only about what it wrote itself: which of the things that it names are missing
-here, and what else of its own writes is between their keys.
+The asking region learns only about its own writes: which of the items it sent are missing here, and
+which of its other writes are in the same key range.
 """
 
 import json
@@ -43,7 +43,7 @@ class RemoteIndex(Protocol):
     def compare(
         self, bucket: str, incarnation: str, span: Span, originals: Sequence[Original]
     ) -> Answer:
-        """Return what a copy lacks of these, and what else it holds that was written here.
+        """Return the originals that the copy lacks, and its extra items from this region.
 
         Args:
             bucket: Name of the copy's bucket.
@@ -179,7 +179,7 @@ def _bucket(name: str, incarnation: str) -> Bucket | None:
 
 
 def _written_by(region: str, page: Page, span: Span) -> list[Item]:
-    """Return what a region wrote of a range, without what is younger than the range."""
+    """Return a region's writes in a key range, up to the span's cut-off time."""
     writers = {actor for actor, name in originals.remote_writers().items() if name == region}
     found: list[Item] = []
     for entry in page.entries:
@@ -209,7 +209,7 @@ def _lacking(bucket: Bucket | None, named: Sequence[Item]) -> set[Item]:
 
 
 def _is_news(bucket: Bucket | None, item: Item) -> bool:
-    """Return whether a write would change something here: nothing that is here follows it."""
+    """Return whether a write is new here: no local version supersedes it."""
     values: list[Sibling] = [] if bucket is None else rows.read_siblings(bucket.pk, item.key)
     same = [value for value in values if value.version_id == item.version_id]
     if item.kind == "tombstone":

@@ -1,13 +1,12 @@
-"""Deleting from copies what was deleted here long ago, and what no longer matches a rule.
+"""Removes remote copies of objects that were deleted here or no longer match a rule.
 
-A region that was away while the log and the tombstones were deleted still holds objects that are
-gone here. Such a delete is made once more, as a new change that follows what the copy holds, and is
-sent as any other.
+A region that was down while the log and the tombstones were cleaned up still has objects that were
+deleted here. This region writes each such delete again, as a new change that supersedes the remote
+version, and replicates it normally.
 
-When a rule was edited, a job goes over the bucket here. A copy that the former rule sent, and that
-no rule sends now, is taken away as the copy of that version
-(`replication.regions.core.rewriting.taken_away`): it may come back, and what was written there over
-it or beside it stays.
+After a rule was edited, a job walks the local bucket and withdraws each copy that the old rule sent
+and no current rule sends (`replication.regions.core.rewriting.taken_away`). A withdrawn copy can be
+restored later. Versions that the other region wrote itself are kept.
 """
 
 from collections.abc import Iterator, Sequence
@@ -64,7 +63,7 @@ def has_objects(bucket: Bucket) -> bool:
 
 
 def delete_again(aim: Aim, items: Sequence[Item]) -> int:
-    """Delete what a copy still holds; return of how many keys, as rules may keep them there."""
+    """Delete keys that the copy still has, if the rules replicate deletes; return how many."""
     meant = [item for item in items if is_meant(aim, item)]
     shards = commit.run(lambda: [_delete(aim.bucket, item) for item in meant])
     for shard in {shard for shard in shards if shard is not None}:
@@ -73,7 +72,7 @@ def delete_again(aim: Aim, items: Sequence[Item]) -> int:
 
 
 def is_meant(aim: Aim, item: Item) -> bool:
-    """Return whether the rules delete from a copy what is deleted here; archives keep it."""
+    """Return whether the rules replicate this delete; rules for archives do not."""
     is_null = item.version_id == NULL_VERSION
     event = ReplicationEvent(
         kind=EventKind.DELETE_OBJECT if is_null else EventKind.DELETE_OBJECT_VERSION,
@@ -127,7 +126,7 @@ class _Copies(Aim):
 
 
 def snapshot(rule: Rule) -> dict[str, object]:
-    """Return a rule as a job remembers it."""
+    """Return a rule in the form that is stored with a job."""
     names = ("name", "bucket", "region", "since_hlc", "places_since_ms")
     return {**rule.to_json(), **{name: getattr(rule, name) for name in names}}
 
@@ -145,7 +144,7 @@ def former_rules(job: CopyJob) -> list[Rule]:
 
 
 def remove_copies(turn: Turn[CopyJob], sender: Sender) -> None:
-    """Go on with a job until its turn is over, or all keys are done.
+    """Remove copies until the turn ends or all keys are done.
 
     Raises:
         PeerError: The region stopped answering; the next turn goes on at the same key.
@@ -236,7 +235,7 @@ def _leaving(copies: _Copies, page: Page) -> Iterator[Parcel]:
 
 
 def _sent_by(copies: _Copies, entry: Entry) -> Rule | None:
-    """Return the rule that sent a version which no rule sends now, None when it may stay."""
+    """Return the old rule that sent a version no rule sends now; None if its copy may stay."""
     event = entries.entry_event(entry, copies.bucket, origin_region=copies.region_of(entry.actor))
     return choose_former(copies.former, copies.ranked, event, own_region=settings.RS3GW_REGION)
 

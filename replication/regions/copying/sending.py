@@ -25,14 +25,14 @@ REFUSED_CODES = frozenset({"parked", "stale_bucket"})
 
 
 class _JobFlow(flow_control.Flow):
-    """What a job sends. Its lane and rule may be paused meanwhile: a job has a pause of its own."""
+    """Flow control of a job. It ignores pauses of lanes and rules: jobs are paused separately."""
 
     def _is_stopped(self) -> bool:
         return False
 
 
 def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict[str, str]:
-    """Send events in their order; return the answers that did not take some, by their keys.
+    """Send events in order; return the results of the refused ones, by key.
 
     Raises:
         PeerError: The region stopped answering; sending all of them again is harmless.
@@ -107,7 +107,7 @@ def _within_limits(
 
 
 def _rule_of(batch: Sequence[Parcel]) -> Rule | None:
-    """Return the rule whose limits hold for a batch, None when it is of several.
+    """Return the rule whose limits apply to a batch; None if it mixes several rules.
 
     Jobs are not urgent: they get the bandwidth share of bulk traffic.
     """

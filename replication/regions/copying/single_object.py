@@ -1,4 +1,4 @@
-"""Copying one object to a region because somebody asks for it, whatever the rules say."""
+"""Copies one object to a region on request, even if no rule selects it."""
 
 from dataclasses import replace
 
@@ -36,7 +36,7 @@ FORGOTTEN_AT_ONCE = 10
 
 
 def copy_once(*, bucket: Bucket, key: str, region: str, author: str) -> CopyJob:
-    """Copy what readers see of a key to a region, as it is now; later changes do not follow it.
+    """Copy the current version of a key to a region once; later changes are not copied.
 
     If a rule leads from the bucket to the region, the object arrives as that rule would send it,
     even if the rule's filter leaves the object out.

@@ -1,8 +1,8 @@
-"""Comparing what rules send to a region with its copy there, and sending what the copy lacks.
+"""Compares a bucket with its copy in another region, and sends the missing objects.
 
-Buckets are taken by name and keys in their order, so a bucket and a key say where a job is. One sum
-tells whether some hundred keys are the same there. What is missing is sent as a lane would send it,
-with its own dot, clock and context.
+The job walks buckets and keys in sorted order, so its cursor is a bucket and a key. It compares a
+few hundred keys at a time by one checksum. Missing versions are sent with their original dot, clock
+and context, as a lane would send them.
 """
 
 from collections.abc import Iterator, Sequence
@@ -38,7 +38,7 @@ NOTHING_LEFT = (
 
 
 @dataclass(frozen=True, slots=True)
-class _Look:
+class _PageComparison:
     page: originals.Page
     meant: Sequence[Original]
     answer: Answer
@@ -51,7 +51,7 @@ class _Look:
 
 
 def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
-    """Go on with a job until its turn is over, or all keys are done.
+    """Compare and copy until the turn ends or all keys are done.
 
     Raises:
         PeerError: The region stopped answering; the next turn goes on at the same key.
@@ -99,14 +99,14 @@ def _count_all(job: CopyJob, aims: Sequence[Aim]) -> None:
 def _compare_next(turn: Turn[CopyJob], sender: Sender, aim: Aim) -> str:
     """Compare and repair the next keys; return the last one, "" at the end of the bucket."""
     job, index = turn.job, index_of(sender)
-    look = _look(job, index, aim)
+    look = _compare_page(job, index, aim)
     if look.differences and job.kind == CopyKind.VERIFY:
         # A difference that is gone at the second look was only a change in transit.
         clock.sleep(SECOND_LOOK_SECONDS)
-        again = _look(job, index, aim)
+        again = _compare_page(job, index, aim)
         stayed = [found for found in again.differences if found in look.differences]
         look = replace(again, differences=stayed)
-    repaired = 0 if job.is_dry_run else _mend(turn, sender, aim, look)
+    repaired = 0 if job.is_dry_run else _repair(turn, sender, aim, look)
     for difference in look.differences:
         job.note_difference(difference.cause, aim.bucket.name, difference.key)
     job.repaired += repaired
@@ -117,7 +117,7 @@ def _compare_next(turn: Turn[CopyJob], sender: Sender, aim: Aim) -> str:
     return look.until
 
 
-def _look(job: CopyJob, index: RemoteIndex, aim: Aim) -> _Look:
+def _compare_page(job: CopyJob, index: RemoteIndex, aim: Aim) -> _PageComparison:
     # Read this before the page: what was applied by then and is not in the page was deleted.
     written = {a: seq for a, seq in frontiers().items() if a not in aim.remote}
     page = originals.read_page(aim.bucket.pk, job.cursor_key, PAGE_ROWS)
@@ -147,11 +147,11 @@ def _look(job: CopyJob, index: RemoteIndex, aim: Aim) -> _Look:
         if found.cause != Cause.DELETED_HERE
         or any(removal.is_meant(aim, item) for item in found.only_there)
     ]
-    return _Look(page, meant, answer, differences)
+    return _PageComparison(page, meant, answer, differences)
 
 
-def _mend(turn: Turn[CopyJob], sender: Sender, aim: Aim, look: _Look) -> int:
-    """Send what is missing there and delete what is gone here; return how many keys are right."""
+def _repair(turn: Turn[CopyJob], sender: Sender, aim: Aim, look: _PageComparison) -> int:
+    """Send missing versions and repeat missed deletes; return how many keys were repaired."""
     gone = [d for d in look.differences if d.cause == Cause.DELETED_HERE]
     lacking = {item for d in look.differences for item in d.only_here}
     parcels = [original.parcel for original in look.meant if original.item in lacking]

@@ -66,8 +66,8 @@ def is_anything_there() -> bool:
 def is_ours(name: str, last: str = "") -> bool:
     """Return whether this node is the one to work on a job, or to start it.
 
-    Two nodes that do not hear each other may both think so. They send the same twice, and the
-    region takes it once. A job stays with the node that worked on it last.
+    Two nodes that cannot reach each other may both run it. The destination ignores the duplicates.
+    A job stays with the node that ran it last.
     """
     own = identity.load().node_id
     alive = {
@@ -157,7 +157,7 @@ def resync(name: str, *, author: str) -> CopyJob:
 
 
 def over_link(work: Callable[[Turn[CopyJob], Sender], None]) -> Callable[[Turn[CopyJob]], None]:
-    """Return a job's work with a connection to its region, if the region may be asked now."""
+    """Wrap a job's function: it runs with a connection to its region, when the link is usable."""
 
     def connected(turn: Turn[CopyJob]) -> None:
         name = turn.job.region

@@ -39,7 +39,7 @@ class BadCondition(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """One line of a list.
+    """One condition in the rule form.
 
     Attributes:
         subject: What is looked at.
@@ -112,7 +112,7 @@ def _pair(text: str, what: str, example: str) -> tuple[str, str]:
 def _joined(
     filters: Iterable[ReplicationFilter],
 ) -> tuple[ReplicationFilter, tuple[ReplicationFilter, ...]]:
-    """Return one filter with as many of these as fit into it, and the others."""
+    """Merge as many filters as possible into one; return it and the rest."""
     whole, apart = _ALL, []
     for one in filters:
         both = _both(whole, one)
@@ -124,7 +124,7 @@ def _joined(
 
 
 def _both(whole: ReplicationFilter, one: ReplicationFilter) -> ReplicationFilter | None:
-    """Return a filter with the members of two, None when both have one of the same name."""
+    """Merge two filters; return None if both set the same field."""
     tags = dict(whole.required_tags + one.required_tags)
     metadata = dict(whole.required_metadata + one.required_metadata)
     clashes = (
@@ -160,7 +160,7 @@ def conditions_of(chosen: ReplicationFilter) -> Conditions | None:
 
 
 class _NoList(Exception):
-    """A filter nests, or holds a text that no line can."""
+    """A filter is nested, or has a value that the form cannot show."""
 
 
 def _all_of(chosen: ReplicationFilter) -> Iterator[Condition]:

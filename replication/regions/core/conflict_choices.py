@@ -68,7 +68,7 @@ def _between(old: Sequence[str], new: Sequence[str]) -> Iterator[Line]:
 
 
 def _table(old: Sequence[str], new: Sequence[str]) -> list[list[int]]:
-    """Return how many lines the rests of both texts have in common, from each pair of places."""
+    """Return the length of the longest common subsequence for each pair of suffixes."""
     table = [[0] * (len(new) + 1) for _ in range(len(old) + 1)]
     for i in range(len(old) - 1, -1, -1):
         row, below = table[i], table[i + 1]
@@ -133,7 +133,7 @@ def key_beside(key: str, label: str, number: int = 1) -> str:
     mark = f".conflict-{label}{'' if number == 1 else f'-{number}'}{dot}{ending}"
     room_bytes = KEY_BYTES_MAX - len(f"{folder}{slash}{mark}".encode())
     if room_bytes < 0:
-        # The ending is longer than any type's: it is cut like the rest of the name.
+        # The extension is too long to be a file type, so it is shortened with the rest of the name.
         mark, room_bytes = mark[:64], KEY_BYTES_MAX - len(f"{folder}{slash}{mark[:64]}".encode())
     cut = stem.encode()[: max(0, room_bytes)].decode(errors="ignore")
     return f"{folder}{slash}{cut}{mark}"

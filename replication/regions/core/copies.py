@@ -36,7 +36,7 @@ class Span:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
-    """What a copy says about a range.
+    """The destination's answer about a key range.
 
     Attributes:
         until: Last key that the answer covers; "" for the end of the range.
@@ -88,8 +88,8 @@ def judge(
     """Return how a copy differs, by key.
 
     Args:
-        named: What was named to the copy.
-        answer: What it said.
+        named: The items that were sent for comparison.
+        answer: The destination's answer.
         known: Key and version of all that this side holds in the range, meant for the copy or not.
         written: The last change of each of our region's writers that was applied here.
     """

@@ -70,7 +70,7 @@ def admit(
 
 
 def decide(watch: Watch, limits: GuardLimits, *, now: float, is_released: bool) -> Watch:
-    """Return the watch after a decision; what follows a release within a window passes too."""
+    """Return the state after a decision. After a release, deletes pass for one more window."""
     free_until = now + limits.window_seconds if is_released else 0.0
     return Watch(began_at=now, free_until=free_until) if watch.is_held else watch
 

@@ -1,4 +1,4 @@
-"""What leaving, returning, repairing or removing a node would do to the region, in sentences."""
+"""Describes the effects of a node's leave, return, repair or removal, in sentences."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

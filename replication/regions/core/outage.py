@@ -46,14 +46,14 @@ class Backlog:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RegionOutage:
-    """What it means that a region cannot be reached for a while.
+    """The predicted effects of an unreachable region.
 
     Attributes:
         destination: The region.
         missing_seconds: Age of the oldest change that would be lost with this side at the end.
         missing_bytes: Bytes of bodies that it would not have.
-        catch_up_seconds: How long it takes afterwards; None when the link is too slow for ever,
-            or nothing is known of it.
+        catch_up_seconds: How long it takes afterwards; None when the link is too slow to ever catch
+            up, or its rate is unknown.
     """
 
     destination: str
@@ -64,13 +64,13 @@ class RegionOutage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outage:
-    """What would be if these members were gone.
+    """The predicted effects of losing some members.
 
     Attributes:
-        nodes: The members.
-        has_majority: Whether the rest can still decide anything.
+        has_majority: Whether the rest still form a majority.
         refusing: Buckets that refuse writes, and those that do so only for a while.
-        degrading: Buckets that refuse writes at first and go on after their time.
+        degrading: Buckets that refuse writes at first and accept them after
+            `degrade_after_seconds`.
         single: Bodies of which one copy is left.
         unreadable: Bodies of which none is left until a member comes back.
         only_there: Changes that no other member has yet, by member.
@@ -92,7 +92,6 @@ class RegionFacts:
     Attributes:
         electorate: Whose agreement counts.
         reachable: Members that can be reached now.
-        buckets: The buckets.
         shards: Bodies in each virtual shard.
         plan: Where bodies are placed.
         replication_factor: Copies of each body; 0 for one on each member.

@@ -20,7 +20,7 @@ class Sample:
 
 @dataclass(slots=True)
 class Tally:
-    """Objects that were looked at, and what a rule says to them.
+    """Counts of the objects checked so far against a rule.
 
     Attributes:
         rule: The rule, as it would be.
@@ -30,7 +30,7 @@ class Tally:
         left_out: Objects that do not match.
         overlaps: Objects that match and that another rule decides about, by its name.
         matched: Some that match.
-        unmatched: Some that do not, each for another reason as far as there are any.
+        unmatched: Some that do not, with different reasons where possible.
     """
 
     rule: Rule

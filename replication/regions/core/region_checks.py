@@ -17,12 +17,11 @@ class Verdict(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Check:
-    """One thing that was tried.
+    """One check of a connection test.
 
     Attributes:
         name: Short and stable, for programs.
         title: What was tried, for people.
-        verdict: How it ended.
         found: What was seen.
         meaning: What that means for replication; "" when all is well.
         advice: What to do; "" when nothing.

@@ -86,7 +86,7 @@ def check_rule(rule: Rule, others: Iterable[Rule]) -> None:
     check_steps(rule.transforms, rule.filter)
     for other in others:
         if other.target_bucket != rule.target_bucket:
-            # A change is known by its dot, and can be in one place of a region only.
+            # A dot identifies a change, so a region can store that change in only one bucket.
             raise ValueError(
                 f"the rule {other.name} already copies this bucket to {other.target_bucket} "
                 "there; all rules from one bucket to one region must have the same destination "
@@ -121,7 +121,7 @@ def _problem_of_prefix(step: Step, objects: ReplicationFilter) -> str:
     if not isinstance(old, str) or not isinstance(new, str):
         return '"from" and "to" must be strings'
     if not objects.fixed_prefix().startswith(old):
-        # Else a/x and x, with a/ taken away, would both be x.
+        # Otherwise removing the prefix a/ would map both a/x and x to x.
         return f"the filter must ask for the prefix {old!r}, or two keys could get one name"
     return ""
 
@@ -163,7 +163,7 @@ def body_steps(rule: Rule) -> tuple[Step, ...]:
 
 
 def digest_of(steps: Sequence[Step]) -> str:
-    """Return a short text that stands for what these steps do."""
+    """Return a short hash of these transforms."""
     text = json.dumps([dict(step) for step in steps], sort_keys=True)
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
@@ -171,10 +171,10 @@ def digest_of(steps: Sequence[Step]) -> str:
 def taken_away(
     event: ReplicationEvent, decided_hlc: int, *, hides_older: bool = False
 ) -> ReplicationEvent:
-    """Return the event that takes the copy of a version away there.
+    """Return the event that withdraws a version's copy from the destination.
 
-    It is no delete: the version keeps its dot, and a later decision brings it back. What was
-    written there beside it or over it stays.
+    Unlike a delete, this can be reversed: the version keeps its dot. Versions that the destination
+    wrote itself are kept.
 
     Args:
         event: The event that reports the version.
@@ -234,7 +234,7 @@ def choose_former(
 
 
 def reshape(event: ReplicationEvent, rule: Rule, *, own_region: str) -> ReplicationEvent:
-    """Return an event as a rule sends it, its body aside."""
+    """Return an event with a rule's transforms applied, except those of its body."""
     if (
         not rule.transforms
         and not rule.storage_class
@@ -275,7 +275,7 @@ def _reshape_object(payload: dict[str, Any], rule: Rule) -> dict[str, Any]:
         headers["storage_class"] = rule.storage_class
     for step in rule.transforms:
         if step["kind"] == "headers":
-            # The media type stands beside the other headers of an event.
+            # An event stores the media type separately from its other headers.
             known = {**headers, "content_type": payload.get("content_type", "")}
             texts = _changed({n: t for n, t in known.items() if n in TEXT_HEADERS}, step)
             headers = {n: t for n, t in headers.items() if n not in TEXT_HEADERS} | texts

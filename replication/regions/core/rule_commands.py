@@ -14,7 +14,7 @@ _BACK = "-back"
 
 
 class NoMirror(ValueError):
-    """A rule cannot lead back; the message says why."""
+    """A rule cannot be reversed; the message says why."""
 
 
 def changed_options(rule: Rule, former: Rule | None = None) -> dict[str, Any]:
@@ -49,7 +49,7 @@ def _curl(method: str, url: str, body: Mapping[str, Any]) -> str:
 
 
 def mirrored(rule: Rule, *, own_region: str) -> Rule:
-    """Return the rule of the other region that brings back what is written there.
+    """Return the reverse rule, with which the other region copies its writes here.
 
     Raises:
         NoMirror: What is changed on the way there would come back changed.

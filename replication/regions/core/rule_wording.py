@@ -24,7 +24,7 @@ _PHRASES = {
     Subject.SIZE_MAX: ("the size is at most {}", "the size is more than {}"),
 }
 _PLACE = ("bucket", "region")
-# Counts for the rule's lanes; people change it by what they say of today's objects.
+# Lanes use this time. People set it indirectly, by choosing whether to copy existing objects.
 SINCE = "since_hlc"
 
 

@@ -18,12 +18,12 @@ from rs3gw.storage.core.objects import PartInfo
 
 # Reserved: user metadata of this name is replaced on the way.
 IDENTITY_NAME = "rs3gw-source"
-# Says of a copy whose bytes differ from the source's how many were sent, and their entity tag.
+# Metadata of a transformed copy: the size and ETag of the bytes that were sent.
 CONTENT_NAME = "rs3gw-sent"
 # If an object's metadata has no room for these, an extra object holds them.
 ASIDE = re.compile(r"rs3gw-source/[0-9a-f]{64}")
 FORMAT = "1"
-# One request up to here; a larger body goes in pieces, which survive a restart.
+# Larger bodies are sent as multipart uploads, which survive a restart.
 SINGLE_BYTES_MAX = 64 * 2**20
 PIECE_BYTES_MIN = 16 * 2**20
 PIECES_MAX = 10_000
@@ -75,7 +75,7 @@ def _copy_of(identity: Identity) -> tuple[object, ...]:
 
 
 def place_of(incarnation: str, key: str) -> str:
-    """Return a short name of one key in one life of a bucket there."""
+    """Return a short hash of a key and its bucket's incarnation at the destination."""
     text = f"{incarnation}/{key}".encode(errors="surrogatepass")
     return hashlib.sha256(text).hexdigest()[:16]
 
@@ -125,12 +125,12 @@ class Found:
 
 
 class Step(StrEnum):
-    """What brings a key at the destination to the state that it has here."""
+    """The action that brings a key at the destination up to date."""
 
     NOTHING = "nothing"
     COPY = "copy"
     DELETE = "delete"
-    # Somebody knows of a later write than this node does: ask again when it has arrived here.
+    # The destination has a newer write than this node: retry once that write has arrived here.
     WAIT = "wait"
     # Somebody else wrote this object, so an operator must decide.
     ASK = "ask"
@@ -218,9 +218,9 @@ def shows_copy(listed: Listed, *, etag: str, size_bytes: int, written_ms: int) -
 
 
 def is_lacking(wanted: Identity | None, found: Found | None) -> bool:
-    """Return whether a key there is to be brought to its state here.
+    """Return whether a key at the destination is out of date.
 
-    A copy that an earlier revision of the rule changed in another way is a copy too.
+    A copy that an earlier revision of the rule transformed differently counts as up to date.
 
     Args:
         wanted: The version that readers see here; None when the key is deleted.

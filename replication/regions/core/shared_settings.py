@@ -152,7 +152,7 @@ def renewed(former: Wish, shares: Iterable[Share], now_ms: int) -> Wish:
 
 
 def agreed(ours: Wish, theirs: Wish) -> Mapping[Share, int]:
-    """Return what both regions want to share, and since when; both come to the same."""
+    """Return what both regions agree to share, and since when. Both compute the same result."""
     return {Share(name): max(ours[name], theirs[name]) for name in ours if name in theirs}
 
 
@@ -175,7 +175,7 @@ def inside(scope: str, name: str, *, own: str) -> tuple[str, str]:
 
 
 def kind_of(scope: str, name: str) -> str:
-    """Return what a register is about, wherever its home is: the scope that it has there."""
+    """Return the scope that a register has in its home region."""
     return name.partition("/")[0] if scope.startswith(f"{SHARED_SCOPE}:") else scope
 
 
@@ -186,7 +186,7 @@ def share_to(scope: str, name: str, value: Mapping[str, Any] | None, *, to: str)
     if scope.startswith(f"{SHARED_SCOPE}:") and scope != f"{SHARED_SCOPE}:{to}":
         return None
     if scope == REGION_SCOPE and value is not None and value.get("kind") != S3_KIND:
-        # A region of nodes has a key that belongs to two regions only.
+        # An rs3gw region is never shared: its pairing key belongs to one pair of regions.
         return None
     return SCOPES.get(kind_of(scope, name))
 
@@ -241,7 +241,7 @@ class Standing(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Decided:
-    """An offer, what becomes of it, and why, for people; "" when it is in effect."""
+    """An offer and whether it takes effect, with the reason if it does not."""
 
     offer: Offer
     standing: Standing = Standing.IN_EFFECT

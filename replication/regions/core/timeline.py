@@ -36,12 +36,12 @@ class Step:
     """One thing that happened, or that comes next.
 
     Attributes:
-        at: When; None for what is so now.
+        at: When; None for the current state.
         tone: `ok`, `warn`, `bad`, `info` or `off`.
-        what: The thing itself.
+        what: Its headline.
         detail: More about it; "" for nothing.
         rule: The rule that it is about; "" for none.
-        node: The node whose log tells it.
+        node: The node whose log has the event.
         delivery: What can be retried or skipped on that node; 0 for nothing.
     """
 
@@ -102,7 +102,7 @@ def _change(event: Json) -> Step:
 
 
 def _request(event: Json) -> str:
-    # A node of an earlier release does not tell it.
+    # Nodes of earlier releases send no request id.
     return f"by request {event['request_id']}; " if event.get("request_id") else ""
 
 

@@ -66,7 +66,7 @@ def warnings(edges: Iterable[Edge]) -> list[str]:
 def lossy_ring(edge: Edge, others: Iterable[Edge]) -> str:
     """Return why a rule must not change bodies, "" when it may or does not.
 
-    Where a rule leads back, the changed copy would take the place of what it was made from.
+    With a rule in the opposite direction, the transformed copy would replace its original.
     """
     back = [other for other in others if (other.source, other.target) == (edge.target, edge.source)]
     if not back or not (edge.changes_bodies or any(other.changes_bodies for other in back)):

@@ -85,7 +85,7 @@ class Answer:
 
 
 class LegState(StrEnum):
-    """How far a change is on its way to one destination."""
+    """The delivery state of a change for one destination."""
 
     DELIVERED = "delivered"
     WAITING = "waiting"

@@ -22,7 +22,7 @@ class Explained:
         bucket: The bucket that it is about.
         region: Where it leads.
         is_chosen: Whether it sends the change.
-        reason: Why it does not, or what is to be known although it does; "" for nothing.
+        reason: Why it does not, or a caveat if it does; "" for nothing.
     """
 
     rule: str
@@ -44,7 +44,6 @@ def explain(
     Args:
         rules: All rules of this region, whatever their bucket.
         event: The change, as it stands or stood in the log.
-        own_region: This region.
         retention_seconds: How long the log keeps what was delivered.
     """
     chosen: dict[str, str] = {}
@@ -79,7 +78,6 @@ class Place:
     """A node or a region, and what it has of the key.
 
     Attributes:
-        name: Its name.
         state: A word or two.
         tone: `ok`, `warn`, `bad`, `info` or `off`.
         served: What readers get there; None for nothing, or when it does not answer.
@@ -105,8 +103,8 @@ class Place:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Story:
-    """A trace as people read it.
+class Summary:
+    """The summary of a trace, for display.
 
     Attributes:
         headline: Where the key is not and why; where it is when nothing is wrong.
@@ -145,7 +143,7 @@ def newest_of(report: Json) -> Served | None:
     return max((s for s in members if s is not None), key=Served.order_key, default=None)
 
 
-def summarise(report: Json) -> Story:
+def summarise(report: Json) -> Summary:
     """Summarise the result of `replication.regions.tracing.trace`."""
     newest = newest_of(report)
     legs = legs_of(newest, report["events"])
@@ -155,7 +153,7 @@ def summarise(report: Json) -> Story:
         _region(place, newest, legs.get(place["name"]), rules) for place in report["regions"]
     )
     headline, tone, about = _headline(newest, nodes, regions)
-    return Story(
+    return Summary(
         headline=headline,
         tone=tone,
         about=about,
@@ -215,7 +213,8 @@ def _region(place: Json, newest: Served | None, leg: Leg | None, rules: Sequence
 def _left_out(made: Place, place: Json, chosen: Sequence[Json], asked: Sequence[Json]) -> Place:
     """Return a region to which nothing is on its way."""
     if chosen and place["problem"]:
-        # What the log has forgotten was delivered, or the region would be told to need a copy.
+        # An event that has left the log was delivered; otherwise the region would be marked as
+        # needing a new copy.
         return replace(made, state="Cannot say", why=place["problem"])
     if chosen:
         return replace(made, state="Missing", tone="bad", why="it was sent and is gone there")

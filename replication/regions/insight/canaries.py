@@ -21,7 +21,7 @@ from replication.models import (
 from replication.regions.core.canaries import Evidence, Limits, Truth, judge
 from rs3gw.common import clock
 
-# Proofs count until two test objects, or three comparisons, were missed.
+# Evidence expires after two missed canaries or three missed comparisons.
 CANARY_INTERVALS = 2.5
 COMPARISON_INTERVALS = 3.0
 COMPARISON_SECONDS_LEAST = 3600.0
@@ -110,7 +110,7 @@ def _comparisons() -> dict[tuple[str, str], tuple[datetime | None, bool]]:
 
 
 def _limits() -> Limits:
-    """Return how old the proofs may be: each comparison by schedule is with one member of many."""
+    """Return the maximum age of evidence. Each scheduled comparison covers only one member."""
     peers = max(1, len(cluster_selectors.registered_peers()))
     compared = settings.RS3GW_COMPARE_INTERVAL_SECONDS * COMPARISON_INTERVALS * peers
     return Limits(

@@ -1,4 +1,4 @@
-"""What leaving, returning, repairing or removing a node would do, from what is known now."""
+"""Collects the facts that predict the effects of a node's leave, return, repair or removal."""
 
 from dataclasses import dataclass, replace
 
@@ -69,7 +69,7 @@ def prospect(node_id: str, step: Step) -> Prospect:
     """
     check(node_id, step)
     is_apart = step in (Step.LEAVE, Step.REMOVE)
-    facts = _parted(node_id, step) if is_apart else Facts(node_id=node_id)
+    facts = _facts_without(node_id, step) if is_apart else Facts(node_id=node_id)
     if step is Step.REBUILD:
         held = report.preview().before.get(node_id, Load())
         facts = replace(facts, held=held, missing=report.summary().missing)
@@ -95,7 +95,7 @@ def _why_not(node: NodeInfo, step: Step) -> str:
     )
 
 
-def _parted(node_id: str, step: Step) -> Facts:
+def _facts_without(node_id: str, step: Step) -> Facts:
     """Return what is known of the region without a node."""
     now = outage.region_facts()
     after = core.without(now.plan, node_id)

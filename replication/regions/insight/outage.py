@@ -46,7 +46,7 @@ class Answer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Parts:
-    """What an outage can take away.
+    """The nodes and regions that a simulated outage can include.
 
     Attributes:
         silent: Those of them that do not work now; they count as gone already.
@@ -73,7 +73,7 @@ def parts() -> Parts:
 def simulate(
     *, nodes: Collection[str] = (), regions: Collection[str] = (), lasts_seconds: float = 3600.0
 ) -> Answer:
-    """Return what it would mean that these members and remote regions are gone.
+    """Predict the effects of losing these members and remote regions.
 
     Raises:
         ControlError: One of them is not known, or the outage lasts too long.
@@ -147,7 +147,7 @@ def _backlogs() -> dict[str, Backlog]:
 
 
 def _only_there() -> dict[str, int]:
-    """Return how many changes of each member nobody else has, as far as members have told."""
+    """Return how many changes exist only on each member, as last reported."""
     own_id = identity.load().node_id
     told = {row.node_id: (row.actor, row.frontiers) for row in MemberFrontier.objects.all()}
     own = selectors.frontiers()

@@ -1,4 +1,4 @@
-"""What a rule would send, from what its bucket holds now."""
+"""Previews a rule against the current objects of its bucket."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -147,7 +147,7 @@ def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
 
 
 def leaving(wanted: Rule, *, seconds_max: float | None = None) -> Leaving:
-    """Return what the rule of this name has sent and no rule would send once it is as wanted."""
+    """Return the objects that the saved rule has copied and that no rule selects after the edit."""
     found = Leaving()
     row = BucketReplicationConfig.objects.filter(name=wanted.name).select_related("region").first()
     former = wanted if row is None else row.to_rule()

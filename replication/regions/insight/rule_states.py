@@ -60,7 +60,7 @@ def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
 
 
 def _beside() -> dict[tuple[str, str], tuple[RuleState, datetime]]:
-    """Return what was put aside from lanes, by region and bucket, and its oldest date."""
+    """Return the open deliveries outside the lanes, by region and bucket, with the oldest date."""
     standing = Delivery.objects.filter(
         state__in=[DeliveryState.RETRY, DeliveryState.PARKED],
         lane__destination_kind=DestinationKind.REGION,

@@ -51,7 +51,7 @@ class HealingJobAdmin(JobAdmin):
     def changelist_view(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        """Say above the list what placement cannot keep now."""
+        """Show unmet placement requirements above the list."""
         found = report.summary()
         for text in (*found.violations, found.withheld):
             if text:

@@ -69,10 +69,9 @@ def start_by_schedule(rng: random.Random) -> None:
 
 
 def under_way() -> str:
-    """Return why no delete may be forgotten now, "" when nothing stands against it.
+    """Return why tombstones must be kept now; "" if they can be cleaned up.
 
-    A comparison could bring back what the delete hides, also while it comes to its end after it was
-    paused or cancelled.
+    A comparison could bring a deleted object back, even while it stops after a pause or cancel.
     """
     is_running = Comparison.objects.filter(lease_until__gte=clock.utcnow()).exists()
     return "indexes are being compared" if is_running else ""
@@ -84,7 +83,7 @@ def work() -> None:
 
 
 def compare(turn: Turn[Comparison]) -> None:
-    """Compare with the other node. After a pause it begins again, and finds its repairs done."""
+    """Compare with the other node. After a pause it starts over; earlier repairs remain."""
     job = turn.job
     job.started_at = job.started_at or clock.utcnow()
     job.keys_differing = job.keys_in_flight = job.keys_repaired = job.keys_left = 0

@@ -1,16 +1,14 @@
-"""Fetching changes of a writer that is gone, or that leaves, from members that have them.
+"""Fetches the changes of a lost or leaving writer from the members that have them.
 
-Each writer sends its own changes. When its node is dead or has lost its disk, a change that it gave
-to some members would never reach the others. So when a member has applied more of a writer than
-this node, for longer than a lane would take, this node asks it for what is left of the writer's
-changes in its index. Then everything that the member had applied counts as applied here too: what
-is in no index any more was replaced by changes that arrive in the same ways. A node that joins does
-the same at once with each further member.
+Each writer sends its own changes. If its node dies, a change that reached only some members would
+never reach the rest. So when a member stays ahead of this node for longer than a lane would need,
+this node fetches that writer's entries from the member's index. It then counts everything that the
+member had applied as applied: changes that are no longer in the index were superseded by others,
+which arrive the same way. A joining node does this at once with each further member.
 
-A majority of fewer members is smaller, and a write that it must meet may be on one of them only,
-because the others that confirmed it are gone. So the members that stay count alone only when a
-majority of them has applied all that any of them had when the change was known. A node that leaves
-waits for that.
+When members leave, a confirmed write may remain on a single node, which the new, smaller majority
+could miss. So the remaining members form majorities on their own only after most of them have
+applied everything that any of them had when the membership changed. A leaving node waits for that.
 """
 
 import contextlib
@@ -83,7 +81,7 @@ class GapWatch:
             )
 
     def progressed(self, actor: int) -> None:
-        """Start the grace of a writer anew."""
+        """Restart a writer's grace period."""
         with self._lock:
             self._since.pop(actor, None)
 
@@ -107,7 +105,7 @@ def close_gaps() -> int:
     by_id = {node.node_id: node for node in peers}
     count = 0
     for actor, node_id in overdue:
-        if not _brings_it(actor, peers, known):
+        if not _is_writer_up(actor, peers, known):
             _join_control(by_id[node_id])
             count += _pull(actor, by_id[node_id], known[node_id][actor])
             watch.progressed(actor)
@@ -115,9 +113,9 @@ def close_gaps() -> int:
 
 
 def take_over(node: NodeInfo) -> int:
-    """Take over what a member has applied and this node has not; return how many entries came.
+    """Fetch the changes that a member has applied and this node lacks; return the entry count.
 
-    Changes that it applied out of order count too: their writer may have been told of them.
+    This includes changes applied out of order: the member may have confirmed them to their writer.
 
     Raises:
         PeerError: The member stopped answering; asking again is safe.
@@ -131,7 +129,9 @@ def take_over(node: NodeInfo) -> int:
     return sum(_pull(actor, node, known.get(actor, 0)) for actor in lacking)
 
 
-def _brings_it(actor: int, peers: list[NodeInfo], known: Mapping[str, Mapping[int, int]]) -> bool:
+def _is_writer_up(
+    actor: int, peers: list[NodeInfo], known: Mapping[str, Mapping[int, int]]
+) -> bool:
     """Return whether the writer's own node is there to send its changes."""
     return any(
         node.node_id in known and node.is_routable and ids.is_actor_of(actor, node.actor)
@@ -166,7 +166,7 @@ def _pull(actor: int, node: NodeInfo, frontier: int) -> int:
 
 
 class _Watch:
-    """What the members that stay had applied when enough of them knew of a change of members."""
+    """The remaining members' frontiers at the time when a membership change became known."""
 
     def __init__(self) -> None:
         self.lock = threading.Lock()
@@ -180,9 +180,9 @@ _watch = _Watch()
 
 
 def is_handed_over(electorate: Electorate) -> bool:
-    """Return whether a majority of those that stay has what was confirmed with those that are gone.
+    """Return whether most remaining members have all writes that departed members confirmed.
 
-    The answer is that of the last `look`, which looks for it from now on.
+    The answer comes from the last `look`. The first call makes `look` start checking.
     """
     with _watch.lock:
         _watch.wanted = electorate
@@ -233,7 +233,7 @@ def hand_over(progress: LeaveProgress) -> None:
 
 
 def _frontiers_of(node: NodeInfo) -> Frontiers:
-    """Return how far a member is; for one that does not answer, how far it said to be."""
+    """Return a member's frontiers; if it does not answer, the ones it last reported."""
     if node.is_routable:
         with contextlib.suppress(transport.PeerError):
             return replication_transport.read_frontiers(transport.client(node))
@@ -242,7 +242,7 @@ def _frontiers_of(node: NodeInfo) -> Frontiers:
 
 
 def _remote_writers() -> set[int]:
-    """Return the writers of other regions: each member is sent other changes of theirs."""
+    """Return the writers of other regions. Each member receives a different part of their log."""
     return set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
 
 

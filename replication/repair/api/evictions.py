@@ -1,4 +1,4 @@
-"""Evicted members, and what they brought back, by REST."""
+"""REST API of evicted members and quarantined objects."""
 
 from typing import Any
 
@@ -15,7 +15,7 @@ from replication.repair import eviction
 
 
 class EvictionSerializer(ModelSerializer):
-    """That a member was down for too long and must join again."""
+    """The eviction of a member that was down for too long and must join again."""
 
     class Meta:
         model = Eviction

@@ -1,4 +1,4 @@
-"""Healing of bodies by REST: how it does, its jobs, what was damaged, and what would move."""
+"""REST API of healing: status, jobs, damaged copies and placement."""
 
 from dataclasses import asdict
 from typing import Any
@@ -54,7 +54,7 @@ class StartSerializer(Serializer):
 
 
 class DamagedSerializer(ModelSerializer):
-    """A body that was set aside, or an entry of the index that is not what was written."""
+    """A quarantined body or a damaged index entry."""
 
     class Meta:
         model = DamagedBody
@@ -79,7 +79,7 @@ class LoadSerializer(Serializer):
 
 
 class HealingSerializer(Serializer):
-    """How the bodies of this node do."""
+    """The health of this node's bodies."""
 
     violations = serializers.ListField(child=serializers.CharField())
     withheld = serializers.CharField(
@@ -97,7 +97,7 @@ class HealingSerializer(Serializer):
 
 
 class PlanQuerySerializer(Serializer):
-    """Which change of the members to think of; none gives the present placement."""
+    """A membership change to preview; without one, the current placement."""
 
     node = serializers.CharField(required=False, help_text="Name of a member.")
     leaving = serializers.BooleanField(default=False, help_text="As if it left.")
@@ -134,7 +134,7 @@ class PlacementSerializer(Serializer):
 
 
 class HealingJobViewSet(mixins.CreateModelMixin, JobViewSet):
-    """Jobs that see to the bodies of this node, the newest first."""
+    """Healing jobs of this node, the newest first."""
 
     queryset = HealingJob.objects.all()
     serializer_class = JobSerializer
@@ -143,7 +143,7 @@ class HealingJobViewSet(mixins.CreateModelMixin, JobViewSet):
 
     @extend_schema(request=StartSerializer, responses={201: JobSerializer})
     def create(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        """Begin a look at all bodies (`audit`), or a reading of all (`scrub`)."""
+        """Start a check of placement (`audit`) or of checksums (`scrub`) for all bodies."""
         form = StartSerializer(data=request.data)
         form.is_valid(raise_exception=True)
         author = request.user.get_username()
@@ -155,7 +155,7 @@ class HealingJobViewSet(mixins.CreateModelMixin, JobViewSet):
 
 
 class DamagedViewSet(ReadOnlyViewSet):
-    """Bodies of this node that were not what their name says, the newest first."""
+    """Bodies on this node that did not match their hash, the newest first."""
 
     queryset = DamagedBody.objects.all()
     serializer_class = DamagedSerializer
@@ -164,7 +164,7 @@ class DamagedViewSet(ReadOnlyViewSet):
 
 
 class HealingView(APIView):
-    """How the bodies of this node do."""
+    """The health of this node's bodies."""
 
     @operation("cluster_healing", answer=HealingSerializer)
     def get(self, request: Request) -> Response:

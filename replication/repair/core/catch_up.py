@@ -1,8 +1,8 @@
-"""What a node lacks of what other members have, and when a node that was away has caught up.
+"""Computes which changes a node is missing, and when it has caught up.
 
-A node that starts, or goes on after a pause, asks the others once what they have applied. What it
-lacks of that comes through their lanes, and is crossed out here. It does not wait for what they
-write meanwhile, unless catching up took so long that this may be much: then it asks them again.
+After a start or a suspension, a node asks the others once what they have applied, and ticks off the
+missing changes as their lanes deliver them. It does not wait for newer writes, unless catching up
+took so long that there may be many: then it asks again.
 """
 
 import math
@@ -36,7 +36,7 @@ def lack_of(
     found: dict[int, list[Island]] = {}
     for actor in sorted({actor for applied in theirs.values() for actor in applied}):
         known = own.get(actor, AppliedRanges())
-        # Where ranges of changes begin and end that a member has and this node lacks.
+        # Boundaries of the ranges that a member has and this node lacks.
         edges: dict[int, set[str]] = defaultdict(set)
         for node_id, applied in theirs.items():
             for low, high in _without(_ranges(applied.get(actor, AppliedRanges())), known):
@@ -92,11 +92,11 @@ def _without(ranges: Iterable[Island], applied: AppliedRanges) -> list[Island]:
 
 @dataclass(slots=True)
 class CatchUp:
-    """How far a node is that was away; all times are monotonic seconds.
+    """The progress of a node that is catching up; times are monotonic seconds.
 
     Attributes:
-        wait_seconds: If nothing arrives for so long of what it lacks, it stops waiting: a lane may
-            be paused, or the member that has it may be gone.
+        wait_seconds: If no missing change arrives for this long, it stops waiting: a lane may be
+            paused, or the member that has it may be gone.
         lack: What it lacks; None until a member has answered.
         is_over: It has everything, or has waited long enough.
         is_serving: It was cut off and served clients meanwhile, so it may be the only node that
@@ -121,7 +121,7 @@ class CatchUp:
         return self.lack is None and not self.is_over
 
     def hear(self, own: Applied, theirs: Mapping[str, Applied], now: float) -> None:
-        """Take in what the members that answered have applied; maybe none answered."""
+        """Record what the answering members have applied; there may be none."""
         if not theirs:
             self.is_over = self.is_serving or now - self.began_at >= ALONE_SECONDS_MAX
             return

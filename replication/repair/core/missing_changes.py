@@ -1,8 +1,8 @@
-"""What a node lacks, judged by what its peers say they have applied.
+"""Detects that a node is behind, from the progress that its peers report.
 
-A peer that has applied more of a writer than this node did is usually a moment ahead: the change is
-on its way. When it has not come a moment later, this node is behind, and an object that it does not
-find may well exist. The same is true until it has heard from its peers after a start.
+A peer that is ahead is usually only a moment ahead. If the missing change has not arrived shortly
+afterwards, this node is behind, and an object that it cannot find may exist. After a start, the
+node counts as behind until it has heard from its peers.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -37,7 +37,7 @@ class Shortfall:
     def hear(
         self, node_id: str, theirs: Mapping[int, int], own: Mapping[int, int], now: float
     ) -> None:
-        """Take in how far a peer is; `own` must be read after the peer was heard."""
+        """Record a peer's frontiers; read `own` after receiving them."""
         self._heard.add(node_id)
         self.settle(own)
         for actor, seq in theirs.items():

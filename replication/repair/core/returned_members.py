@@ -1,9 +1,8 @@
-"""What becomes of each object that an evicted member brings back when it joins again.
+"""Decides what happens to each object of an evicted member when it joins again.
 
-Nobody waited for it, so the region may have forgotten deletes that its objects would undo. What it
-wrote and some member has not taken is therefore not sent as it is. If the region knows the version,
-the object competes with what is there, and is written again as a new change when it wins. If the
-region knows nothing, a person decides.
+The region may have cleaned up tombstones meanwhile, so the member's undelivered writes could undo
+deletes and are not simply sent. If the region knows the version, the object competes with the
+region's value and is written as a new change if it wins. Otherwise an operator decides.
 """
 
 from dataclasses import dataclass
@@ -71,7 +70,7 @@ class Known:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Brought:
+class ReturnedValue:
     """A value that a member brings back.
 
     Attributes:
@@ -90,11 +89,11 @@ class Brought:
     is_tombstone: bool
 
 
-def judge(known: Known, value: Brought) -> Fate:
+def judge(known: Known, value: ReturnedValue) -> Fate:
     if value.is_own and not value.is_old:
         return Fate.SEND
     if value.is_own and not value.is_shared:
-        return _unheard(known, value)
+        return _judge_undelivered(known, value)
     if known.source.has_row:
         return Fate.KEEP
     if not known.source.was_applied and known.is_coming:
@@ -106,8 +105,8 @@ def judge(known: Known, value: Brought) -> Fate:
     return Fate.WRITE_AGAIN
 
 
-def _unheard(known: Known, value: Brought) -> Fate:
-    """Judge a value of this node's own that some member has not taken."""
+def _judge_undelivered(known: Known, value: ReturnedValue) -> Fate:
+    """Decide about a value that this node wrote and that some member has not received."""
     if not known.any("has_version"):
         # The delete was confirmed to a client, and a member that was not asked may have the object.
         is_delete = value.is_tombstone and value.is_winner
@@ -115,8 +114,8 @@ def _unheard(known: Known, value: Brought) -> Fate:
     if known.any("was_replaced"):
         return Fate.DROP
     if known.any("has_row") and value.is_named:
-        # Written again, it would become the newest version. No delete of it was
-        # forgotten: the member that holds it would have that delete.
+        # Writing it again would make it the newest version. Sending it is safe: if it had been
+        # deleted, the member that has it would have the delete too.
         return Fate.SEND
     if value.is_winner:
         return Fate.WRITE_AGAIN
@@ -124,5 +123,5 @@ def _unheard(known: Known, value: Brought) -> Fate:
 
 
 def uncovers(fate: Fate, *, is_tombstone: bool, has_live_rival: bool) -> bool:
-    """Return whether taking a value out would show another value of its version, which it hides."""
+    """Return whether removing a value would reveal another value of the same version."""
     return is_tombstone and has_live_rival and fate in (Fate.DROP, Fate.SET_ASIDE)

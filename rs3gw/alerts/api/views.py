@@ -135,6 +135,6 @@ class MailServerView(APIView):
         return Response(mail.saved())
 
     def delete(self, request: Request) -> Response:
-        """Remove it; RS3GW_SMTP_URL counts again."""
+        """Remove the saved mail server; RS3GW_SMTP_URL applies again."""
         mail.remove(author=request.user.get_username())
         return Response(status=status.HTTP_204_NO_CONTENT)

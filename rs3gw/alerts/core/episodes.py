@@ -8,9 +8,9 @@ from dataclasses import dataclass
 
 from rs3gw.alerts.core.rules import Rule
 
-# A value must have been low for so long before an alert is over.
+# An alert ends after its value has been low for this long.
 CALM_SECONDS = 60.0
-# When nobody looked for so long, as while a node restarts, a high value still counts as one.
+# A gap in the measurements up to this long, such as a restart, does not interrupt a high value.
 GAP_SECONDS = 180.0
 
 
@@ -68,7 +68,7 @@ class _Watch:
                 self._calm_since = span.since
             self.end(span.until)
         else:
-            # The look before this one was the last that found it calm.
+            # The previous measurement was the last low one.
             self.end(span.since, is_calm_then=False)
             self._calm_since = None
         self._begin(span)

@@ -1,7 +1,7 @@
-"""A chain of entries that shows if one was changed or removed.
+"""An HMAC chain that reveals changed or removed entries.
 
-Each entry has a code over its content and the code of the previous entry. The key of these codes is
-not in the database.
+Each entry's `code` is an HMAC of its content and the previous entry's code. The database alone does
+not reveal the key.
 """
 
 import hashlib
@@ -28,7 +28,7 @@ def code_of(key: bytes, previous: str, number: int, content: Mapping[str, Any]) 
 
 
 def code_of_ends(key: bytes, trimmed: tuple[int, str], newest: tuple[int, str]) -> str:
-    """Return the code of the first and last entry, without which the ends could be cut off."""
+    """Return the HMAC of both ends of the chain, which reveals truncation."""
     return hmac.new(key, json.dumps(["ends", trimmed, newest]).encode(), hashlib.sha256).hexdigest()
 
 

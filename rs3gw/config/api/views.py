@@ -30,8 +30,7 @@ class YamlRenderer(BaseRenderer):
     def render(
         self, data: Any, accepted_media_type: Any = None, renderer_context: Any = None
     ) -> str:
-        """Return the answer as text."""
-        # By way of JSON, which has a form for whatever a view may answer.
+        # Convert to JSON first, which handles every type that a view may return.
         return write_yaml(json.loads(JSONRenderer().render(data)))
 
 

@@ -28,9 +28,6 @@ class Change:
     """An object to create, change or delete.
 
     Attributes:
-        action: What happens to it.
-        kind: What it is.
-        name: Its name.
         before: All of its fields now; none when it is created.
         after: All of its fields afterwards; none when it is deleted.
     """
@@ -42,13 +39,13 @@ class Change:
     after: Fields
 
     def news(self) -> Fields:
-        """Return what has to be set: of a new object, what is not at its default."""
+        """Return the fields to set; for a new object, those that differ from the defaults."""
         is_new = self.action == Action.CREATE
         old = self.kind.defaults_of(self.name) if is_new else self.before
         return {name: new for name, new in self.after.items() if new != old.get(name)}
 
     def __str__(self) -> str:
-        """Return what it is about, such as `rule photos-to-eu`."""
+        """Return the object's kind and name, such as `rule photos-to-eu`."""
         return f"{self.kind.noun} {self.name}"
 
 
@@ -80,8 +77,8 @@ def make_plan(
         wanted: A document as `read_document` returns it.
         kinds: In the order in which objects are made: what is referred to comes first.
         is_pruning: Whether objects of its sections that `wanted` does not name are removed.
-        others: By section, the objects that another region looks after, with its name. They can
-            be referred to and not changed.
+        others: By section, the objects that another region owns, with its name. They can be
+            referred to and not changed.
 
     Raises:
         BadConfiguration: A field cannot change, or something would refer to what is not there.
@@ -139,9 +136,9 @@ def _accounts_first(changes: Iterable[Change]) -> list[Change]:
 def _in_order(
     saves: Iterable[Change], deletes: Sequence[Change], kinds: Iterable[Kind]
 ) -> tuple[Change, ...]:
-    """Return changes in an order in which nothing ever refers to what is not there.
+    """Order changes so that no object ever refers to a missing one.
 
-    What nothing refers to is removed first: it may stand in the way of what takes its place.
+    Kinds that nothing refers to are deleted first: they may conflict with their replacements.
     """
     needed = {section for kind in kinds for section in kind.refers.values()}
     first = [change for change in reversed(deletes) if change.kind.section not in needed]

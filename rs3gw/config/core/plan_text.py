@@ -11,7 +11,7 @@ UNNAMED_MAX = 10
 
 
 def lines_of(plan: Plan) -> Iterable[str]:
-    """Return the lines that tell what a plan does."""
+    """Return a plan as lines of text."""
     for change in plan.changes:
         yield f"{MARKS[change.action]} {change}"
         yield from _fields(change)

@@ -1,6 +1,6 @@
-"""Buckets, with the settings that operators steer, their versioning and their policy.
+"""Buckets, with their operator settings, versioning and policy.
 
-What else S3 clients set of a bucket is its owner's and stands in no configuration.
+Other settings that S3 clients make belong to the bucket's owner and are not exported.
 """
 
 import json
@@ -66,7 +66,7 @@ def _strategy(found: Strategy) -> dict[str, Any]:
 
 
 def _renamed(strategy: Fields) -> dict[str, str]:
-    """Return a strategy with the names that its service has for its parts."""
+    """Return a strategy as keyword arguments of `save_strategy`."""
     values = {**_STRATEGY, **strategy}
     return {"kind": values.pop("strategy"), **values}
 
@@ -99,7 +99,7 @@ def _save(order: Order) -> None:
         bucket_writes.save_quota(bucket=bucket, quota=quota_of(change.after), author=order.author)
     for name, value in change.news().items():
         if name in _SETTERS:
-            # Read anew each time: some settings are looked at by the checks of others.
+            # Reload the bucket each time: validating one setting may read another.
             _SETTERS[name](selectors.get_bucket(change.name), value, order.author)
 
 
@@ -134,7 +134,7 @@ def _set_policy(bucket: Bucket, policy: Fields, author: str) -> None:
 
 
 def _or_none(name: str, put: Setter) -> Setter:
-    """Return how a setting is set that is an object, and that an empty one takes away."""
+    """Wrap a setter so that an empty value deletes the setting."""
 
     def set_or_delete(bucket: Bucket, value: Any, author: str) -> None:
         if value:
@@ -176,7 +176,7 @@ BUCKETS = Section(
             "backpressure": {},
             "delete_guard": {},
             "policy": {},
-            # At the end: from then on, other nodes have to confirm each change of a setting.
+            # Last, because afterwards other nodes may have to confirm each change of a setting.
             "consistency": {},
         },
         kept=frozenset({"history", "versioning", "policy", *NO_QUOTA}),

@@ -23,7 +23,7 @@ def _check(name: str, fields: Fields) -> Fields:
 
 
 def _moment(text: str) -> datetime | None:
-    """Return the time that a text says, None for ""."""
+    """Parse an ISO 8601 time; return None for ""."""
     if not text:
         return None
     try:

@@ -17,12 +17,10 @@ SECRET = "secret_from_env"  # noqa: S105  (the name of a field)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Order:
-    """A change that somebody wants.
+    """A change to apply, with its author.
 
     Attributes:
-        change: What is to be done.
         secret: The secret of an object that is made; "" where there is none.
-        author: Who wants it.
     """
 
     change: Change
@@ -36,7 +34,7 @@ class Section:
 
     Attributes:
         kind: What its objects look like.
-        right: The right of Django that a person needs to change them.
+        right: The Django permission needed to change them.
         read: Returns all of them by name, without their create-only fields.
         save: Creates or changes one.
         remove: Removes one.
@@ -70,7 +68,7 @@ def sorted_names(fields: Fields, *lists: str) -> dict[str, list[str]]:
 
 
 def without_defaults(value: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what a value says beside its defaults."""
+    """Return the fields that differ from their defaults."""
     return {name: found for name, found in value.items() if found != defaults.get(name)}
 
 

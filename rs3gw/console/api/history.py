@@ -45,7 +45,7 @@ class FiguresSerializer(serializers.Serializer[Any]):
 class PastLinkSerializer(FiguresSerializer):
     """The figures of one link."""
 
-    # As a word, not as a choice: the same word has other meanings elsewhere in the description.
+    # Not a ChoiceField: the OpenAPI description has other enums with this name.
     kind = serializers.CharField(help_text="member or region.")
     destination = serializers.CharField()
 

@@ -56,7 +56,7 @@ def _serializer(described: Any) -> Serializer[Any] | None:
     """Return a serializer of one value, None if the description has another form."""
     if isinstance(described, ListSerializer):
         described = described.child
-    # A new one, which knows of no request.
+    # Create a new instance, without a request context.
     kind = described if inspect.isclass(described) else type(described)
     return kind() if issubclass(kind, Serializer) else None
 

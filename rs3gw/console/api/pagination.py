@@ -4,7 +4,7 @@ from rest_framework.pagination import LimitOffsetPagination
 from rest_framework.request import Request
 
 ROWS_MAX = 1000
-# Beyond it, databases do not take it for a number.
+# Larger offsets can overflow the database's integers.
 OFFSET_MAX = 2**31 - 1
 
 

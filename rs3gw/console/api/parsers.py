@@ -52,11 +52,11 @@ class BoundedJsonParser(_KnownFields, JSONParser):
 
 
 class KnownFormParser(_KnownFields, FormParser):
-    """Takes a form."""
+    """Parses URL-encoded forms."""
 
 
 class KnownMultiPartParser(_KnownFields, MultiPartParser):
-    """Takes a form in parts."""
+    """Parses multipart forms."""
 
 
 def _too_deep() -> str:

@@ -109,7 +109,7 @@ def _path(heights: Sequence[float | None], step: float) -> str:
     for number, height in enumerate(heights):
         if height is not None:
             place = f"{number * step:.2f} {height:.2f}"
-            # A line of no length is a dot: a height without neighbours is seen, too.
+            # A line of length 0 draws a dot, so an isolated value is visible.
             drawn.append(f"M{place}h0" if former is None else f"L{place}")
         former = height
     return "".join(drawn)

@@ -9,7 +9,7 @@ from rs3gw.common.units import format_duration
 from rs3gw.console.core.acts import Act, on_link
 
 LAG_TARGET_SECONDS = 15.0
-# A link that fills so much of its limit is as slow as it is because of that.
+# A link that uses this share of its bandwidth limit counts as slowed down by it.
 AT_LIMIT_SHARE = 0.8
 
 

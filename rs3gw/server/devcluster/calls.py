@@ -13,13 +13,12 @@ def call(
 ) -> requests.Response:
     """Call a node's REST API and return its answer.
 
-    It is done with a token, which `node` then keeps: to check a password costs a node a quarter
-    of a second of processor, and who waits for a cluster asks ten times a second.
+    It uses a token, cached in `node`: checking a password takes a quarter of a second of CPU time,
+    and callers poll ten times a second.
 
     Args:
         cluster: State or report of the cluster, for its admin and its authority.
         node: State or report of the node.
-        method: Of HTTP.
         path: With the leading slash.
         body: Sent as JSON, unless it is None.
 
@@ -36,7 +35,7 @@ def call(
 
 
 def authority(cluster: Report) -> str | bool:
-    """Return whom `requests` is to trust for the cluster's certificates."""
+    """Return the `verify` argument of `requests` for this cluster."""
     return cluster.get("ca_file") or True
 
 

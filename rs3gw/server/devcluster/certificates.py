@@ -8,7 +8,7 @@ from cluster import authority
 from cluster.core import certificate_names
 from rs3gw.common import clock
 
-# What clients accept at most of a private authority.
+# Some clients reject certificates that are valid for much longer, even from a private CA.
 VALID_DAYS = 800
 # The last two are for virtual-hosted buckets; OpenSSL refuses a wildcard below a top-level name.
 HOSTS = ("127.0.0.1", "localhost", "s3.localhost", "*.s3.localhost")
@@ -30,7 +30,7 @@ def files_in(directory: Path) -> CertificateFiles:
 
 
 def make(directory: Path, nodes: Iterable[tuple[str, str]] = ()) -> CertificateFiles:
-    """Make an authority, and by it certificates for loopback; the authority's key is forgotten.
+    """Create a CA and certificates for loopback; the CA's key is not saved.
 
     Args:
         directory: Gets a certificate for servers, and a folder with one for each node.

@@ -1,4 +1,4 @@
-"""Starting, stopping and asking the nodes of a development cluster."""
+"""Starts and stops the nodes of a development cluster, and reports their state."""
 
 import contextlib
 import os
@@ -158,7 +158,7 @@ def _start_databases(nodes: Sequence[dict[str, Any]]) -> None:
 def _spawn(
     node: dict[str, Any], name: str, words: list[str], env: dict[str, str], *, raw: bool = False
 ) -> int:
-    """Start one process in its node's process group, which the first process founds."""
+    """Start a process in its node's process group; the first one creates the group."""
     log_path = Path(node["data_dir"]) / f"{name}.log"
     log_path.parent.mkdir(parents=True, exist_ok=True)
     group = next((pid for pid in node["pids"].values() if process_state(pid)), 0)
@@ -275,7 +275,7 @@ def _is_gone(node: dict[str, Any]) -> bool:
 
 
 def stop_node(node: dict[str, Any], *, gracefully: bool) -> None:
-    """End a node's processes: asked first when `gracefully`, killed when it takes too long."""
+    """Kill a node's processes; with `gracefully`, send SIGTERM first and wait a while."""
     send_signal(node, signal.SIGCONT)
     broker = broker_pid(node["data_dir"])
     if gracefully:
@@ -302,7 +302,7 @@ def stop_node(node: dict[str, Any], *, gracefully: bool) -> None:
 
 
 def report(state: State) -> dict[str, Any]:
-    """Return the cluster as programs read it."""
+    """Return the cluster's status for `--json`."""
     nodes = []
     for node in state["nodes"]:
         pids = {name: pid for name, pid in node["pids"].items() if process_state(pid)}

@@ -1,4 +1,4 @@
-"""What a development cluster consists of, as values: nodes, ports, environments."""
+"""Plans the nodes, ports and environments of a development cluster."""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -31,17 +31,14 @@ class PlannedNode:
 
     @property
     def s3_url(self) -> str:
-        """Where its S3 endpoint answers."""
         return f"{'https' if self.is_tls else 'http'}://{HOST}:{self.s3_port}"
 
     @property
     def cluster_url(self) -> str:
-        """Where other nodes reach it."""
         return f"{'https' if self.is_tls else 'http'}://{HOST}:{self.cluster_port}"
 
     @property
     def admin_url(self) -> str:
-        """Where its admin answers."""
         return f"{self.s3_url}/admin/"
 
     def to_json(self) -> dict[str, Any]:
@@ -124,7 +121,7 @@ def environment(
         "RS3GW_CLUSTER_PORT": str(node.cluster_port),
         "RS3GW_CLUSTER_SEED_NODES": ",".join(seeds),
         "RS3GW_REPLICATION_MODE": options.mode,
-        # All of it runs on this machine, so the S3 endpoints that are tried with it do too.
+        # S3 endpoints that are tested with a development cluster run on this machine too.
         "RS3GW_LOCAL_TARGETS": "loopback",
         "RS3GW_REPLICATION_FACTOR": str(options.replication_factor),
         "RS3GW_SECRET_KEY_FILE": str(secrets_dir / f"{node.node_id}.key"),

@@ -46,7 +46,7 @@ def initialise(directory: Path) -> None:
 
 
 def command(directory: Path, port: int) -> list[str]:
-    """Return the words that run the server; a TCP port on loopback, no socket."""
+    """Return the server's command line: a TCP port on loopback, no Unix socket."""
     words = [_program("postgres"), "-D", str(directory), "-c", f"port={port}"]
     words += ["-c", f"listen_addresses={HOST}", "-c", "unix_socket_directories="]
     return [*_as_ordinary_user(), *words]

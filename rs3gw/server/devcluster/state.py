@@ -19,7 +19,7 @@ class NoClusterError(RuntimeError):
 def load(directory: Path) -> State:
     """Return the state of the cluster in a directory, which may have been moved or copied.
 
-    Numbers of processes that belong to others by now, as after a reboot, are left out.
+    PIDs that now belong to other programs, as after a reboot, are left out.
 
     Raises:
         NoClusterError: There is none.
@@ -76,7 +76,7 @@ def process_state(pid: int) -> str:
 
 
 def node_state(pids: Mapping[str, int]) -> str:
-    """Return what a node's processes are doing together."""
+    """Return `running`, `degraded`, `paused` or `stopped`."""
     letters = [process_state(pids[name]) for name in ("web", "worker") if pids.get(name)]
     if not any(letters):
         return "stopped"

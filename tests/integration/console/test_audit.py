@@ -7,7 +7,7 @@ from django.core.cache import cache
 from django.core.management import CommandError, call_command
 from django.test import Client
 
-from rs3gw.audit import services
+from rs3gw.audit import services, tasks
 from rs3gw.audit.commands import logged
 from rs3gw.audit.models import AuditChain, AuditEntry
 from rs3gw.common import trail
@@ -96,7 +96,7 @@ def test_old_entries_go_and_the_rest_is_still_whole(node, settings, monkeypatch)
     do()
     settings.RS3GW_AUDIT_RETENTION_SECONDS = 86_400
 
-    assert services.trim() == 1
+    assert tasks.trim() == 1
     assert services.check() == services.Finding(1, None)
 
 

@@ -16,7 +16,7 @@ from replication.log.core.progress import (
     ranges_of,
     remote_writers,
 )
-from replication.repair.core.returned_members import Answer, Brought, Fate, Known, judge
+from replication.repair.core.returned_members import Answer, Fate, Known, ReturnedValue, judge
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.siblings import Sibling, Stamp, join, key_context, winner
 
@@ -245,7 +245,7 @@ answers = st.sampled_from(
     ]
 )
 unheard = st.builds(
-    Brought,
+    ReturnedValue,
     is_own=st.booleans(),
     is_old=st.just(value=True),
     is_shared=st.just(value=False),

@@ -7,7 +7,7 @@ from cluster.core.membership import (
     MalformedMessage,
     Membership,
     Status,
-    believe,
+    ignore_rumours,
     merge_records,
     record_from_json,
     records_from_json,
@@ -64,10 +64,10 @@ def test_a_node_that_has_left_does_not_come_back_by_rumour():
 def test_doubt_about_who_is_heard_directly_is_not_believed():
     failed = record("b", 3, status=Status.FAILED)
 
-    assert believe(failed, is_heard_directly=True).status is Status.ALIVE
-    assert believe(failed, is_heard_directly=False) is failed
+    assert ignore_rumours(failed, is_heard_directly=True).status is Status.ALIVE
+    assert ignore_rumours(failed, is_heard_directly=False) is failed
     left = record("b", 3, status=Status.LEFT)
-    assert believe(left, is_heard_directly=True) is left
+    assert ignore_rumours(left, is_heard_directly=True) is left
 
 
 def test_the_digest_leaves_out_what_each_node_observes_for_itself():

@@ -19,13 +19,11 @@ class Command(ReportCommand, DjangosCheck):
     )
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Add `--upgrade` and `--json` to Django's options."""
         super().add_arguments(parser)
         parser.add_argument("--upgrade", action="store_true", help="what an upgrade would do")
         add_json(parser)
 
     def handle(self, *app_labels: Any, **options: Any) -> None:
-        """Run the checks."""
         if not options["upgrade"]:
             super().handle(*app_labels, **options)
             return

@@ -14,7 +14,6 @@ class Command(BaseCommand):
     requires_system_checks: list[str] = []
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Add the options."""
         parser.add_argument("--dir", type=Path, default=Path("rs3gw-demo"), help="data directory")
         parser.add_argument("--base-port", type=int, default=9000, help="first port to use")
 

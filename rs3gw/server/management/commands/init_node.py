@@ -16,11 +16,9 @@ class Command(ReportCommand):
     help = "Create a new node's identity, first admin user and first access key."
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Add `--json`."""
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Run the command."""
         try:
             made = first_start.prepare()
         except Rs3gwError as error:

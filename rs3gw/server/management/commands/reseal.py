@@ -1,4 +1,4 @@
-"""`manage.py reseal`: give up a former RS3GW_SECRET_KEY."""
+"""`rs3gw reseal`: re-encrypts secrets, so that an old RS3GW_SECRET_KEY can be removed."""
 
 import argparse
 from dataclasses import asdict
@@ -11,8 +11,6 @@ REPORTED_ROWS = 10_000
 
 
 class Command(ReportCommand):
-    """`manage.py reseal [--json]`."""
-
     help = (
         "Re-encrypt with RS3GW_SECRET_KEY all secrets that were encrypted with a key in "
         "RS3GW_SECRET_KEY_FALLBACKS. The node may be running, with the same settings. The exit "
@@ -20,11 +18,9 @@ class Command(ReportCommand):
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        """Add the options."""
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Seal again, and say what became of it."""
         is_json = options["json"]
 
         def report(place: str, seen: int) -> None:

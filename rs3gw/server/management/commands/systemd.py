@@ -16,7 +16,6 @@ class Command(BaseCommand):
     requires_system_checks: list[str] = []
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Add `--install`."""
         parser.add_argument(
             "--install",
             action="store_true",
@@ -27,7 +26,6 @@ class Command(BaseCommand):
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Run the command."""
         if not options["install"]:
             for name in systemd.UNITS:
                 self.stdout.write(f"# {systemd.UNIT_DIR / name}\n{systemd.unit(name)}")

@@ -35,7 +35,7 @@ class Command(BaseCommand):
     requires_system_checks: list[str] = []
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Run until SIGTERM or SIGINT; what is under way ends with its batch."""
+        """Run until SIGTERM or SIGINT; running tasks finish their current batch."""
         try:
             broker = background.prepare()
         except Rs3gwError as error:
@@ -58,13 +58,14 @@ class Command(BaseCommand):
         if broker is not None:
             broker.stop()
         if not has_ended:
-            # The threads of a task would keep the interpreter; their work is done again later.
+            # A task's threads would keep the process alive. The task runs again after the next
+            # start.
             self.stdout.flush()
             os._exit(0)
 
 
 def _stop(working: Sequence["Beat | SupervisedWorker"], insisted: threading.Event) -> bool:
-    """Let what works end what it has begun; return whether it did in time."""
+    """Let running tasks finish; return whether they did in time."""
     ended = threading.Event()
 
     def run() -> None:
@@ -87,9 +88,9 @@ def _stop(working: Sequence["Beat | SupervisedWorker"], insisted: threading.Even
 
 
 class SupervisedWorker:
-    """A Celery worker of its own for some queues, started again when it ends by itself.
+    """A Celery worker for some queues, restarted if it exits.
 
-    Transfers and large bodies have one each, so that none waits behind what takes longer.
+    Transfers and large bodies have one each, so that short tasks do not wait behind long ones.
     """
 
     def __init__(self, application: Celery, queues: list[str], threads: int) -> None:
