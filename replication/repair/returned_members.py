@@ -76,19 +76,19 @@ def review(node: NodeInfo) -> int:
     notice = progress.own_eviction()
     if notice is None:
         return 0
-    review = _scene(node, {int(actor): seq for actor, seq in notice.own_frontier.items()})
+    context = _review_context(node, {int(actor): seq for actor, seq in notice.own_frontier.items()})
     sent: set[tuple[int, int]] = set()
     # Review deletes last: they are needed to see which values lose against them.
-    count = _review_rows(review, node, sent, deletes=False)
-    _review_rows(review, node, sent, deletes=True)
-    commit.run(lambda: _drop_unsent(notice, review.old, sent))
+    count = _review_rows(context, node, sent, deletes=False)
+    _review_rows(context, node, sent, deletes=True)
+    commit.run(lambda: _drop_unsent(notice, context.old, sent))
     outcome = f"joined again from {node.node_id}; {count} objects in quarantine"
     Eviction.objects.filter(pk=notice.pk).update(ended_at=clock.utcnow(), outcome=outcome)
     logger.warning("this node %s", outcome)
     return count
 
 
-def _scene(node: NodeInfo, old: Mapping[int, int]) -> _ReviewContext:
+def _review_context(node: NodeInfo, old: Mapping[int, int]) -> _ReviewContext:
     registered = cluster_selectors.registered_peers()
     told = {row.node_id: row.frontiers for row in MemberFrontier.objects.all()}
     reachable = [n for n in cluster_selectors.routable() if not n.is_self and n != node]
@@ -104,14 +104,14 @@ def _scene(node: NodeInfo, old: Mapping[int, int]) -> _ReviewContext:
 
 
 def _review_rows(
-    review: _ReviewContext, node: NodeInfo, sent: set[tuple[int, int]], *, deletes: bool
+    context: _ReviewContext, node: NodeInfo, sent: set[tuple[int, int]], *, deletes: bool
 ) -> int:
     """Decide about all values or all deletes; return how many were set aside."""
     count = after = 0
     while page := _page(after, deletes=deletes):
         after = page[-1].row_id or 0
-        known = _ask_all(review, page)
-        fates = [(e, _judge(review, e, k)) for e, k in zip(page, known, strict=True)]
+        known = _ask_all(context, page)
+        fates = [(e, _judge(context, e, k)) for e, k in zip(page, known, strict=True)]
         sent |= {(entry.actor, entry.seq) for entry, fate in fates if fate == Fate.SEND}
         commit.run(partial(_carry_out, fates, node))
         count += sum(fate == Fate.SET_ASIDE for _, fate in fates)
@@ -127,16 +127,16 @@ def _page(after: int, *, deletes: bool) -> list[Entry]:
     return rows.intact_entries(rows.read_rows(ids))
 
 
-def _ask_all(review: _ReviewContext, page: Sequence[Entry]) -> list[Known]:
+def _ask_all(context: _ReviewContext, page: Sequence[Entry]) -> list[Known]:
     """Return what the members know of each entry; only the source has to answer."""
-    first = _ask(review.source, page)
+    first = _ask(context.source, page)
     unclear = [
         index
         for index, entry in enumerate(page)
-        if not first[index].has_row or entry.seq > review.shared.get(entry.actor, entry.seq)
+        if not first[index].has_row or entry.seq > context.shared.get(entry.actor, entry.seq)
     ]
     more: dict[int, tuple[Answer, ...]] = {}
-    for client in review.others if unclear else ():
+    for client in context.others if unclear else ():
         try:
             answers = _ask(client, [page[index] for index in unclear])
         except transport.PeerError as error:
@@ -202,13 +202,13 @@ def what_is_known(keys: Iterable[Sequence[object]]) -> list[list[str]]:
     return found
 
 
-def _judge(review: _ReviewContext, entry: Entry, known: Known) -> Fate:
+def _judge(context: _ReviewContext, entry: Entry, known: Known) -> Fate:
     best = winner(_same_version(entry), resolution.picker(entry.bucket_id))
-    is_own = entry.actor in review.old
+    is_own = entry.actor in context.old
     value = ReturnedValue(
         is_own=is_own,
-        is_old=entry.seq <= review.old.get(entry.actor, entry.seq),
-        is_shared=is_own and entry.seq <= review.shared[entry.actor],
+        is_old=entry.seq <= context.old.get(entry.actor, entry.seq),
+        is_shared=is_own and entry.seq <= context.shared[entry.actor],
         is_winner=best is not None
         and (best.stamp.actor, best.stamp.seq) == (entry.actor, entry.seq),
         is_named=entry.version_id != NULL_VERSION,

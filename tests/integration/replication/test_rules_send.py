@@ -207,7 +207,7 @@ def test_an_object_is_sent_once_its_tags_match(link, region, bucket):
 def test_two_buckets_of_one_region_are_refused(region, bucket):
     there = ReplicationRegion.objects.create(name=THERE)
     region_writes.save_rule(name="a", bucket="photos", region=there)
-    with pytest.raises(region_writes.ControlError, match="by the rule a"):
+    with pytest.raises(region_writes.ControlError, match="the rule a already"):
         region_writes.save_rule(
             name="b", bucket="photos", region=there, destination_bucket="copies"
         )

@@ -86,7 +86,7 @@ def test_a_weight_that_is_none_counts_as_one(text, weight):
 def test_placement_says_what_it_cannot_keep():
     three = tuple(Member(f"n{number}", zone="a") for number in range(3))
     assert violations(Plan(members=three), 5)[0].startswith("Each object should have 5 copies")
-    assert "2 wanted, 1 there" in violations(Plan(members=three), 2)[0]
+    assert "2 zones, but the region has only 1" in violations(Plan(members=three), 2)[0]
     apart = tuple(Member(f"n{number}", zone=f"z{number}") for number in range(3))
     assert violations(Plan(members=apart), 3) == ()
     assert violations(Plan(members=(Member("n1"), Member("n2"))), 2) == ()
