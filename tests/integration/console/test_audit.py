@@ -1,6 +1,7 @@
 """The audit log: what is written into it, and that nobody can change it unseen."""
 
 import json
+from datetime import timedelta
 
 import pytest
 from django.core.cache import cache
@@ -92,7 +93,7 @@ def test_a_changed_log_is_noticed(node, harm):
 def test_old_entries_go_and_the_rest_is_still_whole(node, settings, monkeypatch):
     do()
     now = services.clock.utcnow()
-    monkeypatch.setattr(services.clock, "utcnow", lambda: now + services.timedelta(days=2))
+    monkeypatch.setattr(services.clock, "utcnow", lambda: now + timedelta(days=2))
     do()
     settings.RS3GW_AUDIT_RETENTION_SECONDS = 86_400
 
