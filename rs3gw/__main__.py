@@ -31,6 +31,8 @@ def main() -> None:
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
     # Imports make no garbage, yet collections took a third of a start. See `ServerConfig.ready`.
     gc.disable()
+    # REST framework imports this if it can, and psycopg with it: 9 MiB for fields that we lack.
+    sys.modules["django.contrib.postgres.fields"] = None  # type: ignore[assignment]
     from django.core.management import execute_from_command_line
 
     from rs3gw.audit.commands import logged

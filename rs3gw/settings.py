@@ -384,22 +384,21 @@ if RS3GW_CLUSTER_ENABLED and not RS3GW_CLUSTER_SECRET and _is_needed:
     )
 
 # --- database -------------------------------------------------------------------------------
-RS3GW_DATABASE_CONNECTIONS_MAX = envint(
-    "RS3GW_DATABASE_CONNECTIONS_MAX",
-    min(24, max(8, 64 // RS3GW_WEB_PROCESSES)) if sys.argv[1:2] == ["serve"] else 24,
-    minimum=2,
-    maximum=500,
+RS3GW_DATABASE_CONNECTIONS_MAX, _worker_connections = (
+    envint("RS3GW_DATABASE_CONNECTIONS_MAX", default, minimum=2, maximum=500)
+    for default in (min(24, max(8, 64 // RS3GW_WEB_PROCESSES)) if _command == "serve" else 24, 24)
 )
-DATABASES = {
-    "default": database_of(
-        RS3GW_DATABASE_URL,
-        connections_max=RS3GW_DATABASE_CONNECTIONS_MAX,
-        # The worker writes cursors and heartbeats, which may be lost at power loss: the receiver
-        # knows what it has. Only the web process answers clients.
-        is_relaxed=sys.argv[1:2] == ["worker"],
-        is_read_only=sys.argv[1:2] == ["check"],
-    )
-}
+# The worker does not sync its cursors and heartbeats: after a loss of power, receivers know what
+# they have.
+WORKER_DATABASE = database_of(
+    RS3GW_DATABASE_URL, connections_max=_worker_connections, is_relaxed=True
+)
+_database = database_of(
+    RS3GW_DATABASE_URL,
+    connections_max=RS3GW_DATABASE_CONNECTIONS_MAX,
+    is_read_only=_command == "check",
+)
+DATABASES = {"default": WORKER_DATABASE if _command == "worker" else _database}
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
 # --- broker ---------------------------------------------------------------------------------

@@ -2,7 +2,7 @@
 
 Short-lived state, such as claims and nonces, must work with a full disk and without a broker, and
 must survive a web process that dies. So it lives in the supervisor that forks the web processes,
-or in memory that they inherit. In a worker, a command or a test it is simply local.
+or in memory that they inherit. A worker that runs by itself, a command or a test has its own.
 """
 
 import fcntl
@@ -41,6 +41,10 @@ class _Supervisor:
 def connect(pipe: Connection) -> None:
     """Send the calls of this process to the supervisor from now on."""
     _Supervisor.pipe = pipe
+
+
+def has_supervisor() -> bool:
+    return _Supervisor.pipe is not None
 
 
 def in_supervisor(module: str, value: T) -> T:

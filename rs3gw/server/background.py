@@ -1,15 +1,17 @@
 """What a process needs before it takes up a node's background work, however it was started."""
 
+from functools import cache
 from typing import Any
 
 from celery.signals import worker_init, worker_shutting_down
 from django.conf import settings
 
-from rs3gw.common import identity, stopping
+from rs3gw.common import identity, shared, stopping
 from rs3gw.server import entry, tables
 from rs3gw.server.broker import EmbeddedBroker
 
 
+@cache
 def prepare() -> EmbeddedBroker | None:
     """Wait until the node is let in and has its tables; return the broker, where it has its own.
 
@@ -18,7 +20,9 @@ def prepare() -> EmbeddedBroker | None:
     """
     if entry.is_outside():
         entry.wait_for_entry()
-    tables.wait_for_tables()
+    # A supervisor has checked the tables already; that loads all migrations.
+    if not shared.has_supervisor():
+        tables.wait_for_tables()
     identity.load()
     if settings.RS3GW_BROKER_URL:
         return None

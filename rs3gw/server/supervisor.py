@@ -1,6 +1,6 @@
-"""The main process of `rs3gw serve`: it forks the web processes, and replaces those that die.
+"""The main process of `rs3gw serve`: it forks web processes and worker, and replaces dead ones.
 
-It has loaded the code and opened the ports, so a new web process is there at once and shares most
+It has loaded the code and opened the ports, so a new process is there at once and shares most
 of its memory. Threads and database connections do not survive a fork, so the supervisor has none.
 """
 
@@ -23,7 +23,7 @@ RESTART_SECONDS_MIN = 2.0
 # signals all processes of a service, and then the supervisor does it again.
 HURRY = signal.SIGUSR1
 _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, HURRY)
-_PR_SET_PDEATHSIG = 1
+_PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
 _libc = ctypes.CDLL(None)
 _is_stopping = shared.numbers()
 
@@ -103,12 +103,13 @@ class Supervisor:
         try:
             child.pid = fork()
         except OSError:
-            logger.exception("%s cannot be started", child.name)
+            logger.exception("process %r cannot be started", child.name)
         else:
             if not child.pid:
                 signal.set_wakeup_fd(-1)
                 for number in _SIGNALS:
                     signal.signal(number, signal.SIG_DFL)
+                _libc.prctl(_PR_SET_NAME, f"rs3gw {child.name}".encode())
                 shared.connect(theirs)
                 child.run()
                 sys.exit()
@@ -144,7 +145,9 @@ class Supervisor:
                     if not is_node_stopping():
                         status = os.waitstatus_to_exitcode(ended[1])
                         logger.warning(
-                            "%s ended with status %d and is started again", child.name, status
+                            "process %r ended with status %d and is started again",
+                            child.name,
+                            status,
                         )
 
     def _running(self, *, is_web: bool) -> list[int]:

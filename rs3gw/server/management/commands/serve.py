@@ -1,5 +1,6 @@
 """`rs3gw serve`: prepares a node and runs its web processes."""
 
+import logging.config
 import os
 import sys
 from collections.abc import Callable
@@ -7,14 +8,15 @@ from functools import partial
 from typing import Any
 
 from django.conf import settings
+from django.core.management import call_command
 from django.core.management.base import BaseCommand, CommandError, CommandParser
-from django.db import connections
+from django.db import connection, connections
 
 from cluster import certificates
-from rs3gw.common import installation
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.server import entry, first_buckets, first_start, supervisor, web_process
 from rs3gw.server.broker import redis_program
+from rs3gw.server.http import HttpServer
 from rs3gw.server.supervisor import Child, Supervisor
 from rs3gw.server.tls import Certificate
 
@@ -56,11 +58,11 @@ class Command(BaseCommand):
         except (Rs3gwError, OSError) as error:
             raise CommandError(str(error)) from error
         children = [
-            Child(f"web process {number}", partial(web_process.run, number, server, certificate))
+            Child(f"web {number}", partial(web_process.run, number, server, certificate))
             for number in range(settings.RS3GW_WEB_PROCESSES)
         ]
         if has_worker:
-            children.append(Child("the worker", _become_worker, is_web=False))
+            children.append(Child("worker", partial(_run_worker, server), is_web=False))
         main = Supervisor(children, on_hangup=partial(web_process.reload_certificates, certificate))
         self._say(f"serving on {settings.RS3GW_BIND_ADDR}")
         main.run()
@@ -117,7 +119,11 @@ def _join() -> None:
         first_buckets.make()
 
 
-def _become_worker() -> None:
+def _run_worker(server: HttpServer) -> None:
+    """Run `rs3gw worker` in this fork, which shares the loaded code with the web processes."""
+    server.close()
+    connection.settings_dict["OPTIONS"] = settings.WORKER_DATABASE["OPTIONS"]
+    settings.LOGGING["formatters"]["json"]["process"] = "worker"
+    logging.config.dictConfig(settings.LOGGING)
     supervisor.accept_signals()
-    command = installation.command("worker")
-    os.execv(command[0], command)  # noqa: S606  (our own command)
+    call_command("worker")
