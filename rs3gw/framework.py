@@ -130,10 +130,7 @@ def logging_at(level: str, *, log_format: str, region: str) -> dict[str, Any]:
         "version": 1,
         "disable_existing_loggers": False,
         "formatters": {
-            "text": {
-                "()": "rs3gw.common.log_lines.LineFormatter",
-                "fmt": "%(asctime)s %(levelname)s %(name)s %(message)s",
-            },
+            "text": {"()": "rs3gw.common.log_lines.LineFormatter"},
             "json": {
                 "()": "rs3gw.common.log_lines.JsonFormatter",
                 "region": region,

@@ -79,7 +79,8 @@ class UnknownEventKind(MalformedEvent):
     """An event has a kind or schema that this node does not know."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+# Not frozen: that would make each field cost a function call, for every write.
+@dataclass(slots=True, kw_only=True)
 class ReplicationEvent:
     """One change.
 

@@ -26,7 +26,7 @@ from replication.log.links import LinkKey
 from replication.log.outbox import LogEntry
 from replication.log.senders import Parcel, Route, Sender
 from replication.models import Delivery, DeliveryState, Lane
-from rs3gw.common import access_log, clock, spans
+from rs3gw.common import access_log, clock, log_lines, spans
 from rs3gw.common.log_lines import fields
 from rs3gw.common.request_ids import request_of
 
@@ -170,7 +170,7 @@ def _write(message: str, events: Sequence[ReplicationEvent], started: float, **k
     known["duration_ms"] = round((clock.monotonic() - started) * 1000, 2)
     for first in range(0, len(events), EVENTS_PER_LINE):
         some = events[first : first + EVENTS_PER_LINE]
-        logger.info(message, extra=fields(**_names(some), **known))
+        log_lines.write(logger, logging.INFO, message, _names(some) | known)
 
 
 def _write_failures(failed: Sequence[tuple[ReplicationEvent, str]], known: dict[str, str]) -> None:

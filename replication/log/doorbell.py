@@ -7,6 +7,8 @@ that nobody was told about.
 
 import logging
 import threading
+from collections.abc import Callable
+from functools import cache
 
 from celery import current_app
 
@@ -98,3 +100,9 @@ class Doorbell:
 
 
 doorbell = Doorbell()
+
+
+@cache
+def ringer(shard: int) -> Callable[[], None]:
+    """Return the same function for all writes to a shard, so that a commit rings once."""
+    return lambda: doorbell.ring(shard)

@@ -23,6 +23,7 @@ from rs3gw.storage.core.siblings import Dot, Newer
 
 BODY_BYTES_PER_SECOND_MIN = 1024 * 1024
 RESTAMPS_MAX = 8
+_MODES = {mode.value: mode for mode in ReplicationMode}
 
 Restamp = Callable[[Newer, Collection[Dot]], ReplicationEvent | None]
 
@@ -43,7 +44,7 @@ class EngineStats:
 
 
 def default_mode() -> ReplicationMode:
-    return ReplicationMode(settings.RS3GW_REPLICATION_MODE)
+    return _MODES[settings.RS3GW_REPLICATION_MODE]
 
 
 def needed_acks(mode: ReplicationMode) -> int:
@@ -127,9 +128,7 @@ def complete(
             deliver it.
     """
     mode = mode or default_mode()
-    request = request_ids.current()
-    written = {} if request is None else request.written
-    written[event.actor] = max(event.seq, written.get(event.actor, 0))
+    request_ids.note_write(event.actor, event.seq)
     waits = mode != ReplicationMode.ASYNCHRONOUS
     if not waits or not cluster_selectors.registered_peers():
         doorbell.ring(shard)
@@ -148,7 +147,7 @@ def complete(
         if again is None:
             write.stand_back()
         else:
-            written[again.actor] = again.seq
+            request_ids.note_write(again.actor, again.seq)
             write = push(again, mode, inline=inline, former_dots=write.dots)
     # Lanes to members have something to do only if a push has failed just now. A member whose link
     # is open gets everything once it is back; until then, draining its lane would only take disk

@@ -12,12 +12,12 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from replication.core.events import ReplicationEvent
-from replication.log import bucket_state, consistency, engine, outbox, quorum_reads
+from replication.log import bucket_state, consistency, doorbell, engine, outbox, quorum_reads
 from replication.log.entries import attribute_event, entry_event
 from replication.log.errors import WritesHeld
 from replication.log.selectors import importing_buckets
 from replication.models import AppliedActor
-from rs3gw.common import clock, identity, ids
+from rs3gw.common import clock, identity, ids, request_ids
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import attributes, clock_shards, commit, history, rows, selectors, versions
 from rs3gw.storage.attributes import VersionDot
@@ -346,8 +346,11 @@ def _write(
             also(stored)
         return stored, _log(stored, current, shard, position)
 
-    must_claim = is_exclusive and mode != ReplicationMode.ASYNCHRONOUS
-    with quorum_reads.claimed(bucket, key) if must_claim else nullcontext():
+    if mode == ReplicationMode.ASYNCHRONOUS:
+        stored, event = commit.run(change, then=doorbell.ringer(shard))
+        request_ids.note_write(event.actor, event.seq)
+        return stored
+    with quorum_reads.claimed(bucket, key) if is_exclusive else nullcontext():
         stored, event = commit.run(change)
         write = _Stored(bucket, shard, stored)
         # A write that beats one under a claim is concurrent with it, so their order is free.

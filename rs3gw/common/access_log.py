@@ -5,11 +5,9 @@ from typing import Any
 
 from django.conf import settings
 
-from rs3gw.common import clock
-from rs3gw.common.log_lines import fields
+from rs3gw.common import clock, log_lines
 
-NAME = "rs3gw.access"
-logger = logging.getLogger(NAME)
+logger = logging.getLogger("rs3gw.access")
 READS = frozenset({"GET", "HEAD", "OPTIONS"})
 # An overloaded node must not fill its disk with log lines.
 FAILURES_PER_SECOND = 100
@@ -46,13 +44,8 @@ def is_wanted(status: int, *, is_change: bool) -> bool:
     return bool(is_change and settings.RS3GW_ACCESS_LOG != "errors")
 
 
-def write(message: str, *, method: str, status: int, started: float, **known: Any) -> None:
-    """Log a request that began at `started`, by `clock.monotonic`."""
-    level = logging.WARNING if status >= 500 else logging.INFO
-    if not logger.isEnabledFor(level):
-        return
-    took_ms = round((clock.monotonic() - started) * 1000, 2)
-    # Faster than `logger.log`, which looks up its caller.
-    record = logging.LogRecord(NAME, level, "", 0, message, None, None)
-    record.__dict__ |= fields(method=method, status=status, **known, duration_ms=took_ms)
-    logger.handle(record)
+def write(message: str, *, started: float, **known: Any) -> None:
+    """Log a request and its `status`; it began at `started`, by `clock.monotonic`."""
+    known["duration_ms"] = int((clock.monotonic() - started) * 100_000) / 100
+    level = logging.WARNING if known["status"] >= 500 else logging.INFO
+    log_lines.write(logger, level, message, known)

@@ -146,6 +146,15 @@ def execute(statement: str, parameters: Sequence[Any]) -> None:
             slow.execute(statement, parameters)
 
 
+def insert(statement: str, parameters: Sequence[Any]) -> int:
+    """Insert one row and return its id."""
+    # For RETURNING, SQLite builds a temporary table each time.
+    cursor = _run(statement, parameters)
+    if cursor is not None:
+        return cursor.lastrowid or 0
+    return int(fetch_all(f"{statement} RETURNING id", parameters)[0][0])
+
+
 def moment(value: Any) -> datetime:
     """Return a time that a statement has read: SQLite keeps it as text, in UTC."""
     found = datetime.fromisoformat(value) if isinstance(value, str) else value

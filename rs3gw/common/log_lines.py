@@ -6,14 +6,17 @@ Add structured data with `logger.info("...", extra=fields(bucket="b"))`.
 import json
 import logging
 import re
+from abc import abstractmethod
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import lru_cache
+from operator import itemgetter
 from typing import Any
 
 from rs3gw.common import clock, identity, request_ids
 from rs3gw.common.errors import Rs3gwError
 
+Fields = Mapping[str, Any]
 INDENT = "\n    "
 # Collectors split or drop what is longer than some 16 KiB.
 TEXT_MAX_CHARS = 6000
@@ -30,11 +33,36 @@ _SECRETS = re.compile(
 # Neither form shows threads, and looking them up takes a third of what a line costs.
 logging.logThreads = logging.logProcesses = logging.logMultiprocessing = False
 _encode = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=str).encode
+_has_value = itemgetter(1)
 
 
 def fields(**known: Any) -> dict[str, Any]:
     """Return the `extra` of a logging call, without values that are None, empty or 0."""
-    return {"fields": {name: value for name, value in known.items() if value}}
+    return {"fields": dict(filter(_has_value, known.items()))}
+
+
+def write(logger: logging.Logger, level: int, message: str, known: Fields) -> None:
+    """Log a constant message with fields, for lines that each request or batch writes.
+
+    A `LogRecord` and its way through `logging` cost more than the line, so the node's own handler
+    gets the line directly.
+    """
+    if not logger.isEnabledFor(level):
+        return
+    known = dict(filter(_has_value, known.items()))
+    handlers: list[Any] = logging.root.handlers
+    formatter = handlers[0].formatter if len(handlers) == 1 and not logger.handlers else None
+    if not isinstance(formatter, _Formatter):
+        logger.log(level, message, extra={"fields": known})
+        return
+    line = formatter.line(clock.now(), logging.getLevelName(level), logger.name, message, known)
+    try:
+        with handlers[0].lock:
+            handlers[0].stream.write(line + "\n")
+            handlers[0].stream.flush()
+    except (OSError, ValueError):
+        # Like `logging`: a full disk or a closed stream must not fail a request.
+        return
 
 
 def without_secrets(text: str) -> str:
@@ -54,11 +82,6 @@ def _utc(unix_seconds: float) -> str:
     return f"{_second(int(unix_seconds))}.{int(unix_seconds % 1 * 1000):03d}Z"
 
 
-def _visible(text: str) -> str:
-    """Escape the control characters in a text."""
-    return text if text.isprintable() else _CONTROLS.sub(_escaped, text)
-
-
 def _escaped(found: re.Match[str]) -> str:
     # Some JSON parsers refuse a lone surrogate, even an escaped one.
     return "\\ufffd" if "\ud800" <= found[0] <= "\udfff" else f"\\u{ord(found[0]):04x}"
@@ -72,62 +95,71 @@ def _bounded(text: str) -> str:
     return f"{text[:half]} [...] {text[-half:]}"
 
 
-class LineFormatter(logging.Formatter):
-    """For people: writes control characters out and indents what follows a record's first line."""
-
+class _Formatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
-        return _visible(super().format(record)).replace("\n", INDENT)
+        return self.line(
+            record.created,
+            record.levelname,
+            record.name,
+            without_secrets(record.getMessage()),
+            getattr(record, "fields", {}),
+            without_secrets(self.formatException(record.exc_info)) if record.exc_info else "",
+        )
 
-    def formatTime(self, record: logging.LogRecord, datefmt: str | None = None) -> str:  # noqa: N802
-        return _utc(record.created)
+    @abstractmethod
+    def line(
+        self, at: float, level: str, logger: str, message: str, known: Fields, traceback: str = ""
+    ) -> str: ...
 
-    def formatException(self, ei: Any) -> str:  # noqa: N802
-        return without_secrets(super().formatException(ei))
 
-    def formatMessage(self, record: logging.LogRecord) -> str:  # noqa: N802
-        record.message = without_secrets(record.message)
+class LineFormatter(_Formatter):
+    """For people: escapes control characters, and indents what follows the first line."""
+
+    def line(
+        self, at: float, level: str, logger: str, message: str, known: Fields, traceback: str = ""
+    ) -> str:
+        line = f"{_utc(at)} {level} {logger} {message}"
+        for name, value in known.items():
+            text = ",".join(map(str, value)) if type(value) is list else str(value)
+            is_plain = (text.isalnum() and text.isascii()) or _PLAIN.fullmatch(text)
+            line += f" {name}={text if is_plain else _encode(text)}"
         ids = request_ids.current()
-        known = dict(getattr(record, "fields", {}))
         if ids is not None and not ids.task:
-            known["request_id"] = ids.request_id
-        return " ".join([super().formatMessage(record), *_pairs(known)])
+            line += f" request_id={ids.request_id}"
+        if traceback:
+            line += f"\n{traceback}"
+        return line if line.isprintable() else _CONTROLS.sub(_escaped, line).replace("\n", INDENT)
 
 
-def _pairs(known: Mapping[str, Any]) -> list[str]:
-    texts = [",".join(map(str, v)) if isinstance(v, list) else str(v) for v in known.values()]
-    # Most lines need no quotation marks, which one look at all texts together tells.
-    if not all(texts) or not _PLAIN.fullmatch("".join(texts)):
-        texts = [text if _PLAIN.fullmatch(text) else _encode(text) for text in texts]
-    return [f"{name}={text}" for name, text in zip(known, texts, strict=True)]
-
-
-class JsonFormatter(logging.Formatter):
+class JsonFormatter(_Formatter):
     """Writes one JSON object a line; `process` is `web`, `worker` or the name of a command."""
 
     def __init__(self, *, region: str, process: str) -> None:
         super().__init__()
         self._place = {"node": "", "region": region, "process": process}
 
-    def format(self, record: logging.LogRecord) -> str:
+    def line(
+        self, at: float, level: str, logger: str, message: str, known: Fields, traceback: str = ""
+    ) -> str:
         if not self._place["node"]:
             # A node has no name before its first start.
             with suppress(Rs3gwError):
                 self._place["node"] = identity.load().node_id
-        line: dict[str, Any] = {
-            "time": _utc(record.created),
-            "level": record.levelname.lower(),
-            "logger": record.name,
-            "message": _bounded(without_secrets(record.getMessage())),
+        found: dict[str, Any] = {
+            "time": _utc(at),
+            "level": level.lower(),
+            "logger": logger,
+            "message": _bounded(message),
             **self._place,
         }
         ids = request_ids.current()
         if ids is not None:
-            line["request_id"] = ids.request_id
-            line["trace_id"] = ids.trace_id
+            found["request_id"] = ids.request_id
+            found["trace_id"] = ids.trace_id
             if ids.task:
-                line["task"] = ids.task
-        found: Mapping[str, Any] = getattr(record, "fields", {})
-        line.update(found)
-        if record.exc_info:
-            line["exception"] = _bounded(without_secrets(self.formatException(record.exc_info)))
-        return _visible(_encode(line))
+                found["task"] = ids.task
+        found.update(known)
+        if traceback:
+            found["exception"] = _bounded(traceback)
+        line = _encode(found)
+        return line if line.isprintable() else _CONTROLS.sub(_escaped, line)

@@ -15,6 +15,7 @@ from rs3gw.common import clock
 HEADER = "traceparent"
 ENVIRON_KEY = "HTTP_TRACEPARENT"
 REQUEST_DIGITS = 16
+_VERSION_BITS, _RANDOM_BITS = 0x7000_8000_000000000000, 0x0FFF_3FFF_FFFFFFFFFFFF
 _TRACE_PARENT = re.compile(r"00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-[0-9a-f]{2}")
 _REQUEST = re.compile(r"[0-9A-Fa-f]{16}")
 _TRACE = re.compile(r"[0-9a-f]{12}7[0-9a-f]{19}")
@@ -76,6 +77,12 @@ def end() -> None:
     _current.set(None)
 
 
+def note_write(actor: int, seq: int) -> None:
+    """Add a change to the session token of the current request."""
+    if (found := current()) is not None:
+        found.written[actor] = max(seq, found.written.get(actor, 0))
+
+
 def trace_parent() -> str:
     """Return the `traceparent` header for a call to another node; "" outside of requests."""
     found = current()
@@ -94,8 +101,8 @@ def new_event_id() -> str:
 
 def _uuid7() -> str:
     """Return a time-ordered UUID as 32 hexadecimal digits; it is unique, but no secret."""
-    time_ms, bits = int(clock.now() * 1000), random.getrandbits(74)
-    return f"{time_ms:012x}7{bits & 0xFFF:03x}{2 << 62 | bits >> 12:016x}"
+    bits = int(clock.now() * 1000) << 80 | random.getrandbits(80) & _RANDOM_BITS | _VERSION_BITS
+    return bits.to_bytes(16).hex()
 
 
 def trace_of(event_id: str) -> str:

@@ -87,6 +87,8 @@ class VectorClock(Mapping[int, int]):
 
     def to_text(self) -> str:
         """Return the JSON text in the form of PostgreSQL's `jsonb`, which puts short keys first."""
+        if len(self._entries) < 2:
+            return "{" + "".join(starmap('"{}": {}'.format, self._entries.items())) + "}"
         pairs = sorted(starmap('"{}": {}'.format, self._entries.items()))
         return "{" + ", ".join(sorted(pairs, key=methodcaller("index", ":"))) + "}"
 

@@ -52,7 +52,10 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
             response = cors.preflight(s3_request)
         else:
             operation = s3_request.operation
-            response = _run_with_repair(s3_request, operation)
+            try:
+                response = _run(s3_request, operation)
+            except EntryDamaged as damage:
+                response = _repair_and_retry(s3_request, operation, damage)
     except Rs3gwError as error:
         response = _failure(s3_request, error)
     except OperationalError:
@@ -91,17 +94,14 @@ def slow_down(request: HttpRequest) -> HttpResponse:
     return response
 
 
-def _run_with_repair(request: S3Request, operation: str) -> HttpResponseBase:
-    """Run an operation; when an index entry is damaged, repair it from another node and retry.
+def _repair_and_retry(request: S3Request, operation: str, damage: EntryDamaged) -> HttpResponseBase:
+    """Copy a damaged index entry from another node, and run the operation again.
 
     Raises:
         S3Error: ServiceUnavailable: the entry was repaired, but the request's body is used up.
     """
-    try:
-        return _run(request, operation)
-    except EntryDamaged as error:
-        if not index_repair.repair_rows(error.row_id):
-            raise
+    if not index_repair.repair_rows(damage.row_id):
+        raise damage
     if request.method not in _WITHOUT_BODY:
         raise S3Error("ServiceUnavailable", "A damaged index entry has just been repaired. Retry.")
     return _run(request, operation)
@@ -221,15 +221,17 @@ def _log_when_sent(
     def write() -> None:
         # Missing when the path could not be decoded.
         target = vars(request).get("target")
-        token = response.get(SESSION_HEADER)
+        ids, length = request_ids.current(), request.headers.get("content-length", "")
         known = {
             "operation": operation,
             "bucket": target and target.bucket,
             "key": target and target.key,
             "error": request.error_code or None,
-            "dots": token and token.replace(":", ".").split(","),
-            "bytes_in": _length(request.headers.get("content-length")),
-            "bytes_out": int(response.get("Content-Length") or 0),
+            "dots": ids and list(starmap("{}.{}".format, sorted(ids.written.items()))),
+            "bytes_in": int(length) if length.isdecimal() and length.isascii() else 0,
+            "bytes_out": int(response.get("Content-Length") or 0)
+            if request.method in routes.READS
+            else 0,
             "access_key": request.caller.access_key_id,
             "remote": request.client.address,
         }
@@ -240,7 +242,3 @@ def _log_when_sent(
             spans.of_request(f"S3 {operation}", status, started, {"method": method, **known})
 
     response._resource_closers.append(write)  # type: ignore[attr-defined]
-
-
-def _length(text: str | None) -> int:
-    return int(text) if text and text.isdecimal() and text.isascii() else 0

@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache, partial
 from typing import Any
-from urllib.parse import unquote_to_bytes
+from urllib.parse import unquote
 
 from django.core.handlers.wsgi import WSGIRequest
 from django.db import OperationalError
@@ -163,12 +163,11 @@ def s3_port_app() -> WsgiApp:
 
 def is_s3_request(request: Request) -> bool:
     """Return whether a request on the S3 port is S3's; the control plane is never turned away."""
-    path = request.target.partition(b"?")[0]
-    if not _is_control((unquote_to_bytes(path) if b"%" in path else path).decode("latin-1")):
+    path = request.target.decode("latin-1").partition("?")[0]
+    if not _is_control(unquote(path, "latin-1") if "%" in path else path):
         return True
-    headers = {name.lower(): value.strip() for name, value in request.headers}
-    is_signed = headers.get(b"authorization", b"").startswith(b"AWS4-HMAC-SHA256")
-    return is_signed or bool(bucket_in(headers.get(b"host", b"").decode("latin-1")))
+    is_signed = request.headers.get("authorization", "").startswith("AWS4-HMAC-SHA256")
+    return is_signed or bool(bucket_in(request.headers.get("host", "")))
 
 
 def s3_admission(*, running_max: int, waiting_max: int) -> Admission:

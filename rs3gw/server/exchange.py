@@ -25,11 +25,13 @@ FAILURE = b"500 Internal Server Error\n"
 KNOWN_NAMES_MAX = 1000
 # Headers whose names hold an underscore, by lower-case name: they have no key of their own.
 UNDERSCORED = "rs3gw.underscored_headers"
-# All other headers by lower-case name, as one application would have to gather them again.
+# All other headers by lower-case name, so that the S3 endpoint need not collect them again.
 PLAIN_HEADERS = "rs3gw.headers"
 _breaks_line = re.compile("[\r\n\0]").search
-# The server frames answers; what an application says of it is left out.
-OUR_HEADERS = frozenset({"connection", "transfer-encoding", "keep-alive", "server", "date"})
+# The server frames answers; an application cannot set these.
+OUR_HEADERS = frozenset(
+    {"connection", "content-length", "transfer-encoding", "keep-alive", "server", "date"}
+)
 
 
 class Server(Protocol):
@@ -139,20 +141,11 @@ class Exchange:
             "REMOTE_ADDR": self._client.peer[0],
             "REMOTE_PORT": str(self._client.peer[1]),
             "wsgi.input": self,
+            PLAIN_HEADERS: request.headers,
         }
-        plain: dict[str, str] = {}
-        for name, value in request.headers:
-            key, lowered = _names_of(name)
-            text = value.strip().decode("latin-1")
-            if not key:
-                underscored = environ.setdefault(UNDERSCORED, {})
-                known = underscored.get(lowered)
-                underscored[lowered] = text if known is None else f"{known},{text}"
-                continue
-            if lowered in plain:
-                text = f"{plain[lowered]}{'; ' if key == 'HTTP_COOKIE' else ','}{text}"
-            environ[key] = plain[lowered] = text
-        environ[PLAIN_HEADERS] = plain
+        environ.update(zip(map(_wsgi_key, request.headers), request.headers.values(), strict=True))
+        if request.underscored:
+            environ[UNDERSCORED] = request.underscored
         if "HTTP_EXPECT" in environ and not request.is_complete and request.version == "1.1":
             # Amazon ignores other expectations instead of answering 417, and clients rely on it.
             self._awaits_continue = "100-continue" in environ["HTTP_EXPECT"].lower()
@@ -249,12 +242,14 @@ class Exchange:
         declared: int | None = None
         for name, value in self._headers:
             lowered = name.lower()
-            if lowered == "content-length":
+            if lowered not in OUR_HEADERS:
+                line = f"{name}: {value}"
+                if line.isprintable() or not _breaks_line(line):
+                    lines.append(line)
+            elif lowered == "content-length":
                 declared = int(value)
             elif lowered == "connection":
                 self._keeps_alive = self._keeps_alive and value.lower() != "close"
-            elif lowered not in OUR_HEADERS and not _breaks_line(name + value):
-                lines.append(f"{name}: {value}")
         self._frame(lines, declared, length)
         lines.append(_server_and_date(int(clock.now())))
         has_more = not self._request.is_complete and self._has_much_to_come()
@@ -340,17 +335,9 @@ def _path_of(target: str) -> str:
 
 
 @lru_cache(maxsize=KNOWN_NAMES_MAX)
-def _names_of(name: bytes) -> tuple[str, str]:
-    """Return a header's name in the environment, "" for one that could be taken for another.
-
-    The second name is its own in lower case.
-    """
-    text = name.decode("latin-1")
-    # `X_A` and `X-A` would share a key; only one of them can have been meant.
-    key = "" if "_" in text else text.upper().replace("-", "_")
-    if key and key not in ("CONTENT_TYPE", "CONTENT_LENGTH"):
-        key = f"HTTP_{key}"
-    return key, text.lower()
+def _wsgi_key(header: str) -> str:
+    key = header.upper().replace("-", "_")
+    return key if key in ("CONTENT_TYPE", "CONTENT_LENGTH") else f"HTTP_{key}"
 
 
 @lru_cache(maxsize=1)

@@ -107,8 +107,15 @@ class _Events:
         if self._head_bytes > self._limits.head_bytes_max:
             raise BadRequestError(431)
         request = self._requests[-1]
-        if not request.is_head_complete:
-            request.headers.append((name, value))
+        if request.is_head_complete:
+            return
+        key, text = name.lower().decode("latin-1"), value.strip().decode("latin-1")
+        headers = request.underscored if "_" in key else request.headers
+        if key in headers:
+            if key == "host":
+                raise BadRequestError(400)
+            text = f"{headers[key]}{'; ' if key == 'cookie' else ','}{text}"
+        headers[key] = text
 
     def on_headers_complete(self) -> None:
         if self.is_muted:
@@ -138,18 +145,14 @@ def _check_head(request: Request) -> None:
         raise BadRequestError(505)
     if request.method == b"CONNECT":
         raise BadRequestError(501)
-    hosts = 0
-    for name, value in request.headers:
-        lowered = name.lower()
-        if lowered == b"host":
-            hosts += 1
-        elif lowered == b"content-length":
-            request.content_length = int(value)
-        elif lowered == b"transfer-encoding":
-            if request.version == "1.0":
-                raise BadRequestError(400)
-            if value.strip().lower() != b"chunked":
-                raise BadRequestError(501)
-            request.content_length = None
-    if hosts > 1 or (not hosts and request.version == "1.1"):
+    headers = request.headers
+    if "transfer-encoding" in headers:
+        if request.version == "1.0":
+            raise BadRequestError(400)
+        if headers["transfer-encoding"].lower() != "chunked":
+            raise BadRequestError(501)
+        request.content_length = None
+    elif "content-length" in headers:
+        request.content_length = int(headers["content-length"])
+    if "host" not in headers and request.version == "1.1":
         raise BadRequestError(400)

@@ -67,7 +67,8 @@ class Request:
 
     Attributes:
         target: Request target, byte for byte.
-        headers: Names and values as sent, in order; trailers are not among them.
+        headers: Values by lower-case name, one character a byte; repeated ones are joined.
+        underscored: Those with an underscore in their name, which WSGI would confuse with others.
         keeps_alive: The client wants to go on after this request.
         body: Pieces that have arrived and were not yet read.
         body_bytes: How much of the body has arrived.
@@ -76,7 +77,8 @@ class Request:
     """
 
     target: bytes = b""
-    headers: list[tuple[bytes, bytes]] = field(default_factory=list)
+    headers: dict[str, str] = field(default_factory=dict)
+    underscored: dict[str, str] = field(default_factory=dict)
     method: bytes = b""
     version: str = "1.1"
     keeps_alive: bool = False

@@ -11,6 +11,7 @@ import queue
 import threading
 from collections.abc import Callable
 from contextvars import copy_context
+from operator import attrgetter
 from typing import Any, TypeVar
 
 from django.db import DatabaseError, OperationalError, transaction
@@ -21,6 +22,7 @@ from rs3gw.storage.errors import NotSynced, StorageBusy
 
 logger = logging.getLogger(__name__)
 T = TypeVar("T")
+Then = Callable[[], None] | None
 GROUP_MAX = 256
 QUEUE_MAX = 4096
 COMMIT_TIMEOUT_SECONDS = 60.0
@@ -31,10 +33,11 @@ _RETRYABLE_SQLSTATES = frozenset({"40001", "40P01"})
 class _Job:
     """A change and what came of it. A `Future` would cost as much as a statement of SQL."""
 
-    __slots__ = ("change", "context", "done", "error", "result")
+    __slots__ = ("change", "context", "done", "error", "result", "then")
 
-    def __init__(self, change: Callable[[], Any]) -> None:
+    def __init__(self, change: Callable[[], Any], then: Then = None) -> None:
         self.change = change
+        self.then = then
         self.context = copy_context()
         self.result: Any = None
         self.error: Exception | None = None
@@ -48,22 +51,25 @@ _unsynced: queue.SimpleQueue[tuple[WalSync, int, list[_Job]]] = queue.SimpleQueu
 _has_threads = threading.Lock()
 
 
-def run(change: Callable[[], T]) -> T:
+def run(change: Callable[[], T], *, then: Then = None) -> T:
     """Run `change` in a transaction and return its result once it is durable.
 
-    `change` must touch nothing but the database, and may run more than once.
+    Args:
+        change: Must touch nothing but the database, and may run more than once.
+        then: Called as soon as others can read the change, which may be before its sync. Changes
+            of one transaction share a call.
 
     Raises:
         StorageBusy: Too many changes wait.
         NotSynced: The disk fails or hangs; the change may stay.
     """
     database: Any = own_connection()
-    if database.in_atomic_block:
-        with transaction.atomic():
-            return change()
-    if database.vendor != "sqlite":
-        return _run_alone(change)
-    job = _Job(change)
+    if database.in_atomic_block or database.vendor != "sqlite":
+        result = _run_alone(change, tries_max=1 if database.in_atomic_block else DEADLOCK_TRIES_MAX)
+        if then is not None:
+            then()
+        return result
+    job = _Job(change, then)
     if not _enqueue(job):
         raise StorageBusy
     if not job.done.acquire(timeout=COMMIT_TIMEOUT_SECONDS):
@@ -72,7 +78,7 @@ def run(change: Callable[[], T]) -> T:
         raise job.error
     # Its sync was also for all earlier commits.
     database.has_read = False
-    result: T = job.result
+    result = job.result
     return result
 
 
@@ -111,6 +117,11 @@ def _commit_forever() -> None:
                 database.close()
         else:
             _unsynced.put((wal, database.last_commit, group))
+            for then in filter(None, set(map(attrgetter("then"), group))):
+                try:
+                    then()
+                except Exception:
+                    logger.exception("a commit was not announced")
 
 
 def _commit_group(group: list[_Job]) -> None:
@@ -157,13 +168,13 @@ def _fail(group: list[_Job], error: Exception) -> None:
         job.done.release()
 
 
-def _run_alone(change: Callable[[], T]) -> T:
-    for attempt in range(DEADLOCK_TRIES_MAX):
+def _run_alone(change: Callable[[], T], *, tries_max: int) -> T:
+    for attempt in range(tries_max):
         try:
             with transaction.atomic():
                 return change()
         except OperationalError as error:
             sqlstate = getattr(error.__cause__, "sqlstate", None)
-            if sqlstate not in _RETRYABLE_SQLSTATES or attempt == DEADLOCK_TRIES_MAX - 1:
+            if sqlstate not in _RETRYABLE_SQLSTATES or attempt == tries_max - 1:
                 raise
     raise StorageBusy

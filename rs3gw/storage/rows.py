@@ -17,7 +17,7 @@ from django.db.models import F
 from rs3gw.common import clock, hlc
 from rs3gw.common.database import Row as Row
 from rs3gw.common.database import execute as execute
-from rs3gw.common.database import execute_many
+from rs3gw.common.database import execute_many, insert
 from rs3gw.common.database import fetch_all as fetch_all
 from rs3gw.common.database import fetch_in as fetch_in
 from rs3gw.common.database import fetch_one as fetch_one
@@ -44,7 +44,6 @@ INSERT_ENTRY = (
     f"INSERT INTO storage_objectversion ({ENTRY_COLUMNS.removeprefix('id, ')}, last_modified) "  # noqa: S608
     f"VALUES ({', '.join(['%s'] * 26)})"
 )
-_INSERT_ONE = f"{INSERT_ENTRY} RETURNING id"
 _INSERT_PART = "INSERT INTO storage_partreference (version_id, sha256) VALUES (%s, %s)"
 SIBLING_COLUMNS = (
     "v.id, v.version_id, v.actor, v.seq, v.hlc, v.context, v.state, v.is_latest, "
@@ -202,9 +201,7 @@ def intact_entries(found: Iterable[Row]) -> list[Entry]:
 
 def insert_entry(entry: Entry, *, is_latest: bool) -> int:
     """Insert a version row and return its id."""
-    row = fetch_one(_INSERT_ONE, entry_values(entry, is_latest=is_latest))
-    assert row is not None
-    row_id = int(row[0])
+    row_id = insert(INSERT_ENTRY, entry_values(entry, is_latest=is_latest))
     if entry.parts:
         execute_many(_INSERT_PART, [(row_id, part.sha256) for part in entry.parts])
     return row_id

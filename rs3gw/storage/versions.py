@@ -12,7 +12,7 @@ from django.db.models import F
 
 from rs3gw.common import clock, hlc
 from rs3gw.common.database import execute_many
-from rs3gw.common.vector_clock import VectorClock
+from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
 from rs3gw.storage import attributes, commit, conflicts, resolution, rows
 from rs3gw.storage.clock_shards import shard_of
 from rs3gw.storage.conflicts import Move
@@ -80,7 +80,7 @@ def write_entry(
     """
     if siblings is None:
         siblings = rows.read_siblings(entry.bucket_id, entry.key)
-    context = key_context(siblings)
+    context = key_context(siblings) if siblings else NOTHING_SEEN
     stamped = replace(
         entry,
         actor=stamp.actor,
@@ -131,6 +131,13 @@ def merge_entry(entry: Entry, *, inline: bytes | None) -> Merged:
     """
     siblings = rows.read_siblings(entry.bucket_id, entry.key)
     complete = attributes.complete(entry)
+    if _replaces_all(complete, siblings):
+        if siblings:
+            rows.delete_versions([siblings[0].row_id])
+        rows.insert_entry(complete, is_latest=True)
+        if inline is not None:
+            rows.upsert_inline(entry.sha256, inline)
+        return Merged("applied")
     stored, outcome = _put(complete, siblings, inline)
     if outcome == "superseded":
         conflicts.complete(complete)
@@ -139,6 +146,21 @@ def merge_entry(entry: Entry, *, inline: bytes | None) -> Merged:
         return Merged(outcome)
     is_seen = outcome == "applied" and stored.is_latest
     return Merged(outcome, None if is_seen else newer_for(complete))
+
+
+def _replaces_all(entry: Entry, siblings: Sequence[Sibling]) -> bool:
+    """Return whether the key is new, or its only value is the one that the entry overwrote."""
+    if entry.settles or len(siblings) > 1:
+        return False
+    if not siblings:
+        return True
+    [old] = siblings
+    return (
+        old.version_id == entry.version_id
+        and (old.stamp.actor != entry.actor or old.stamp.seq < entry.seq)
+        and entry.context.covers(old.stamp.actor, old.stamp.seq)
+        and not old.context.covers(entry.actor, entry.seq)
+    )
 
 
 def is_replaced(bucket: Bucket, key: str, change: Sibling) -> bool:

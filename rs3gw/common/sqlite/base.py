@@ -10,8 +10,9 @@ import contextlib
 import fcntl
 import os
 import re
+import shutil
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Callable
 from functools import cache
 from typing import Any
 
@@ -34,6 +35,15 @@ PRAGMAS = (
 )
 _READS = re.compile(r"^\s*(SELECT|PRAGMA|EXPLAIN|SAVEPOINT|RELEASE|ROLLBACK)\b", re.IGNORECASE)
 _wal_sync_of = cache(WalSync)
+
+
+@cache
+def _checkpoint_pages(path: str) -> int:
+    """Return how long the log may grow: 32 MiB, down to 4 MiB on a small disk.
+
+    A checkpoint stops all writers for two syncs, and a small object adds a dozen pages.
+    """
+    return max(1000, min(8000, shutil.disk_usage(path).total // 2**20))
 
 
 class _Connection(sqlite3.Connection):
@@ -98,33 +108,20 @@ class LockingCursor(base.SQLiteCursorWrapper):
     writer_lock: WriterLock | None = None
 
     def execute(self, query: str, params: Any = None) -> Any:
-        """Run one statement."""
-        lock = self._lock_for(query)
-        if lock is None:
+        if self.connection.in_transaction or _READS.match(query):
             return super().execute(query, params)
-        with self._locked(lock):
-            return super().execute(query, params)
+        return self._write(super().execute, query, params)
 
     def executemany(self, query: str, param_list: Any) -> Any:
-        """Run one statement for each set of parameters."""
-        lock = self._lock_for(query)
-        if lock is None:
-            return super().executemany(query, param_list)
-        with self._locked(lock):
-            return super().executemany(query, param_list)
+        return self._write(super().executemany, query, param_list)
 
-    def _lock_for(self, query: str) -> WriterLock | None:
-        """Return the lock to take for a statement, None for one that reads or is not alone."""
+    def _write(self, run: Callable[[str, Any], Any], query: str, params: Any) -> Any:
         lock = self.writer_lock
-        if lock is None or lock.is_held or self.connection.in_transaction or _READS.match(query):
-            return None
-        return lock
-
-    @contextlib.contextmanager
-    def _locked(self, lock: WriterLock) -> Iterator[None]:
+        if lock is None or lock.is_held or self.connection.in_transaction:
+            return run(query, params)
         lock.acquire()
         try:
-            yield
+            return run(query, params)
         finally:
             # A bare BEGIN opened a transaction: commit or rollback gives the lock back.
             if not self.connection.in_transaction:
@@ -178,6 +175,11 @@ class DatabaseWrapper(base.DatabaseWrapper):
         super().init_connection_state()
         if self._syncs_later:
             self.connection.execute(SYNC_RELAXED)
+            # SQLite maps the file again after each commit of another connection.
+            self.connection.execute("PRAGMA mmap_size=0")
+        if not self.is_in_memory_db():
+            pages = _checkpoint_pages(self.settings_dict["NAME"])
+            self.connection.execute(f"PRAGMA wal_autocheckpoint={pages}")
 
     def get_connection_params(self) -> dict[str, Any]:
         """Return connection parameters; transactions begin by taking the write lock."""

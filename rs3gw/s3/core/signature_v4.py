@@ -334,7 +334,15 @@ def signing_key(secret: str, scope: str) -> bytes:
 
 
 def sign(key: bytes, text: str) -> str:
-    return hmac.digest(key, text.encode("utf-8", "surrogateescape"), "sha256").hex()
+    state = _keyed(key).copy()
+    state.update(text.encode("utf-8", "surrogateescape"))
+    return state.hexdigest()
+
+
+# OpenSSL takes longer to set up a key than to sign with it.
+@lru_cache(maxsize=1024)
+def _keyed(key: bytes) -> hmac.HMAC:
+    return hmac.new(key, digestmod="sha256")
 
 
 def matches(expected: str, given: str) -> bool:

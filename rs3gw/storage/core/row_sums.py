@@ -11,6 +11,7 @@ reformatted and checked again.
 import json
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
+from json.encoder import encode_basestring
 from typing import Any
 from zlib import crc32
 
@@ -25,8 +26,10 @@ def dump(value: object) -> str:
     if not value and value in ({}, []):
         return "{}" if value == {} else "[]"
     # Most objects have one header and one checksum, so there is nothing to sort.
-    if type(value) is dict and len(value) == 1 and type(next(iter(value.values()))) is str:
-        return _encode(value)
+    if type(value) is dict and len(value) == 1:
+        [(name, text)] = value.items()
+        if type(name) is str and type(text) is str:
+            return f"{{{encode_basestring(name)}: {encode_basestring(text)}}}"
     return _encode(_ordered(value))
 
 

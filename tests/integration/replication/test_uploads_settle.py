@@ -48,8 +48,9 @@ def again(upload, named):
 
 
 @pytest.fixture
-def cut_off(monkeypatch):
+def cut_off(monkeypatch, settings):
     """Let no write reach enough nodes; call the value to end it."""
+    settings.RS3GW_REPLICATION_MODE = "quorum"
 
     def refuse(event, **_):
         raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=2)

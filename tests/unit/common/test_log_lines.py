@@ -41,7 +41,7 @@ def as_json(made):
 
 
 def as_text(made):
-    return LineFormatter("%(levelname)s %(message)s").format(made)
+    return LineFormatter().format(made).partition(" ")[2].replace(" rs3gw.test", "", 1)
 
 
 @pytest.mark.parametrize("text", HOSTILE)

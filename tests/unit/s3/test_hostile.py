@@ -24,8 +24,8 @@ def test_no_entity_expands_whatever_the_encoding(encoding):
 def test_a_text_from_outside_begins_no_line_of_the_log():
     forged = "no\n2026-01-01 ERROR root all is lost\r\x1b[2J"
     record = logging.LogRecord("a", logging.INFO, "", 0, "asked for %s", (forged,), None)
-    first, *others = LineFormatter("%(levelname)s %(message)s").format(record).split("\n")
-    assert first == "INFO asked for no"
+    first, *others = LineFormatter().format(record).split("\n")
+    assert first.endswith(" INFO a asked for no")
     assert all(line.startswith("    ") for line in others)
     assert "\x1b" not in "".join(others)
     assert "\r" not in "".join(others)

@@ -109,7 +109,7 @@ def test_a_trailer_is_not_a_header():
     )
     (request,) = parser.requests
     assert request.is_complete
-    assert [name for name, _ in request.headers] == [b"Host", b"Transfer-Encoding"]
+    assert list(request.headers) == ["host", "transfer-encoding"]
 
 
 def test_requests_before_a_malformed_one_stay_good():
