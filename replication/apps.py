@@ -12,10 +12,13 @@ class ReplicationConfig(AppConfig):
         from replication import job_kinds, receivers
         from replication.jobs import registers
         from replication.regions import applied_registers
+        from replication.regions.failover import decisions, drills
         from replication.repair.anti_entropy import triggers
 
         applied_registers.define_registers()
         registers.define_registers()
+        decisions.define_registers()
+        drills.define_registers()
         job_kinds.define()
         receivers.connect()
         post_migrate.connect(triggers.install, sender=self)

@@ -4,6 +4,7 @@ from django.urls import path
 
 from replication.log import peer_views as log
 from replication.regions import peer_views as regions
+from replication.regions.failover import peer_views as failover
 from replication.repair import peer_views as repair
 
 urlpatterns = [
@@ -27,6 +28,9 @@ urlpatterns = [
     path("pair", regions.pair),
     path("pair/key", regions.next_key),
     path("pair/shares", regions.shares),
+    path("failover", failover.region),
+    path("failover/drill", failover.region, {"is_drill": True}),
+    path("failover/node", failover.node),
     path("canary", regions.canary),
     path("trace", regions.trace),
     path("uploads", log.uploads_of_bucket),

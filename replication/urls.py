@@ -14,6 +14,7 @@ from replication.regions.api import (
     rules,
     trace,
 )
+from replication.regions.failover import api as failover
 from replication.repair.api import comparisons, evictions, healing
 from rs3gw.common.api_paths import api_path
 
@@ -77,5 +78,6 @@ urlpatterns = [
     api_path("failures", failures.FailuresView.as_view(), name="failures"),
     api_path("failures/retry", failures.RetryFailuresView.as_view(), name="failures-retry"),
     api_path("failures/skip", failures.SkipFailuresView.as_view(), name="failures-skip"),
+    *failover.urlpatterns,
     *router.urls,
 ]

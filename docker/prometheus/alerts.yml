@@ -75,6 +75,13 @@ groups:
         annotations:
           summary: "Lanes of {{ $labels.instance }} to regions that need a new copy: {{ $value }}."
           runbook: docs/alerts.md#rs3gwlanesgivenup
+      - alert: Rs3gwDrillFailed
+        expr: max without (instance) (rs3gw_drill_failed) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The last fail-over drill with {{ $labels.destination }} failed."
+          runbook: docs/alerts.md#rs3gwdrillfailed
       - alert: Rs3gwDeletesHeld
         expr: max without (instance) (rs3gw_held_deletes) > 0
         for: 1m

@@ -13,6 +13,7 @@ from replication.regions.admin import (
     search,
     trace,
 )
+from replication.regions.failover import admin as failover
 from replication.repair.admin import comparisons, evictions, healing
 
 __all__ = [
@@ -22,6 +23,7 @@ __all__ = [
     "conflicts",
     "connect",
     "events",
+    "failover",
     "healing",
     "history",
     "jobs",

@@ -7,7 +7,7 @@ from typing import Any
 from uuid import uuid4
 
 from django.conf import settings
-from django.db.models import Count, F, Q
+from django.db.models import Count, F, Min, Q
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
@@ -21,6 +21,7 @@ from replication.models import (
     DestinationKind,
     Lane,
     LaneState,
+    ReplicationEventRecord,
 )
 from rs3gw.common import clock, identity
 from rs3gw.storage import rows
@@ -103,11 +104,13 @@ def _restart_lanes_of_new_disks(peers: Sequence[NodeInfo], existing: Sequence[La
             )
 
 
-def restart_region_lanes(region_name: str) -> None:
-    """Send the whole log to a region again, because a rule now selects more of it."""
-    Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region_name).update(
-        **_AFRESH
-    )
+def restart_region_lanes(region_name: str, bucket: str = "") -> None:
+    """Send the log to a region again, from a bucket's first event on: a rule selects more of it."""
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region_name)
+    lanes.update(**_AFRESH | {"cursor": F("cursor") if bucket else 0})
+    events = ReplicationEventRecord.objects.filter(bucket=bucket)
+    for shard, first in events.values_list("shard").annotate(Min("position")):
+        lanes.filter(shard=shard, cursor__gte=first).update(cursor=first - 1)
 
 
 def grown_lane_ids(shards: Collection[int], *, for_members: bool = True) -> list[int]:

@@ -48,6 +48,7 @@ from replication.models.pairing import PairingInvite, RegionPairing
 from replication.models.pauses import RulePause
 from replication.models.region import Addressing, RegionKind, ReplicationRegion
 from replication.models.register import Register, RegisterRevision
+from replication.models.site_reports import SiteReport
 
 __all__ = [
     "OPEN_STATES",
@@ -103,6 +104,7 @@ __all__ = [
     "ReplicationEventRecord",
     "ReplicationRegion",
     "RulePause",
+    "SiteReport",
     "SkippedEvent",
     "ToldArrival",
     "ToldLinks",

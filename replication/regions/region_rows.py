@@ -125,7 +125,7 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
         rows.observe_clock(shard, hlc.pack(places_since_ms))
     paused_rules.follow(rule)
     if matches_more(former, rule.to_rule()):
-        lanes.restart_region_lanes(region.name)
+        lanes.restart_region_lanes(region.name, rule.bucket)
     if rule.is_enabled:
         links.probe_soon(links.of_region(region.name))
 

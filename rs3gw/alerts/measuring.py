@@ -16,6 +16,7 @@ from cluster.core.node import NodeState
 from cluster.services import disk_space
 from replication.log import failures, link_history, selectors
 from replication.models import DestinationKind, LinkState
+from replication.regions.failover import drills
 from replication.repair.healing import report
 from rs3gw.alerts import mail
 from rs3gw.alerts.core.decisions import Key
@@ -43,6 +44,9 @@ def take() -> dict[Key, float]:
     found = {
         **{("node_failed", node): 1.0 for node in down},
         **{("node_evicted", node): 1.0 for node in failures.evicted()},
+        **{
+            ("drill_failed", r): float(d.state == drills.FAILED) for r, d in drills.latest().items()
+        },
         **_of_links(down),
         **_of_node(),
         **{("channel_fails", name): 1.0 for name in failing_channels()},

@@ -12,6 +12,7 @@ from cluster import selectors as cluster
 from cluster.services import disk_space
 from replication.log import backlog, failures, rpo_targets
 from replication.log import selectors as replication
+from replication.regions.failover import drills
 from replication.repair.healing import report
 from rs3gw.alerts.measuring import failing_channels
 from rs3gw.console import process_metrics
@@ -203,6 +204,21 @@ def _links(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     yield from (pending, parked, lag, paused, rate, throttled)
 
 
+def _failover() -> Iterator[Metric]:
+    held = Bucket.objects.filter(state__in=SERVED_STATES).exclude(writes_held_for="")
+    yield _gauge("rs3gw_buckets_held", "Buckets whose main site is another region.", held.count())
+    labels = ["destination"]
+    failed = GaugeMetricFamily("rs3gw_drill_failed", "1 if the last drill failed.", labels=labels)
+    rpo = GaugeMetricFamily("rs3gw_drill_rpo_seconds", "RPO of the last drill.", labels=labels)
+    rto = GaugeMetricFamily("rs3gw_drill_rto_seconds", "RTO of the last drill.", labels=labels)
+    for region, drill in drills.latest().items():
+        failed.add_metric([region], float(drill.state == drills.FAILED))
+        if drill.rpo_seconds is not None and drill.rto_seconds is not None:
+            rpo.add_metric([region], drill.rpo_seconds)
+            rto.add_metric([region], drill.rto_seconds)
+    yield from (failed, rpo, rto)
+
+
 def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_cluster_evicted", "Members that have to join again.", len(failures.evicted())
@@ -217,6 +233,7 @@ def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
         "Objects in quarantine that wait for a decision.",
         failures.quarantined(),
     )
+    yield from _failover()
     yield _gauge(
         "rs3gw_held_deletes",
         "Deletes of other regions that wait for a decision.",

@@ -157,6 +157,7 @@ SECTIONS = {
         Entry("Conflicts", DECISIONS["conflictrecord"], "conflict"),
         Entry("Held deletes", DECISIONS["deletehold"], "held", is_quiet=True),
         Entry("Quarantine", DECISIONS["quarantinedversion"], "quarantine", is_quiet=True),
+        Entry("Fail-over", "admin:failover", "outage"),
         Entry("Running work", "admin:work", "work"),
     ),
     "Fleet": (

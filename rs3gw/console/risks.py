@@ -9,6 +9,8 @@ from cluster import selectors as cluster
 from replication.core.pause import Pause
 from replication.models import BucketReplicationConfig
 from replication.regions import pauses
+from replication.regions.core.failover import DRILL_PREFIX, Phase
+from replication.regions.failover import decisions, drills, plan
 from replication.repair.healing import report
 from rs3gw.alerts import measuring
 from rs3gw.common import clock
@@ -28,7 +30,15 @@ NAMES_SHOWN = 5
 
 def risks(links: Sequence[LinkFacts], jobs: Sequence[Work]) -> list[Finding]:
     stuck = [_finding("warn", job.title, job.problem, WORK) for job in jobs if job.problem]
-    return [*_pauses(links), *_copies(), *_space(), *_certificate(), *_majority(), *stuck]
+    return [
+        *_pauses(links),
+        *_failover(),
+        *_copies(),
+        *_space(),
+        *_certificate(),
+        *_majority(),
+        *stuck,
+    ]
 
 
 def _finding(tone: str, headline: str, detail: str, *acts: Act) -> Finding:
@@ -62,6 +72,21 @@ def _pauses(links: Sequence[LinkFacts]) -> Iterator[Finding]:
         act = listed("Open rules", "replication_bucketreplicationconfig", "?is_paused__exact=1")
         detail = "Their changes wait until somebody resumes them."
         yield _finding("info", f"Paused rules: {_some(names)}", detail, act)
+
+
+def _failover() -> Iterator[Finding]:
+    act = Act(label="Open fail-over", page="admin:failover")
+    for region, drill in drills.latest().items():
+        if drill.state == drills.FAILED:
+            yield _finding("warn", f"The fail-over drill with {region} failed", drill.problem, act)
+    for region, known in decisions.by_region().items():
+        real = [one for name, one in sorted(known.items()) if not name.startswith(DRILL_PREFIX)]
+        if going := [one for one in real if one.is_under_way or one.phase is Phase.SWITCHED]:
+            headline = f"The fail-over to {going[0].main} is not finished"
+            yield _finding("warn", headline, plan.status_of(going[0], region), act)
+        elif held := [one.bucket for one in real if one.main_now == region]:
+            detail = f"Their main site is {region}. Reads are still answered here."
+            yield _finding("info", f"Writes are held for {_some(held)}", detail, act)
 
 
 def _copies() -> Iterator[Finding]:

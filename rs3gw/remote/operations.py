@@ -107,6 +107,36 @@ OPERATIONS: Sequence[Operation] = (
         takes="until reason",
     ),
     Operation("regions resume", "POST", "/api/regions/{name}/resume/", _PAUSE["resume"]),
+    Operation(
+        *("failover", "GET", "/api/failover", "Show main sites, and what a fail-over would lose."),
+        takes="other_region",
+    ),
+    Operation(
+        *("failover promote", "POST", "/api/failover/promote", "Make this region the main site."),
+        needs="region",
+        takes="other_region buckets force hold_seconds",
+    ),
+    *(
+        Operation(command, "POST", f"/api/{path}", text, takes="other_region")
+        for command, path, text in (
+            ("failover cancel", "failover/cancel", "Cancel a planned fail-over."),
+            ("failover compare", "failover/compare", "Look for keys that differ."),
+            ("failover release", "failover/release", "Let both regions take writes."),
+            ("drill", "drills", "Start a fail-over drill."),
+            ("drill stop", "drills/stop", "Stop the drill."),
+        )
+    ),
+    Operation(
+        *("drill list", "GET", "/api/drills", "List the reports of drills."),
+        columns="name other_region started_at state rpo_seconds rto_seconds problem",
+        rows="drills",
+    ),
+    Operation("drill show", "GET", "/api/drills/{name}", "Show the report of a drill."),
+    Operation(
+        *("drill schedule", "PUT", "/api/drills/schedule", "Set how often drills run; 0: never."),
+        needs="interval_seconds",
+        takes="other_region rpo_seconds rto_seconds",
+    ),
     Operation("jobs", "GET", "/api/jobs/", "List copying and comparing jobs.", columns=_JOB),
     Operation("jobs show", "GET", "/api/jobs/{name}/", "Show a job."),
     Operation(
@@ -182,7 +212,7 @@ URL = "RS3GW_URL"
 OPTIONS = frozenset({"--url", "--token", "--token-file", "--ca-file", "--timeout", "--json"})
 OWN = frozenset({"api", "completion", "config", "login", "routes"})
 # These are management commands too: without an address they are about this machine's node.
-SHARED = frozenset({"alerts", "config", "conflicts", "jobs", "trace"})
+SHARED = frozenset({"alerts", "config", "conflicts", "drill", "failover", "jobs", "trace"})
 COMMANDS = OWN | {operation.command.split()[0] for operation in OPERATIONS}
 
 

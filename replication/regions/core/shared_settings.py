@@ -103,12 +103,15 @@ class Share(StrEnum):
     USERS = "users"
     REGIONS = "regions"
     RULES = "rules"
+    FAILOVER = "failover"
 
 
 MEANINGS: Mapping[Share, str] = {
     Share.USERS: "S3 accounts, their users, groups, policies and access keys",
     Share.REGIONS: "remote regions that are S3 endpoints, with their credentials",
     Share.RULES: "bucket rules; they need the regions to which they lead",
+    Share.FAILOVER: "either region may run drills, and make itself the main site of buckets that "
+    "are copied between the two; the other one then holds their writes",
 }
 SCOPES = {
     "s3_policy": Share.USERS,

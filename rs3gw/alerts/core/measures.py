@@ -68,6 +68,14 @@ _ALL = (
         sentence="A change has waited on {node} for {value} to reach {about}",
     ),
     Measure(
+        name="drill_failed",
+        title="The last fail-over drill failed",
+        unit=Unit.STATE,
+        sentence="The last fail-over drill with {about} failed",
+        is_of_region=True,
+        is_told_elsewhere=True,
+    ),
+    Measure(
         name="target_missed",
         title="Time by which a rule misses its RPO target",
         unit=Unit.SECONDS,

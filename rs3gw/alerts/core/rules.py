@@ -129,6 +129,7 @@ DEFAULTS = (
     Rule(
         "Rs3gwLanesGivenUp", "A region needs a new copy", "lanes_given_up", for_seconds=10 * _MINUTE
     ),
+    Rule("Rs3gwDrillFailed", "A fail-over drill failed", "drill_failed", for_seconds=_MINUTE),
     _critical("Rs3gwDeletesHeld", "Deletes wait for approval", "held_deletes", for_seconds=_MINUTE),
     Rule(
         "Rs3gwConflictsWait",

@@ -3,6 +3,7 @@
 from rs3gw.config.sections.alerts import ALERT_RULES
 from rs3gw.config.sections.bandwidth import BANDWIDTH
 from rs3gw.config.sections.buckets import BUCKETS
+from rs3gw.config.sections.drills import DRILLS
 from rs3gw.config.sections.keys import ACCESS_KEYS
 from rs3gw.config.sections.policies import GROUPS, POLICIES
 from rs3gw.config.sections.regions import REGIONS
@@ -10,6 +11,17 @@ from rs3gw.config.sections.rules import RULES
 from rs3gw.config.sections.section import SECRET, Order, Section
 from rs3gw.config.sections.users import USERS
 
-SECTIONS = (POLICIES, GROUPS, USERS, ACCESS_KEYS, BUCKETS, REGIONS, RULES, BANDWIDTH, ALERT_RULES)
+SECTIONS = (
+    POLICIES,
+    GROUPS,
+    USERS,
+    ACCESS_KEYS,
+    BUCKETS,
+    REGIONS,
+    RULES,
+    BANDWIDTH,
+    DRILLS,
+    ALERT_RULES,
+)
 
 __all__ = ["SECRET", "SECTIONS", "Order", "Section"]

@@ -87,6 +87,8 @@ _CHANGES = tuple(
         (r"conflicts(/|$)", "storage.change_conflictrecord"),
         (r"deliveries(/|$)", "replication.change_delivery"),
         (r"evictions(/|$)", "replication.change_eviction"),
+        (r"(drills(/|$)|failover/compare/?$)", "replication.change_copyjob"),
+        (r"failover(/|$)", "replication.change_replicationregion"),
         (r"failures(/|$)", "replication.change_delivery"),
         (r"held-deletes(/|$)", "replication.change_deletehold"),
         (r"imports(/|$)", "replication.change_copyjob"),

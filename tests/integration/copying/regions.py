@@ -11,7 +11,8 @@ from cluster import conf, selectors
 from cluster import transport as cluster_transport
 from replication import models as rows
 from replication.log import deliveries, lanes, links, object_writes, outbox, peer_views, transport
-from replication.regions.peer_views import copies
+from replication.regions.failover import peer_views as failover
+from replication.regions.peer_views import copies, shares
 from replication.regions.routing import region_route
 from rs3gw.common import identity
 from rs3gw.storage import blobs, clock_shards
@@ -44,11 +45,15 @@ TABLES = (
     rows.DeleteHold,
     rows.HeldDelete,
     rows.PeerLink,
+    rows.RegionPairing,
+    rows.SiteReport,
 )
 VIEWS = {
     "/_cluster/events": peer_views.events,
     "/_cluster/blobs/wanted": peer_views.blobs_wanted,
     "/_cluster/copies": copies,
+    "/_cluster/pair/shares": shares,
+    "/_cluster/failover": failover.region,
 }
 EAST, WEST = "us-east-1", "eu-west-1"
 
@@ -130,7 +135,7 @@ class Client:
         with self._regions.at(self._region):
             answer = unwrap(VIEWS[path])(request)
         if answer.status_code >= 400:
-            raise cluster_transport.PeerRefused(answer.status_code, "Refused", answer.content)
+            raise cluster_transport.PeerRefused(self.address, answer.status_code, answer.content)
         return cluster_transport.PeerResponse(answer.status_code, answer.headers, answer.content)
 
 

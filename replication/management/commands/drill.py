@@ -1,0 +1,108 @@
+"""Practise a fail-over, and show the reports."""
+
+import argparse
+import math
+from dataclasses import asdict
+from typing import Any
+
+from django.core.management.base import CommandError
+
+from replication.regions.failover import drills, exchange
+from replication.regions.failover.drills import Drill
+from rs3gw.common import clock, typed_values
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json
+
+MEASURES = {
+    "rpo_seconds": "RPO, seconds",
+    "missing_objects": "objects missing at the fail-over",
+    "rto_seconds": "RTO, seconds",
+    "return_seconds": "seconds without writes on the way back",
+    "written_objects": "objects written",
+    "lost_objects": "objects lost in the end",
+    "keys_different": "keys different",
+}
+
+
+def duration(text: str) -> int:
+    return 0 if text == "0" else math.ceil(typed_values.duration(text))
+
+
+class Command(ReportCommand):
+    help = "Practise a fail-over and the way back with a bucket of its own. Status 1 if it fails."
+
+    def add_arguments(self, parser: argparse.ArgumentParser) -> None:
+        parser.add_argument("action", nargs="?", choices=["list", "show", "stop", "schedule"])
+        parser.add_argument("value", nargs="?", help="show: a name; schedule: 7d, or 0 for never")
+        parser.add_argument("--other-region", default="", help="needed if several have agreed")
+        for target in ("rpo", "rto"):
+            parser.add_argument(
+                f"--{target}-seconds", type=int, default=0, help="schedule: drills fail above this"
+            )
+        add_json(parser)
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        action, value, other = options["action"], options["value"], options["other_region"]
+        targets = {name: options[name] for name in ("rpo_seconds", "rto_seconds")}
+        self._is_json = options["json"]
+        if bool(value) != (action in ("show", "schedule")):
+            raise CommandError("show needs a name, schedule an interval; others take no value.")
+        if action == "schedule":
+            self._schedule(exchange.partner(other), value, targets)
+        elif any(targets.values()):
+            raise CommandError("Targets are set with: rs3gw drill schedule INTERVAL")
+        elif action == "list":
+            self._list(drills.history(other))
+        elif action == "show":
+            self._report(value)
+        elif action == "stop":
+            self._report(drills.stop(exchange.partner(other), author=AUTHOR).name)
+        else:
+            name = drills.start(exchange.partner(other), author=AUTHOR).name
+            if self._report(name, waits=True).state != drills.PASSED:
+                raise CommandError("The drill did not pass.")
+
+    def _schedule(self, other: str, interval: str, targets: dict[str, int]) -> None:
+        try:
+            wanted = drills.DrillSchedule(interval_seconds=duration(interval), **targets)
+        except typed_values.Unreadable as error:
+            raise CommandError(str(error)) from None
+        drills.save_schedule(other, wanted, author=AUTHOR)
+        if self._is_json:
+            self.write_json(asdict(wanted))
+        else:
+            self.stdout.write(f"Saved the schedule of drills with {other}.")
+
+    def _list(self, found: list[Drill]) -> None:
+        if self._is_json:
+            self.write_json([asdict(one) for one in found])
+            return
+        names = ("name", "other_region", "state", "rpo_seconds", "rto_seconds", "problem")
+        self.write_table(
+            ("started", *names),
+            ([f"{d.started_at:%Y-%m-%d %H:%M}", *(_cell(d, n) for n in names)] for d in found),
+        )
+
+    def _report(self, name: str, *, waits: bool = False) -> Drill:
+        shown = 0
+        while drill := drills.find(name):
+            for step in () if self._is_json else drill.steps[shown:]:
+                self.stdout.write(step)
+            shown = len(drill.steps)
+            if drill.state != drills.RUNNING or not waits:
+                break
+            if drill.age_seconds > (2 * drills.SECONDS_MAX if drill.steps else 120):
+                raise CommandError("The drill does not go on. Check that this node's worker runs.")
+            clock.sleep(0.5)
+        if drill is None:
+            raise CommandError("There is no such drill. See: rs3gw drill list")
+        if self._is_json:
+            self.write_json(asdict(drill))
+        else:
+            head = (f"Drill with {drill.other_region}", f"{drill.state} {drill.problem}")
+            self.write_table(head, ((text, _cell(drill, n)) for n, text in MEASURES.items()))
+        return drill
+
+
+def _cell(drill: Drill, name: str) -> str:
+    value = getattr(drill, name)
+    return "-" if value is None else str(value)

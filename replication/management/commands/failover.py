@@ -1,0 +1,113 @@
+"""Make this region the main site, or show what that would lose."""
+
+import argparse
+import sys
+from collections.abc import Sequence
+from dataclasses import asdict
+from typing import Any
+
+from django.core.management.base import CommandError
+
+from replication.regions.core.failover import (
+    COMPARE_SECONDS_MAX,
+    HOLD_SECONDS,
+    HOLD_SECONDS_MAX,
+    Decision,
+)
+from replication.regions.failover import actions, decisions, exchange, plan
+from rs3gw.common import clock
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json
+from rs3gw.common.units import format_bytes, format_duration
+
+HEAD = ("bucket", "main site", "missing here", "writes at risk", "estimated since", "missing there")
+
+
+class Command(ReportCommand):
+    help = "Show the main site of each bucket and what a fail-over would lose, or carry one out."
+
+    def add_arguments(self, parser: argparse.ArgumentParser) -> None:
+        parser.add_argument("action", nargs="?", choices=["promote", *actions.STEPS])
+        parser.add_argument("region", nargs="?", help="the new main site: this node's region")
+        parser.add_argument("--other-region", default="", help="needed if several have agreed")
+        parser.add_argument(
+            "--buckets", type=lambda text: text.split(","), default=[], help="only these: a,b"
+        )
+        parser.add_argument("--force", action="store_true", help="switch at once, accept the loss")
+        parser.add_argument(
+            "--hold-seconds", type=int, default=HOLD_SECONDS, help="longest time to hold writes"
+        )
+        parser.add_argument("--yes", action="store_true", help="do not ask")
+        add_json(parser)
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        other, action = exchange.partner(options["other_region"]), options["action"]
+        if action == "promote":
+            self._promote(other, options)
+        elif options["region"] or options["force"] or (action and options["buckets"]):
+            raise CommandError("Only promote takes a region, --buckets and --force.")
+        elif action:
+            actions.STEPS[action](other, author=AUTHOR)
+        found = plan.make(other, options["buckets"], asks=not action)
+        if options["json"]:
+            self.write_json(asdict(found))
+        elif action != "promote":
+            self._show(found)
+
+    def _promote(self, other: str, options: dict[str, Any]) -> None:
+        region, buckets, force = options["region"], options["buckets"], options["force"]
+        if not region:
+            raise CommandError("Name the new main site: rs3gw failover promote REGION")
+        actions.require_own(region)
+        found = plan.make(other, buckets)
+        if not options["json"]:
+            self._show(found)
+        shown = [row.bucket for row in actions.check(found, buckets, force=force)]
+        if not options["yes"]:
+            if options["json"] or not sys.stdin.isatty():
+                raise CommandError("Cannot ask for confirmation. Add --yes.")
+            if input(f"Make {region} the main site? [y/N] ").strip().lower() not in ("y", "yes"):
+                raise CommandError("Nothing was changed.")
+        made = actions.promote(
+            other, buckets=shown, force=force, hold_seconds=options["hold_seconds"], author=AUTHOR
+        )
+        self._wait(other, made, is_quiet=options["json"])
+
+    def _wait(self, other: str, made: Sequence[Decision], *, is_quiet: bool) -> None:
+        said, deadline = "", clock.monotonic() + COMPARE_SECONDS_MAX + HOLD_SECONDS_MAX
+        while clock.monotonic() < deadline:
+            now = decisions.find(other, made[0].bucket)
+            status = plan.status_of(now, other)
+            if now is None or not (now.is_under_way or now.main_now == made[0].main):
+                raise CommandError(status)
+            if status != said and not is_quiet:
+                self.stdout.write(said := status)
+            if not now.is_under_way:
+                return
+            clock.sleep(0.5)
+        raise CommandError("The fail-over does not go on. Check that the workers run.")
+
+    def _show(self, found: plan.FailoverPlan) -> None:
+        self.write_table(
+            HEAD,
+            (
+                (
+                    row.bucket,
+                    row.main_site or "none",
+                    f"{row.missing_changes:,} ({format_bytes(row.missing_bytes)})",
+                    format_duration(row.seconds_at_risk),
+                    "-" if found.is_reachable else f"{row.estimated_changes:,}",
+                    f"{row.unsent_changes:,}",
+                )
+                for row in found.buckets
+            ),
+        )
+        for row in found.buckets:
+            lines = [row.status if row.decision else "", row.unfit, row.blocker, *row.notes]
+            if row.conflicts:
+                lines.append(
+                    f"Conflicts since the fail-over: {row.conflicts}. See rs3gw conflicts."
+                )
+            lines += [" ".join([str(one), *map(repr, one.sample)]) for one in row.differences]
+            for line in filter(None, lines):
+                self.stdout.write(f"{row.bucket}: {line}")
+        self.stdout.write("\n".join(filter(None, [*found.notes, found.problem, found.loss])))

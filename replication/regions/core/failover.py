@@ -1,0 +1,215 @@
+"""Decides which of two regions is the main site of a bucket, and the next step of a fail-over.
+
+Both regions keep the decision with the highest `rank`, so they agree once they have heard each
+other, in any order. The old site moves a planned fail-over up to `DRAINED`; from there on only the
+new site may finish or cancel it. A forced one begins at `SWITCHED`.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, fields, replace
+from enum import StrEnum
+from typing import Any, TypeVar, get_origin
+
+T = TypeVar("T")
+HOLD_SECONDS = 120
+HOLD_SECONDS_MAX = 3600
+COMPARE_SECONDS_MAX = 86_400
+DRILL_PREFIX = "rs3gw-drill-"
+
+
+class Phase(StrEnum):
+    """The steps of a fail-over. Of two that were taken at once, the later one here counts."""
+
+    COMPARING = "comparing"
+    HOLDING = "holding"
+    DRAINED = "drained"
+    CANCELLED = "cancelled"
+    SWITCHED = "switched"
+    DONE = "done"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Decision:
+    """That a region is, or is to become, the main site of a bucket.
+
+    Attributes:
+        main: That region; "" if both take writes again.
+        former: The main site before; "" for none.
+        at_ms: When it was decided, and later than every decision known then. The buckets of one
+            fail-over have the same time.
+        held_ms: When the old site began to hold writes in a planned fail-over.
+        note: Why it was cancelled, or the loss that was accepted.
+    """
+
+    bucket: str
+    other_bucket: str
+    main: str
+    former: str = ""
+    at_ms: int
+    phase: Phase
+    is_forced: bool = False
+    author: str = ""
+    hold_seconds: int = HOLD_SECONDS
+    held_ms: int = 0
+    note: str = ""
+
+    @property
+    def rank(self) -> tuple[int, str, int]:
+        return self.at_ms, self.main, list(Phase).index(self.phase)
+
+    @property
+    def is_under_way(self) -> bool:
+        return self.phase in (Phase.COMPARING, Phase.HOLDING, Phase.DRAINED)
+
+    @property
+    def main_now(self) -> str:
+        return self.main if self.phase in (Phase.SWITCHED, Phase.DONE) else self.former
+
+    def holds(self, region: str) -> bool:
+        """Return whether a region must refuse writes."""
+        hands_over = self.phase in (Phase.HOLDING, Phase.DRAINED) and self.main != region
+        return hands_over or self.main_now not in ("", region)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BucketReport:
+    """What a region tells the other one about a bucket that they have in common.
+
+    Attributes:
+        is_sending: Whether an enabled rule copies it to the other region.
+        is_held: Whether every node holds its writes.
+        waiting: Changes that the other region has not confirmed.
+        arriving: Changes of the other region that some running nodes here still lack.
+        is_copying: Whether a job still copies older objects, which `waiting` does not count.
+        unfit: Why the bucket cannot fail over at all.
+        blocker: Why the region cannot deliver, or cannot count, all that it has.
+        compared: State of the last comparison; `compared_for` is the `at_ms` that it was made for.
+        left: Differing keys that it did not repair.
+    """
+
+    bucket: str
+    other_bucket: str
+    owner: str = ""
+    is_sending: bool = False
+    is_held: bool = False
+    waiting: int = 0
+    waiting_bytes: int = 0
+    waiting_seconds: float = 0.0
+    changes_per_minute: int = 0
+    arriving: int = 0
+    is_copying: bool = False
+    unfit: str = ""
+    blocker: str = ""
+    notes: tuple[str, ...] = ()
+    compared: str = ""
+    compared_for: int = 0
+    compared_ms: int = 0
+    differing: int = 0
+    left: int = 0
+    sample: tuple[str, ...] = ()
+    # The rule in the other direction gets these options.
+    delete_markers: bool = True
+    version_deletes: bool = True
+    encryption: bool = False
+    rpo_seconds: int = 0
+
+    @property
+    def undelivered(self) -> str:
+        """Why the other region may still lack a write; "" if it has all and none can follow."""
+        if self.blocker:
+            return self.blocker
+        if self.waiting or self.is_copying:
+            return f"Changes of {self.bucket} still wait to be copied."
+        return "" if self.is_held else f"Not all nodes hold the writes to {self.bucket}."
+
+    def is_compared(self, decision: Decision) -> bool:
+        return not self.is_sending or (self.compared, self.compared_for) == ("done", decision.at_ms)
+
+
+def parse(kind: type[T], value: object) -> T:
+    """Read a flat dataclass that another node sent; unknown fields are ignored.
+
+    Raises:
+        TypeError, ValueError: A field is missing or invalid.
+    """
+    if not isinstance(value, dict):
+        raise TypeError(f"a {kind.__name__} must be an object")
+    hints = {field.name: field.type for field in fields(kind)}  # type: ignore[arg-type]
+    return kind(**{name: _checked(hints[name], value[name]) for name in hints if name in value})
+
+
+def _checked(hint: Any, value: Any) -> Any:
+    if get_origin(hint):
+        return tuple(_checked(str, one) for one in value)
+    if issubclass(hint, str):
+        is_valid = isinstance(value, str) and b"\0" not in value.encode()
+    else:
+        is_valid = type(value) in (hint, int) and 0 <= value < 2**53
+    if not is_valid:
+        raise ValueError(f"{value!r:.40} is not a valid {hint.__name__}")
+    return hint(value)
+
+
+def advance(
+    group: Sequence[Decision], reports: Sequence[BucketReport], own: str, now_ms: int
+) -> list[Decision]:
+    """Return the decisions that change with region `own`'s next step of one fail-over.
+
+    Args:
+        group: One decision for each bucket. In a planned fail-over they switch together or not
+            at all.
+        reports: This region's reports of these buckets, in the same order.
+    """
+    going = [one for one in group if one.is_under_way]
+    if not going:
+        return [
+            replace(one, phase=Phase.DONE)
+            for one, report in zip(group, reports, strict=True)
+            if one.phase is Phase.SWITCHED and one.main != own and not report.undelivered
+            if not one.is_forced or (report.is_compared(one) and not report.left)
+        ]
+    slowest = min(going, key=lambda one: one.rank)
+    is_new_site = slowest.main == own
+    stop = next((one.note for one in group if one.phase is Phase.CANCELLED), "")
+    if not stop and (step := _next_phase(slowest, reports, is_new_site=is_new_site)):
+        return [replace(one, phase=step, held_ms=one.held_ms or now_ms) for one in going]
+    stop = stop or _reason_to_stop(slowest, reports, now_ms)
+    return cancelled(going, own, stop) if stop else []
+
+
+def cancelled(group: Sequence[Decision], own: str, reason: str) -> list[Decision]:
+    """Return the decisions that region `own` may still cancel, as cancelled."""
+    return [
+        replace(one, phase=Phase.CANCELLED, note=reason)
+        for one in group
+        if one.is_under_way and (one.main == own or one.phase is not Phase.DRAINED)
+    ]
+
+
+def _next_phase(
+    decision: Decision, reports: Sequence[BucketReport], *, is_new_site: bool
+) -> Phase | None:
+    if is_new_site:
+        is_ready = decision.phase is Phase.DRAINED and not any(r.arriving for r in reports)
+        return Phase.SWITCHED if is_ready else None
+    if decision.phase is Phase.COMPARING:
+        is_ready = all(
+            r.is_compared(decision) and not (r.left or r.is_copying or r.blocker) for r in reports
+        )
+        return Phase.HOLDING if is_ready else None
+    is_ready = decision.phase is Phase.HOLDING and not any(r.undelivered for r in reports)
+    return Phase.DRAINED if is_ready else None
+
+
+def _reason_to_stop(decision: Decision, reports: Sequence[BucketReport], now_ms: int) -> str:
+    if decision.phase is not Phase.COMPARING:
+        is_late = now_ms > decision.held_ms + 1000 * decision.hold_seconds
+        reason = f"Not all changes arrived within {decision.hold_seconds} s of holding writes."
+        return reason if is_late else ""
+    for report in (r for r in reports if r.compared_for == decision.at_ms):
+        if report.compared == "cancelled":
+            return f"The comparison of {report.bucket} was cancelled."
+        if report.left:
+            return f"Keys of {report.bucket} could not be copied: see the job in the old site."
+    is_late = now_ms > decision.at_ms + 1000 * COMPARE_SECONDS_MAX
+    return "The comparison did not finish within a day." if is_late else ""

@@ -1,0 +1,153 @@
+"""What people ask for: make this region the main site, cancel that, compare, end the holds."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from django.conf import settings
+from django.db import transaction
+
+from cluster import selectors as cluster
+from replication.log.errors import ControlError
+from replication.regions.core.failover import (
+    DRILL_PREFIX,
+    HOLD_SECONDS,
+    HOLD_SECONDS_MAX,
+    Decision,
+    Phase,
+    cancelled,
+)
+from replication.regions.failover import decisions, exchange, plan, reports
+from replication.regions.failover.plan import FailoverBucket, FailoverPlan
+from rs3gw.common import clock
+
+
+def require_own(region: str) -> None:
+    if region != settings.RS3GW_REGION:
+        raise ControlError(
+            f"This node is in {settings.RS3GW_REGION}. A region can only make itself the main "
+            f"site: ask a node of {region}."
+        )
+
+
+def promote(
+    region: str,
+    *,
+    buckets: Sequence[str] = (),
+    force: bool = False,
+    hold_seconds: int = HOLD_SECONDS,
+    author: str,
+) -> list[Decision]:
+    """Make this region the main site instead of `region`: at once if forced, else in steps.
+
+    Raises:
+        ControlError: It cannot be done, or not without loss.
+    """
+    if older := cluster.nodes_without("failover"):
+        raise ControlError(f"Upgrade {', '.join(older)} first: that release cannot hold writes.")
+    if not 1 <= hold_seconds <= HOLD_SECONDS_MAX:
+        raise ControlError(f"Writes can be held for 1 to {HOLD_SECONDS_MAX} seconds.")
+    found = plan.make(region, buckets)
+    rows = check(found, buckets, force=force)
+    at_ms = _next_ms(region)
+    made = [
+        Decision(
+            bucket=row.bucket,
+            other_bucket=row.other_bucket,
+            main=settings.RS3GW_REGION,
+            former=row.main_site,
+            at_ms=at_ms,
+            phase=Phase.SWITCHED if force else Phase.COMPARING,
+            is_forced=force,
+            author=author,
+            hold_seconds=hold_seconds,
+            note="" if found.is_reachable else found.loss,
+        )
+        for row in rows
+    ]
+    names = {row.bucket for row in rows}
+    with transaction.atomic():
+        for theirs in plan.last_report(region)[1]:
+            if theirs.other_bucket in names:
+                decisions.prepare_reverse_rule(region, theirs, author)
+        decisions.record(region, made)
+    if found.is_reachable:
+        exchange.sync(region)
+    return made
+
+
+def check(found: FailoverPlan, buckets: Sequence[str], *, force: bool) -> list[FailoverBucket]:
+    """Return the buckets that a fail-over moves; raise `ControlError` if it cannot begin."""
+    own, region = settings.RS3GW_REGION, found.other_region
+    if not found.is_reachable and not force:
+        raise ControlError(
+            f"{region} does not answer. {found.loss} To accept that, force the fail-over."
+        )
+    if unknown := set(buckets) - {row.bucket for row in found.buckets}:
+        raise ControlError(f"No rule copies {min(unknown)} between {own} and {region}.")
+    if not found.buckets:
+        raise ControlError(f"This node knows no bucket that is copied between {own} and {region}.")
+    for row in found.buckets:
+        if row.unfit:
+            raise ControlError(
+                f"{row.bucket} cannot fail over. {row.unfit} Name the other buckets to move them."
+            )
+    rows = list(found.buckets) if force else found.movable
+    if found.is_under_way and not force:
+        raise ControlError("A fail-over is under way. Wait for it, or cancel it.")
+    if not rows:
+        raise ControlError(f"{own} is the main site already.")
+    if not force and (blocker := max(row.blocker for row in rows)):
+        raise ControlError(f"{region} cannot hand over without loss now. {blocker}")
+    return rows
+
+
+def _next_ms(region: str) -> int:
+    return max([clock.now_ms(), *(one.at_ms + 1 for one in decisions.made_with(region).values())])
+
+
+def _current(region: str) -> list[Decision]:
+    exchange.sync(region)
+    known = decisions.made_with(region)
+    return [one for name, one in known.items() if not name.startswith(DRILL_PREFIX)]
+
+
+def cancel(region: str, *, author: str) -> None:
+    """Cancel a planned fail-over; the old site takes writes again."""
+    going = [one for one in _current(region) if one.is_under_way]
+    if not going:
+        raise ControlError("No fail-over is under way.")
+    stopped = cancelled(going, settings.RS3GW_REGION, f"Requested by {author}.")
+    if not stopped:
+        raise ControlError(
+            f"{region} may have taken over already. Cancel it there, or force a fail-over to here."
+        )
+    decisions.record(region, stopped)
+
+
+def release(region: str, *, author: str) -> None:
+    """Let both regions take writes; the rules that a fail-over switched off copy again."""
+    known = [one for one in _current(region) if one.main_now or one.is_under_way]
+    if not known:
+        raise ControlError("No bucket has a main site: both regions take writes already.")
+    both = Decision(
+        bucket="", other_bucket="", main="", at_ms=_next_ms(region), phase=Phase.DONE, author=author
+    )
+    decisions.record(
+        region, [replace(both, bucket=one.bucket, other_bucket=one.other_bucket) for one in known]
+    )
+
+
+def compare(region: str, *, author: str) -> None:
+    """Let both regions look for keys that the other one lacks; this changes no object."""
+    exchange.sync(region, compare=True)
+    heard, theirs = plan.last_report(region)
+    if heard.error:
+        raise ControlError(f"A comparison needs both regions. {heard.error}")
+    ours = reports.of_region(region).values()
+    for report in ours:
+        reports.compare(region, report, author)
+    if blocker := max((one.blocker for one in (*theirs, *ours) if one.is_sending), default=""):
+        raise ControlError(f"Not every bucket is compared. {blocker}")
+
+
+STEPS = {"cancel": cancel, "compare": compare, "release": release}

@@ -1,0 +1,156 @@
+"""The pages for fail-overs and drills."""
+
+import math
+from collections.abc import Callable
+from dataclasses import asdict
+from functools import partial
+from typing import Any
+
+from django import forms
+from django.conf import settings
+from django.contrib import messages
+from django.contrib.auth.decorators import permission_required
+from django.core.exceptions import PermissionDenied
+from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import redirect
+from django.views.decorators.http import require_POST
+
+from replication.regions.core.failover import HOLD_SECONDS, HOLD_SECONDS_MAX
+from replication.regions.failover import actions, drills, exchange, plan
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.form_fields import DurationField
+from rs3gw.common.pages import page, respond
+
+needs = partial(permission_required, raise_exception=True)
+SWITCH, PRACTISE = "replication.change_replicationregion", "replication.change_copyjob"
+DRILLS_SHOWN = 10
+BUTTONS: dict[str, tuple[Any, str, str]] = {
+    "cancel": (actions.cancel, SWITCH, "Cancelled the fail-over."),
+    "compare": (actions.compare, PRACTISE, "Started to compare the buckets."),
+    "drill": (drills.start, PRACTISE, "Started a drill."),
+    "stop": (drills.stop, PRACTISE, "Stopped the drill."),
+}
+
+
+class PromoteForm(forms.Form):
+    buckets = forms.MultipleChoiceField(widget=forms.CheckboxSelectMultiple)
+    hold_seconds = DurationField(
+        label="Hold writes for at most",
+        initial=HOLD_SECONDS,
+        min_value=1,
+        max_value=HOLD_SECONDS_MAX,
+        help_text="If the last changes take longer, a planned fail-over is cancelled.",
+    )
+    force = forms.BooleanField(
+        required=False,
+        label="Force it, and accept that writes may be missing",
+        help_text="Switches at once. Missing writes follow if the old site returns with its data.",
+    )
+
+
+class ScheduleForm(forms.Form):
+    interval_seconds = DurationField(
+        label="Run a drill every", required=False, help_text="Such as 7 days. Empty: never."
+    )
+    rpo_seconds = DurationField(
+        label="RPO target", required=False, help_text="A drill fails if older writes are missing."
+    )
+    rto_seconds = DurationField(
+        label="RTO target", required=False, help_text="A drill fails if switching takes longer."
+    )
+
+
+@page("failover/", "failover")
+@needs("replication.view_replicationregion")
+def overview(request: HttpRequest) -> HttpResponse:
+    sites = [
+        {
+            "plan": plan.make(region, asks=False),
+            "drills": drills.history(region)[:DRILLS_SHOWN],
+            "schedule": drills.schedules().get(region),
+        }
+        for region in exchange.partners()
+    ]
+    context = {"title": "Fail-over", "own": settings.RS3GW_REGION, "sites": sites}
+    return respond(request, "replication/failover.html", context, live=["failover"])
+
+
+@page("failover/<str:region>/do/<str:name>/", "failover-do")
+@require_POST
+def press(request: HttpRequest, region: str, name: str) -> HttpResponse:
+    if name not in BUTTONS:
+        raise Http404
+    action, right, done = BUTTONS[name]
+    if not request.user.has_perm(right):
+        raise PermissionDenied
+    try:
+        action(_agreed(region), author=request.user.get_username())
+        messages.success(request, done)
+    except Rs3gwError as error:
+        messages.error(request, error.message)
+    return redirect("admin:failover")
+
+
+@page("failover/<str:region>/promote/", "failover-promote")
+@needs(SWITCH)
+def promote(request: HttpRequest, region: str) -> HttpResponse:
+    found = plan.make(_agreed(region), asks=request.method == "GET")
+    form: Any = PromoteForm(
+        request.POST or None, initial={"buckets": [row.bucket for row in found.movable]}
+    )
+    form.fields["buckets"].choices = [(r.bucket, r.bucket) for r in found.buckets if not r.unfit]
+
+    def save(*, hold_seconds: float, **options: Any) -> None:
+        actions.promote(region, hold_seconds=math.ceil(hold_seconds), **options)
+
+    title = f"Make {settings.RS3GW_REGION} the main site"
+    context = {"title": title, "button": title, "plan": found}
+    return _form_page(request, form, save, context, "replication/failover_promote.html")
+
+
+@page("failover/<str:region>/release/", "failover-release")
+@needs(SWITCH)
+def release(request: HttpRequest, region: str) -> HttpResponse:
+    title = "Let both regions take writes"
+    intro = (
+        "No region is the main site afterwards, and the rules that a fail-over switched off copy "
+        "again. If both regions change the same object, the bucket's conflict strategy decides."
+    )
+    form = forms.Form(request.POST if request.method == "POST" else None)
+    context = {"title": title, "button": title, "intro": intro}
+    return _form_page(request, form, partial(actions.release, _agreed(region)), context)
+
+
+@page("failover/<str:region>/schedule/", "failover-schedule")
+@needs(PRACTISE)
+def schedule(request: HttpRequest, region: str) -> HttpResponse:
+    known = asdict(drills.schedules().get(_agreed(region), drills.DrillSchedule()))
+    form = ScheduleForm(request.POST or None, initial={n: v or None for n, v in known.items()})
+
+    def save(*, author: str, **seconds: float | None) -> None:
+        wanted = drills.DrillSchedule(**{n: math.ceil(v or 0) for n, v in seconds.items()})
+        drills.save_schedule(region, wanted, author=author)
+
+    return _form_page(request, form, save, {"title": f"Schedule drills with {region}"})
+
+
+def _agreed(region: str) -> str:
+    if region not in exchange.partners():
+        raise Http404
+    return region
+
+
+def _form_page(
+    request: HttpRequest,
+    form: forms.Form,
+    save: Callable[..., None],
+    context: dict[str, Any],
+    template: str = "console/form.html",
+) -> HttpResponse:
+    if form.is_valid():
+        try:
+            save(**form.cleaned_data, author=request.user.get_username())
+            return redirect("admin:failover")
+        except Rs3gwError as error:
+            form.add_error(None, error.message)
+    return respond(request, template, context | {"form": form})

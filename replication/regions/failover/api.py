@@ -1,0 +1,164 @@
+"""REST API for fail-overs and drills."""
+
+from dataclasses import asdict
+from typing import Any
+
+from rest_framework import serializers
+from rest_framework.exceptions import NotFound
+from rest_framework.request import Request
+from rest_framework.views import APIView
+
+from replication.regions.core.failover import HOLD_SECONDS, HOLD_SECONDS_MAX, Decision
+from replication.regions.failover import actions, drills, exchange, plan
+from rs3gw.common.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.api_paths import api_path
+
+serializer_of(Decision, "FailoverDecision")
+serializer_of(
+    plan.FailoverBucket,
+    missing_changes="Writes and deletes that the other region had not sent at its last report.",
+    seconds_at_risk="Writes of this many last seconds there may be missing here.",
+    estimated_changes="Changes there since its last report, if it went on at its last rate.",
+    unsent_changes="Changes of this region that the other one lacks.",
+    conflicts="Concurrent writes of a key since the last fail-over.",
+    unfit="Why the bucket cannot fail over.",
+    blocker="Why only a forced fail-over is possible now.",
+)
+PlanSerializer = serializer_of(plan.FailoverPlan)
+DrillSerializer = serializer_of(
+    drills.Drill,
+    state="running, passed, failed or stopped.",
+    rpo_seconds="Age of the oldest write that the other region lacked at the fail-over.",
+    rto_seconds="From the order to fail over until the first write there.",
+    return_seconds="Time without writes on the planned way back.",
+)
+
+
+class OtherRegionSerializer(Serializer):
+    """The region that a fail-over or drill is with."""
+
+    other_region = serializers.CharField(default="", help_text="Needed if several have agreed.")
+
+    def validate_other_region(self, name: str) -> str:
+        return exchange.partner(name)
+
+
+class NamesField(serializers.ListField):
+    def to_internal_value(self, data: Any) -> list[Any]:
+        # The command line sends a text.
+        return super().to_internal_value(data.split(",") if isinstance(data, str) else data)
+
+
+class PromotionSerializer(OtherRegionSerializer):
+    """The order to make a region the main site."""
+
+    region = serializers.CharField(help_text="The new main site: the region of this node.")
+    buckets = NamesField(
+        child=serializers.CharField(), required=False, allow_empty=False, help_text="Default: all."
+    )
+    force = serializers.BooleanField(default=False, help_text="Switch at once and accept the loss.")
+    hold_seconds = serializers.IntegerField(
+        default=HOLD_SECONDS,
+        min_value=1,
+        max_value=HOLD_SECONDS_MAX,
+        help_text="A planned fail-over is cancelled if it has to hold writes for longer.",
+    )
+
+
+class DrillScheduleSerializer(OtherRegionSerializer):
+    """How often a drill runs, and the RPO and RTO above which it fails; 0 for none."""
+
+    interval_seconds = serializers.IntegerField()
+    rpo_seconds = serializers.IntegerField(default=0)
+    rto_seconds = serializers.IntegerField(default=0)
+
+
+class DrillsSerializer(Serializer):
+    """The reports of the latest drills, the newest first."""
+
+    drills = DrillSerializer(many=True)
+
+
+class PlanView(APIView):
+    @operation("failover_plan", query=OtherRegionSerializer, answer=PlanSerializer)
+    def get(self, request: Request, data: Data) -> object:
+        """Show the main site of each bucket, and what a fail-over to this region would lose."""
+        return plan.make(data["other_region"])
+
+
+class PromoteView(APIView):
+    @operation("failover_promote", body=PromotionSerializer, answer=PlanSerializer, status=202)
+    def post(self, request: Request, data: Data) -> object:
+        """Make this region the main site."""
+        actions.require_own(data.pop("region"))
+        other = data.pop("other_region")
+        actions.promote(other, **data, author=request.user.get_username())
+        return plan.make(other, asks=False)
+
+
+def _step_view(name: str) -> type[APIView]:
+    class StepView(APIView):
+        __doc__ = actions.STEPS[name].__doc__
+
+        @operation(f"failover_{name}", body=OtherRegionSerializer, answer=PlanSerializer)
+        def post(self, request: Request, data: Data) -> object:
+            actions.STEPS[name](data["other_region"], author=request.user.get_username())
+            return plan.make(data["other_region"], asks=False)
+
+    return StepView
+
+
+class DrillsView(APIView):
+    @operation("drills_list", answer=DrillsSerializer)
+    def get(self, request: Request) -> object:
+        """List the reports of drills."""
+        return {"drills": drills.history()}
+
+    @operation("drills_start", body=OtherRegionSerializer, answer=DrillSerializer, status=202)
+    def post(self, request: Request, data: Data) -> object:
+        """Practise a fail-over and the way back with a bucket of the drill's own."""
+        return drills.start(data["other_region"], author=request.user.get_username())
+
+
+class DrillView(APIView):
+    @operation("drills_show", answer=DrillSerializer)
+    def get(self, request: Request, name: str) -> object:
+        """Return the report of a drill."""
+        if found := drills.find(name):
+            return found
+        raise NotFound("There is no such drill.")
+
+
+class StopDrillView(APIView):
+    @operation("drills_stop", body=OtherRegionSerializer, answer=DrillSerializer)
+    def post(self, request: Request, data: Data) -> object:
+        """Stop the drill that is running."""
+        return drills.stop(data["other_region"], author=request.user.get_username())
+
+
+class ScheduleView(APIView):
+    @operation("drills_schedule", query=OtherRegionSerializer, answer=DrillScheduleSerializer)
+    def get(self, request: Request, data: Data) -> object:
+        """Return the schedule of drills."""
+        return data | asdict(drills.schedules().get(data["other_region"], drills.DrillSchedule()))
+
+    @operation("drills_set_schedule", body=DrillScheduleSerializer, answer=DrillScheduleSerializer)
+    def put(self, request: Request, data: Data) -> object:
+        """Set the schedule of drills."""
+        other, author = data.pop("other_region"), request.user.get_username()
+        drills.save_schedule(other, drills.DrillSchedule(**data), author=author)
+        return data | {"other_region": other}
+
+
+urlpatterns = [
+    api_path("failover", PlanView.as_view(), name="failover"),
+    api_path("failover/promote", PromoteView.as_view(), name="failover-promote"),
+    *(
+        api_path(f"failover/{name}", _step_view(name).as_view(), name=f"failover-{name}")
+        for name in actions.STEPS
+    ),
+    api_path("drills", DrillsView.as_view(), name="drills"),
+    api_path("drills/stop", StopDrillView.as_view(), name="drills-stop"),
+    api_path("drills/schedule", ScheduleView.as_view(), name="drills-schedule"),
+    api_path("drills/<str:name>", DrillView.as_view(), name="drill"),
+]

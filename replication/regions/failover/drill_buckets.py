@@ -1,0 +1,87 @@
+"""What a drill does to its bucket, in its own region or at the request of the other one."""
+
+import hashlib
+import secrets
+from contextlib import suppress
+from typing import Any
+
+from django.conf import settings
+from django.db import transaction
+
+from replication.jobs.registers import forget_job
+from replication.log import bodies, bucket_writes, consistency, object_writes
+from replication.log.errors import BucketStillFilling, ControlError, WriteRefused, WritesHeld
+from replication.models import CopyJob
+from replication.regions import region_writes
+from replication.regions.core.failover import DRILL_PREFIX
+from replication.regions.failover import actions, decisions
+from rs3gw.storage import blobs, listing, selectors
+from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.errors import BucketNotEmpty
+from rs3gw.storage.models import Bucket
+
+# No account can have this name, so no application's bucket is ever taken for a drill's.
+OWNER = "(drill)"
+PATH = "/_cluster/failover/drill"
+
+
+def answer(region: str, name: str, action: str) -> dict[str, Any]:
+    """Do one step of another region's drill, in the bucket that it has copied here."""
+    bucket = selectors.find_bucket(name)
+    is_theirs = bucket is not None and (bucket.owner, bucket.region) == (OWNER, region)
+    if bucket is None or not is_theirs or not name.startswith(DRILL_PREFIX):
+        raise ControlError(f"{settings.RS3GW_REGION} has no bucket of this drill.")
+    match action:
+        case "write":
+            return write(name)
+        case "read":
+            return read(name)
+        case "promote":
+            keys = [entry.key for entry in listing.all_versions(bucket)]
+            actions.promote(region, buckets=[name], force=True, author=f"drill of {region}")
+            return {"keys": keys}
+        case "remove":
+            remove(region, bucket)
+            return {}
+    raise ValueError("a drill has no such step")
+
+
+def write(name: str) -> dict[str, str]:
+    """Write a new object; return its key and SHA-256, or nothing if writes are held."""
+    bucket, key = selectors.get_bucket(name), secrets.token_hex(8)
+    # Small bodies travel with their events, and larger ones by themselves.
+    data = secrets.token_bytes(secrets.choice([64, settings.RS3GW_INLINE_BODY_MAX_BYTES + 64]))
+    try:
+        consistency.preflight(bucket)
+        body = blobs.stage([data])
+        object_writes.put_object(bucket=bucket, key=key, body=body, headers=ObjectHeaders())
+    except WritesHeld:
+        return {}
+    return {key: hashlib.sha256(data).hexdigest()}
+
+
+def read(name: str) -> dict[str, str]:
+    """Read every object, and return the SHA-256 of its bytes by key."""
+    found = {}
+    for entry in listing.all_versions(selectors.get_bucket(name)):
+        digest = hashlib.sha256()
+        for chunk in bodies.open_body(entry):
+            digest.update(chunk)
+        found[entry.key] = digest.hexdigest()
+    return found
+
+
+def remove(region: str, bucket: Bucket) -> None:
+    """Remove a drill's bucket from this region, with its rules and jobs."""
+    with transaction.atomic():
+        if decisions.find(region, bucket.name):
+            decisions.forget(region, bucket.name)
+        for rule in decisions.rules_to(region).filter(bucket=bucket.name):
+            region_writes.delete_rule(rule=rule, author=decisions.AUTHOR)
+        for job in CopyJob.objects.filter(bucket=bucket.name):
+            forget_job(job.name, decisions.AUTHOR)
+    # The worker tries again later.
+    with suppress(BucketNotEmpty, BucketStillFilling, WriteRefused):
+        deletes = [object_writes.Delete(entry.key) for entry in listing.all_versions(bucket)]
+        object_writes.delete_objects(bucket, deletes)
+        bucket_writes.delete_bucket(bucket=bucket)

@@ -1,0 +1,159 @@
+"""Runs a drill: a forced fail-over right after writes, the planned way back, and a comparison.
+
+All times are taken on this node, so the clocks of the regions need not agree.
+"""
+
+import logging
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+from replication.log import bucket_writes
+from replication.log.errors import ControlError
+from replication.models import ReplicationRegion
+from replication.regions import region_writes
+from replication.regions.core.failover import Phase
+from replication.regions.failover import actions, decisions, drill_buckets, drills, exchange, plan
+from replication.regions.failover.drills import Drill, DrillSchedule
+from rs3gw.common import clock, stopping
+from rs3gw.common.errors import Rs3gwError
+
+logger = logging.getLogger(__name__)
+WRITES = 20
+WRITE_REST_SECONDS = 0.05
+LOOK_SECONDS = 0.5
+ASK_SECONDS = 60.0
+INTERRUPTED = "The node that ran the drill was stopped. Run it again."
+
+
+class DrillRun:
+    def __init__(self, drill: Drill) -> None:
+        self._drill = drill
+        self._name, self._region = drill.name, drill.other_region
+        self._written: dict[str, str] = {}
+        self._written_at: dict[str, float] = {}
+
+    def run(self) -> None:
+        problem = ""
+        try:
+            self._prepare()
+            self._fail_over()
+            self._return()
+            self._verify()
+        except Rs3gwError as error:
+            problem = error.message
+        except Exception as error:
+            logger.exception("the drill %s failed", self._name)
+            problem = f"{type(error).__name__}: {error}"
+        if self._is_wanted():
+            state = drills.FAILED if problem else drills.PASSED
+            drills.save(replace(self._drill, state=state, problem=problem))
+
+    def _prepare(self) -> None:
+        self._begin(f"Create a bucket and copy it to {self._region}")
+        exchange.ask(self._region, exchange.PATH, {"decisions": []})
+        region = ReplicationRegion.objects.get(name=self._region)
+        if not region.is_enabled:
+            raise ControlError(f"Replication to {region.name} is paused.")
+        bucket_writes.create_bucket(name=self._name, owner=drill_buckets.OWNER)
+        region_writes.save_rule(name=self._name, bucket=self._name, region=region, author="drill")
+        self._write_here()
+        self._wait(lambda: self._there("read") == self._written)
+
+    def _fail_over(self) -> None:
+        self._begin(f"Write, then force a fail-over to {self._region}")
+        for _ in range(WRITES):
+            clock.sleep(WRITE_REST_SECONDS)
+            self._write_here()
+        failed_at = clock.monotonic()
+        arrived = self._there("promote")["keys"]
+        missing = [at for key, at in self._written_at.items() if key not in arrived]
+        self._wait(self._write_there)
+        self._begin(
+            "Wait until this region holds writes and has sent the rest",
+            rpo_seconds=round(failed_at - min(missing, default=failed_at), 3),
+            missing_objects=len(missing),
+            rto_seconds=round(clock.monotonic() - failed_at, 3),
+        )
+        self._wait(lambda: self._phase() is Phase.DONE)
+        if self._write_here():
+            raise ControlError("The old main site still accepted a write.")
+
+    def _return(self) -> None:
+        self._begin(f"Return by a planned fail-over while {self._region} takes writes")
+        self._wait(lambda: actions.promote(self._region, buckets=[self._name], author="drill"))
+        self._wait(
+            lambda: (
+                self._phase() is Phase.CANCELLED or (not self._write_there() and self._write_here())
+            )
+        )
+        if self._phase() is Phase.CANCELLED:
+            decision = decisions.find(self._region, self._name)
+            raise ControlError(plan.status_of(decision, self._region))
+        last_there, first_here = sorted(self._written_at.values())[-2:]
+        # A planned fail-over promises that everything is here at its first write.
+        lost = self._written.items() - drill_buckets.read(self._name).items()
+        self._begin(
+            "Read every object in both regions",
+            return_seconds=round(first_here - last_there, 3),
+            written_objects=len(self._written),
+            lost_objects=len(lost),
+        )
+        if lost:
+            raise ControlError(f"Acknowledged writes that were lost: {len(lost)}.")
+
+    def _verify(self) -> None:
+        def is_equal() -> bool:
+            differing = drill_buckets.read(self._name).items() ^ self._there("read").items()
+            self._drill = replace(self._drill, keys_different=len(dict(differing)))
+            return not differing
+
+        self._wait(lambda: self._phase() is Phase.DONE and is_equal())
+        targets = drills.schedules().get(self._region, DrillSchedule())
+        for name, measured, target in (
+            ("RPO", self._drill.rpo_seconds, targets.rpo_seconds),
+            ("RTO", self._drill.rto_seconds, targets.rto_seconds),
+        ):
+            if measured and 0 < target < measured:
+                raise ControlError(f"The {name} of {measured} s misses its target of {target} s.")
+
+    def _begin(self, step: str, **measured: Any) -> None:
+        steps = [*self._drill.steps, f"{self._drill.age_seconds:.1f} s: {step}"]
+        self._drill = replace(self._drill, steps=steps, **measured)
+        drills.save(self._drill)
+
+    def _wait(self, condition: Callable[[], object]) -> None:
+        problem = ""
+        while self._drill.age_seconds < drills.SECONDS_MAX:
+            if stopping.is_stopping() or not self._is_wanted():
+                raise ControlError(INTERRUPTED)
+            try:
+                if condition():
+                    return
+            except Rs3gwError as error:
+                problem = error.message
+            clock.sleep(LOOK_SECONDS)
+        raise ControlError(f"It did not finish within {drills.SECONDS_MAX} s. {problem}".strip())
+
+    def _is_wanted(self) -> bool:
+        stored = drills.find(self._name)
+        return stored is not None and stored.state == drills.RUNNING
+
+    def _phase(self) -> Phase | None:
+        decision = decisions.find(self._region, self._name)
+        return decision.phase if decision else None
+
+    def _there(self, action: str) -> Any:
+        message = {"bucket": self._name, "action": action}
+        return exchange.ask(self._region, drill_buckets.PATH, message, ASK_SECONDS)
+
+    def _write_here(self) -> bool:
+        return self._note(drill_buckets.write(self._name))
+
+    def _write_there(self) -> bool:
+        return self._note(self._there("write"))
+
+    def _note(self, written: dict[str, str]) -> bool:
+        self._written |= written
+        self._written_at |= dict.fromkeys(written, clock.monotonic())
+        return bool(written)

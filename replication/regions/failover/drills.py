@@ -1,0 +1,147 @@
+"""Reports and schedules of drills. They are registers, so every node of the region has them."""
+
+import secrets
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, fields, replace
+from datetime import datetime
+from typing import Any
+
+from django.db import transaction
+
+from replication.log import registers
+from replication.log.errors import ControlError
+from replication.log.publishing import delete_register, put_register
+from replication.regions.core.failover import DRILL_PREFIX, parse
+from replication.regions.failover import exchange
+from rs3gw.common import clock, identity
+
+SCOPE = "drill"
+SCHEDULE_SCOPE = "drill-schedule"
+RUNNING, PASSED, FAILED, STOPPED = "running", "passed", "failed", "stopped"
+REPORTS_KEPT = 50
+SECONDS_MAX = 600
+INTERVAL_SECONDS_MIN = 3600
+INTERVAL_SECONDS_MAX = 366 * 86_400
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Drill:
+    """The report of a drill. What was not measured is null."""
+
+    name: str
+    other_region: str
+    node: str
+    author: str
+    started_at: datetime
+    state: str = RUNNING
+    problem: str = ""
+    rpo_seconds: float | None = None
+    missing_objects: int | None = None
+    rto_seconds: float | None = None
+    return_seconds: float | None = None
+    written_objects: int | None = None
+    lost_objects: int | None = None
+    keys_different: int | None = None
+    steps: Sequence[str] = ()
+
+    @property
+    def age_seconds(self) -> float:
+        return clock.now() - self.started_at.timestamp()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DrillSchedule:
+    """How often a drill runs, and the RPO and RTO above which it fails; 0 for none."""
+
+    interval_seconds: int = 0
+    rpo_seconds: int = 0
+    rto_seconds: int = 0
+
+
+def define_registers() -> None:
+    registers.define(SCOPE, lambda *_: None, keeps=_has_ended)
+    registers.define(SCHEDULE_SCOPE, lambda *_: None)
+
+
+def _has_ended(current: registers.Value, new: registers.Value) -> bool:
+    return bool(current and new and current["state"] != RUNNING and new["state"] == RUNNING)
+
+
+def _from_json(value: Any) -> Drill:
+    known = {field.name: value[field.name] for field in fields(Drill)}
+    return Drill(**known | {"started_at": datetime.fromisoformat(value["started_at"])})
+
+
+def find(name: str) -> Drill | None:
+    value = registers.read(SCOPE, name)
+    return _from_json(value) if value else None
+
+
+def history(region: str = "") -> list[Drill]:
+    """Return the drills with one region or all, the newest first."""
+    found = map(_from_json, registers.read_all([SCOPE]).values())
+    wanted = (one for one in found if region in ("", one.other_region))
+    return sorted(wanted, key=lambda one: one.started_at, reverse=True)
+
+
+def latest() -> dict[str, Drill]:
+    """Return the last drill that passed or failed, for each region that still has an agreement."""
+    return {
+        region: one
+        for region in exchange.partners()
+        for one in reversed(history(region))
+        if one.state in (PASSED, FAILED)
+    }
+
+
+def save(drill: Drill) -> None:
+    value = asdict(drill) | {"started_at": drill.started_at.isoformat()}
+    put_register(scope=SCOPE, name=drill.name, value=value, author=drill.author)
+
+
+def start(region: str, *, author: str) -> Drill:
+    """Order a drill; this node's worker runs it."""
+    drill = Drill(
+        name=DRILL_PREFIX + secrets.token_hex(6),
+        other_region=region,
+        node=identity.load().node_id,
+        author=author,
+        started_at=clock.utcnow(),
+    )
+    with transaction.atomic():
+        earlier = history(region)
+        if any(one.state == RUNNING for one in earlier):
+            raise ControlError(f"A drill with {region} is running. Wait for it, or stop it.")
+        save(drill)
+        for old in earlier[REPORTS_KEPT - 1 :]:
+            delete_register(scope=SCOPE, name=old.name, author=author)
+    return drill
+
+
+def stop(region: str, *, author: str) -> Drill:
+    for one in history(region):
+        if one.state == RUNNING:
+            save(stopped := replace(one, state=STOPPED, problem=f"Stopped by {author}."))
+            return stopped
+    raise ControlError(f"No drill with {region} is running.")
+
+
+def schedules() -> dict[str, DrillSchedule]:
+    found = registers.read_all([SCHEDULE_SCOPE])
+    return {region: parse(DrillSchedule, value) for region, value in found.items()}
+
+
+def check_schedule(schedule: DrillSchedule) -> None:
+    interval = schedule.interval_seconds
+    if interval and not INTERVAL_SECONDS_MIN <= interval <= INTERVAL_SECONDS_MAX:
+        raise ControlError("Drills can run once an hour to once a year.")
+    if not (0 <= schedule.rpo_seconds <= SECONDS_MAX and 0 <= schedule.rto_seconds <= SECONDS_MAX):
+        raise ControlError(f"A target is 0 to {SECONDS_MAX} seconds: no drill takes longer.")
+
+
+def save_schedule(region: str, schedule: DrillSchedule, *, author: str) -> None:
+    check_schedule(schedule)
+    value = None if schedule == DrillSchedule() else asdict(schedule)
+    if value:
+        exchange.partner(region)
+    put_register(scope=SCHEDULE_SCOPE, name=region, value=value, author=author)

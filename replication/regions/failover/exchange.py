@@ -1,0 +1,125 @@
+"""Exchanges decisions and reports with a region that has agreed to fail-overs."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import asdict, replace
+from typing import Any
+
+from django.conf import settings
+
+from cluster.errors import PeerError, PeerRefused
+from replication.log import links, transport
+from replication.log.errors import ControlError
+from replication.models import ReplicationRegion, SiteReport
+from replication.regions import pairing_keys, routing
+from replication.regions.core.failover import (
+    DRILL_PREFIX,
+    HOLD_SECONDS_MAX,
+    BucketReport,
+    Decision,
+    parse,
+)
+from replication.regions.core.shared_settings import Share
+from replication.regions.failover import decisions, reports
+from rs3gw.audit import services as audit
+from rs3gw.common import clock, trail
+from rs3gw.storage.models import Bucket
+
+PATH = "/_cluster/failover"
+ASK_SECONDS = 10.0
+AHEAD_MS_MAX = 86_400_000
+NOT_AGREED = (
+    "{own} has not agreed on fail-over with {other}. "
+    'In both regions, open the other one under Regions and share "failover".'
+)
+
+
+def partners() -> list[str]:
+    return sorted(pairing_keys.partners(Share.FAILOVER))
+
+
+def partner(name: str = "") -> str:
+    """Return the named region, or the only one, if it has agreed; else raise `ControlError`."""
+    found = [one for one in partners() if name in ("", one)]
+    if not found:
+        other = name or "any region"
+        raise ControlError(NOT_AGREED.format(own=settings.RS3GW_REGION, other=other))
+    if len(found) > 1:
+        raise ControlError(f"Name the other region: one of {', '.join(found)}.")
+    return found[0]
+
+
+def ask(region: str, path: str, message: object, seconds: float = ASK_SECONDS) -> Any:
+    """Send a request to a paired region and return its answer; raises `PeerError`."""
+    row = ReplicationRegion.objects.filter(name=region).first()
+    if row is None:
+        raise PeerError(f"The region {region} was removed.")
+    client = transport.reachable_client(routing.destination_of(row))
+    body = json.dumps(message).encode()
+    try:
+        try:
+            return json.loads(client.request("POST", path, body=body, timeout_seconds=seconds).body)
+        except PeerRefused as error:
+            raise PeerError(f"{region} refuses: {json.loads(error.body)['message']}") from None
+    except (KeyError, TypeError, ValueError):
+        raise PeerError(f"The answer of {region} is unreadable. Is it upgraded?") from None
+
+
+def sync(region: str, *, compare: bool = False) -> None:
+    """Exchange decisions with a region, and store its report or why there is none."""
+    fields: dict[str, Any] = {"heard_at": clock.utcnow(), "error": ""}
+    try:
+        told = ask(region, PATH, {"decisions": _own_decisions(region), "compare": compare})
+        fields["buckets"] = [asdict(parse(BucketReport, one)) for one in told["buckets"]]
+        _hear(region, told)
+    except PeerError as error:
+        fields = {"error": error.message}
+    except (KeyError, TypeError, ValueError) as error:
+        fields = {"error": f"The answer of {region} is invalid: {error}."}
+    if not fields["error"] and SiteReport.objects.filter(region=region).exclude(error="").exists():
+        # After a long cut, the lanes would rest for minutes more.
+        links.probe_soon(links.of_region(region))
+    SiteReport.objects.update_or_create(region=region, defaults=fields)
+
+
+def answer(region: str, message: Mapping[str, Any]) -> dict[str, object]:
+    """Answer another region's `sync`."""
+    _hear(region, message)
+    if message.get("compare"):
+        for report in reports.of_region(region).values():
+            reports.compare(region, report, f"region {region}")
+    buckets = [asdict(one) for one in reports.of_region(region).values()]
+    return {"decisions": _own_decisions(region), "buckets": buckets}
+
+
+def _own_decisions(region: str) -> list[dict[str, Any]]:
+    return [asdict(one) for one in decisions.made_with(region).values()]
+
+
+def _hear(region: str, message: Mapping[str, Any]) -> None:
+    known, news = decisions.made_with(region), []
+    for value in message["decisions"]:
+        one = parse(Decision, value)
+        one = replace(
+            one, bucket=one.other_bucket, other_bucket=one.bucket, author=one.author[:150]
+        )
+        if not {one.main, one.former} <= {"", region, settings.RS3GW_REGION}:
+            raise ValueError("a decision names a third region")
+        if one.at_ms > clock.now_ms() + AHEAD_MS_MAX or one.hold_seconds > HOLD_SECONDS_MAX:
+            raise ValueError("a decision is too far in the future; check the clocks")
+        if one.rank > known[one.bucket].rank if one.bucket in known else _is_common(region, one):
+            news.append(one)
+    if not news:
+        return
+    with trail.gathering() as changes:
+        decisions.record(region, news)
+    if changes and not all(one.bucket.startswith(DRILL_PREFIX) for one in news):
+        who = f"region {region}"
+        audit.record(audit.Doing(who=who, via="api", action=f"POST {PATH}", changes=changes))
+
+
+def _is_common(region: str, decision: Decision) -> bool:
+    """Return whether a bucket is copied to or from a region, which has no say about others."""
+    came_from_there = Bucket.objects.filter(name=decision.bucket, region=region, delete_hlc=None)
+    goes_there = decisions.rules_to(region).filter(bucket=decision.bucket)
+    return goes_there.exists() or came_from_there.exists()

@@ -1,0 +1,216 @@
+"""Shows the main site of each common bucket, and what a fail-over to this region would lose."""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from django.conf import settings
+
+from replication.models import DeleteHold, HoldState, SiteReport
+from replication.regions import pairing_keys
+from replication.regions.core.failover import DRILL_PREFIX, BucketReport, Decision, Phase, parse
+from replication.regions.core.shared_settings import Share
+from replication.regions.failover import decisions, exchange, reports
+from rs3gw.common import clock
+from rs3gw.common.units import format_bytes, format_duration
+from rs3gw.storage import selectors
+from rs3gw.storage.models import ConflictRecord
+
+FRESH_SECONDS = 30.0
+_STEPS = {
+    Phase.COMPARING: "Moving to {main}: {old} compares the copies and still takes writes.",
+    Phase.HOLDING: "Moving to {main}: {old} holds writes and sends its last changes.",
+    Phase.DRAINED: "Moving to {main}: {old} has sent everything and waits for it to take over.",
+    Phase.CANCELLED: "The fail-over to {main} was cancelled. {note}",
+    Phase.SWITCHED: "{main} is the main site. {old} has not confirmed yet that it holds writes "
+    "and has sent all that it had.",
+    Phase.DONE: "{main} is the main site, and {old} holds writes.",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CopyDifferences:
+    """The last comparison of one region's writes with their copies in the other."""
+
+    written_in: str
+    state: str
+    started_at: datetime
+    found: int
+    left: int
+    sample: Sequence[str]
+
+    def __str__(self) -> str:
+        return (
+            f"Comparison of the writes of {self.written_in}, {self.started_at:%Y-%m-%d %H:%M} UTC "
+            f"({self.state}): {self.left:,} different, {self.found - self.left:,} repaired."
+        )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FailoverBucket:
+    """A bucket that two regions have in common."""
+
+    bucket: str
+    other_bucket: str
+    main_site: str
+    is_held: bool
+    missing_changes: int
+    missing_bytes: int
+    seconds_at_risk: float
+    estimated_changes: int
+    unsent_changes: int
+    conflicts: int
+    status: str
+    unfit: str
+    blocker: str
+    notes: Sequence[str]
+    differences: Sequence[CopyDifferences]
+    decision: Decision | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FailoverPlan:
+    """Where this region stands with another one."""
+
+    other_region: str
+    is_reachable: bool
+    heard_at: datetime | None
+    problem: str
+    loss: str
+    notes: Sequence[str]
+    buckets: Sequence[FailoverBucket]
+
+    @property
+    def is_under_way(self) -> bool:
+        return any(row.decision and row.decision.is_under_way for row in self.buckets)
+
+    @property
+    def has_main_site(self) -> bool:
+        return any(row.main_site for row in self.buckets)
+
+    @property
+    def movable(self) -> list[FailoverBucket]:
+        """The buckets that a fail-over to this region would move.
+
+        A region that is cut off may have made itself the main site, so then this is all of them.
+        """
+        done = settings.RS3GW_REGION if self.is_reachable else None
+        return [row for row in self.buckets if not row.unfit and row.main_site != done]
+
+
+def status_of(decision: Decision | None, region: str) -> str:
+    if decision is None or not decision.main:
+        return "No main site: both regions take writes."
+    old = settings.RS3GW_REGION if decision.main == region else region
+    return _STEPS[decision.phase].format(main=decision.main, old=old, note=decision.note)
+
+
+def last_report(region: str) -> tuple[SiteReport, list[BucketReport]]:
+    heard = SiteReport.objects.filter(region=region).first() or SiteReport()
+    return heard, [parse(BucketReport, one) for one in heard.buckets]
+
+
+def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> FailoverPlan:
+    """Return the plan for some or all common buckets; `asks` gets a new report first."""
+    if asks:
+        exchange.sync(region)
+    heard, told = last_report(region)
+    age_seconds = max(0.0, clock.now() - heard.heard_at.timestamp()) if heard.heard_at else 0.0
+    is_reachable = bool(heard.heard_at) and not heard.error and age_seconds < FRESH_SECONDS
+    ours, theirs = reports.of_region(region), {one.other_bucket: one for one in told}
+    sources = Counter(one.other_bucket for one in told)
+    targets = Counter(one.other_bucket for one in ours.values())
+    rows = []
+    for name in sorted({*ours, *theirs}):
+        if name not in buckets if buckets else name.startswith(DRILL_PREFIX):
+            continue
+        here = ours.get(name) or BucketReport(bucket=name, other_bucket=theirs[name].bucket)
+        there = theirs.get(name) or BucketReport(bucket=here.other_bucket, other_bucket=name)
+        if sources[name] > 1 or targets[there.bucket] > 1 or here.other_bucket != there.bucket:
+            here = replace(here, unfit="Rules connect it with more than one bucket.")
+        row = _row(region, here, there, 0.0 if is_reachable else age_seconds)
+        if here.is_sending or there.is_sending or row.main_site or row.is_held:
+            rows.append(row)
+    notes = []
+    if Share.USERS not in pairing_keys.agreed(region):
+        notes.append("The regions do not share users: applications need access keys in both.")
+    loss = f"This node has no report from {region}, so it cannot tell what would be lost."
+    if heard.heard_at:
+        loss = _loss(region, rows, None if is_reachable else age_seconds)
+    return FailoverPlan(
+        other_region=region,
+        is_reachable=is_reachable,
+        heard_at=heard.heard_at,
+        problem=heard.error,
+        loss=loss,
+        notes=notes,
+        buckets=rows,
+    )
+
+
+def _row(
+    region: str, here: BucketReport, there: BucketReport, silent_seconds: float
+) -> FailoverBucket:
+    own, name = settings.RS3GW_REGION, here.bucket
+    bucket, decision = selectors.find_bucket(name), decisions.find(region, name)
+    unfit = here.unfit or there.unfit
+    if bucket is None:
+        unfit = f"{own} has no bucket {name}."
+    elif there.owner not in ("", bucket.owner):
+        unfit = f"It has another owner in {region}, so it is not a copy."
+    elif bucket.writes_held_for not in ("", region):
+        unfit = f"Its main site is {bucket.writes_held_for}."
+    notes = list(there.notes)
+    if there.is_copying:
+        notes.append("A job may still have older objects to copy. They are not counted.")
+    if DeleteHold.objects.filter(bucket=name, region=region, state=HoldState.HELD).exists():
+        notes.append(f"Deletes from {region} wait for approval here.")
+    conflicts = 0
+    if decision and bucket:
+        since = clock.from_ms(decision.at_ms)
+        conflicts = ConflictRecord.objects.filter(bucket=bucket, detected_at__gte=since).count()
+    return FailoverBucket(
+        bucket=name,
+        other_bucket=there.bucket,
+        main_site=decision.main_now if decision else "",
+        is_held=bool(bucket and bucket.writes_held_for),
+        missing_changes=there.waiting,
+        missing_bytes=there.waiting_bytes,
+        seconds_at_risk=round(there.waiting_seconds + silent_seconds, 1),
+        estimated_changes=round(there.changes_per_minute * silent_seconds / 60),
+        unsent_changes=here.waiting,
+        conflicts=conflicts,
+        status=status_of(decision, region),
+        unfit=unfit,
+        blocker=there.blocker,
+        notes=notes,
+        differences=[
+            CopyDifferences(
+                written_in=writer,
+                state=report.compared,
+                started_at=clock.from_ms(min(report.compared_ms, clock.now_ms())),
+                found=report.differing,
+                left=report.left,
+                sample=report.sample,
+            )
+            for writer, report in ((region, there), (own, here))
+            if report.compared
+        ],
+        decision=decision,
+    )
+
+
+def _loss(region: str, rows: Sequence[FailoverBucket], silent_seconds: float | None) -> str:
+    changes = sum(row.missing_changes for row in rows)
+    size = format_bytes(sum(row.missing_bytes for row in rows))
+    missing = f"{changes:,} change{'' if changes == 1 else 's'} ({size})"
+    if silent_seconds is None:
+        return f"{region} answers, and has {missing} left to send. A planned fail-over loses none."
+    at_risk = max((row.seconds_at_risk for row in rows), default=silent_seconds)
+    return (
+        f"The writes of the last {format_duration(at_risk)} in {region} may be missing here. "
+        f"At its last report, {format_duration(silent_seconds)} ago, it had {missing} left to "
+        "send. What it has accepted since cannot be known; at its last rate, the estimate is "
+        f"{sum(row.estimated_changes for row in rows):,} more."
+    )

@@ -1,0 +1,233 @@
+"""Counts, on all nodes of this region, what another region still lacks of each common bucket."""
+
+import json
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from datetime import timedelta
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import Count, Min, Q, Sum
+
+from cluster import selectors as cluster
+from cluster import transport
+from cluster.core.node import NodeInfo, NodeState
+from replication.core.filters import ReplicationFilter
+from replication.core.jobs import Order
+from replication.core.rules import Rule
+from replication.jobs import steering
+from replication.log import bucket_writes, selectors, unsent, write_holds
+from replication.log.unsent import Unsent
+from replication.models import (
+    OPEN_STATES,
+    CopyJob,
+    CopyKind,
+    Delivery,
+    DeliveryState,
+    DestinationKind,
+    Lane,
+    LaneState,
+    ReplicationEventRecord,
+)
+from replication.regions.core.failover import BucketReport, parse
+from replication.regions.core.rewriting import body_steps
+from replication.regions.failover import decisions
+from rs3gw.common import clock, hlc
+from rs3gw.common.database import release_connections
+from rs3gw.storage import clock_shards, rows
+from rs3gw.storage import selectors as storage
+
+NODE_PATH = "/_cluster/failover/node"
+ASK_SECONDS = 5.0
+
+
+def of_node(region: str) -> list[BucketReport]:
+    """Return this node's own counts.
+
+    They are read in the order in which a write moves, so that none slips between two of them:
+    holds, the log, then changes that a lane has set aside.
+    """
+    rules = list(decisions.rules_to(region).filter(is_enabled=True))
+    pairs = {one.bucket: one.other_bucket for one in decisions.made_with(region).values()}
+    pairs |= {rule.bucket: rule.destination_bucket or rule.bucket for rule in rules}
+    held = {bucket for bucket in pairs if write_holds.held_for(bucket)}
+    if any(rule.bucket in held for rule in rules):
+        # Wait for transactions that began before the hold.
+        with transaction.atomic():
+            for shard in range(clock_shards.shard_count()):
+                rows.observe_clock(shard, 0)
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
+    is_running = lanes.filter(state=LaneState.RUNNING).count() >= clock_shards.shard_count()
+    in_log, arriving = unsent.of_rules(), _arriving(region)
+    aside = Delivery.objects.filter(
+        lane__in=lanes, state__in=[DeliveryState.RETRY, DeliveryState.PARKED]
+    ).values_list("event__bucket")
+    sums = Count("pk"), Sum("event__body_size_bytes"), Min("event__created_at")
+    set_aside = {bucket: Unsent(*values) for bucket, *values in aside.annotate(*sums)}
+    parked = set(aside.filter(state=DeliveryState.PARKED).distinct())
+    recent = ReplicationEventRecord.objects.filter(
+        created_at__gte=clock.utcnow() - timedelta(minutes=1), origin_region=settings.RS3GW_REGION
+    )
+    rates = dict(recent.exclude(key="").values_list("bucket").annotate(Count("pk")))
+    found = []
+    for bucket, other_bucket in pairs.items():
+        own = [rule for rule in rules if rule.bucket == bucket]
+        waits = sum((in_log.get(r.name, Unsent()) for r in own), set_aside.get(bucket, Unsent()))
+        blocker = ""
+        if any(r.is_paused or not r.region.is_enabled or not is_running for r in own):
+            blocker = f"Replication of {bucket} to {region} is paused or stopped: resume it."
+        elif (bucket,) in parked:
+            blocker = f"{region} refuses changes of {bucket}: retry or skip them under Events."
+        found.append(
+            BucketReport(
+                bucket=bucket,
+                other_bucket=other_bucket,
+                is_sending=bool(own),
+                is_held=bucket in held,
+                waiting=waits.changes,
+                waiting_bytes=int(waits.size_bytes),
+                waiting_seconds=waits.seconds,
+                changes_per_minute=rates.get(bucket, 0),
+                arriving=arriving[bucket],
+                blocker=blocker,
+            )
+        )
+    return found
+
+
+def _arriving(region: str) -> Counter[str]:
+    running = [node.node_id for node in cluster.routable()]
+    behind = Q(pk__in=[])
+    for lane in Lane.objects.filter(destination_kind="member", destination__in=running):
+        behind |= Q(shard=lane.shard, position__gt=lane.cursor)
+    events = ReplicationEventRecord.objects.filter(behind, origin_region=region)
+    return Counter(dict(events.values_list("bucket").annotate(Count("pk"))))
+
+
+def _ask_member(node: NodeInfo, region: str) -> dict[str, BucketReport]:
+    if node.state == NodeState.FAILED:
+        return {}
+    try:
+        answer = transport.client(node).request(
+            "POST", NODE_PATH, body=region.encode(), timeout_seconds=ASK_SECONDS
+        )
+        told = [parse(BucketReport, one) for one in json.loads(answer.body)["buckets"]]
+    except (transport.PeerError, KeyError, TypeError, ValueError):
+        return {}
+    finally:
+        release_connections()
+    return {one.bucket: one for one in told}
+
+
+def of_region(region: str) -> dict[str, BucketReport]:
+    """Return the report of each common bucket, by its name here."""
+    peers = cluster.peers()
+    with ThreadPoolExecutor(max_workers=8) as pool:
+        answers = list(pool.map(lambda node: _ask_member(node, region), peers))
+    found = {}
+    for own in of_node(region):
+        parts = [own]
+        for node, answer in zip(peers, answers, strict=True):
+            part = answer.get(own.bucket)
+            if part is None or part.is_sending != own.is_sending:
+                blocker = (
+                    f"{node.node_id} does not report its changes, so they are not counted: "
+                    "wait for it, or start, upgrade or remove it."
+                )
+                part = BucketReport(bucket="", other_bucket="", blocker=blocker)
+            parts.append(part)
+        total = replace(
+            own,
+            is_held=all(part.is_held for part in parts),
+            waiting=sum(part.waiting for part in parts),
+            waiting_bytes=sum(part.waiting_bytes for part in parts),
+            waiting_seconds=max(part.waiting_seconds for part in parts),
+            changes_per_minute=sum(part.changes_per_minute for part in parts),
+            arriving=sum(part.arriving for part in parts),
+            blocker=max(part.blocker for part in parts),
+        )
+        found[own.bucket] = _with_jobs(_with_rules(total, region), region)
+    return found
+
+
+def _with_rules(report: BucketReport, region: str) -> BucketReport:
+    own, bucket = settings.RS3GW_REGION, storage.find_bucket(report.bucket)
+    if bucket is None:
+        return replace(report, unfit=f"{own} has no bucket {report.bucket}.")
+    enabled = [rule for rule in selectors.rules_of(bucket.name) if rule.is_enabled]
+    rules = [rule for rule in enabled if rule.region == region]
+    notes = list(_notes(rules, enabled))
+    if rules and bucket_writes.get_bucket_setting(bucket, "lifecycle"):
+        notes.append(f"The lifecycle rules in {own} are not copied, and stop while it is held.")
+    unfit = ""
+    if any(rule.renames or body_steps(rule) for rule in rules):
+        unfit = f"A rule in {own} changes keys or bytes, so it cannot be turned round."
+    elif bucket.writes_held_for not in ("", region):
+        unfit = f"Its main site is {bucket.writes_held_for}."
+    elif bucket.name in selectors.importing_buckets():
+        unfit = f"It is still being imported into {own}."
+    report = replace(
+        report,
+        owner=bucket.owner,
+        unfit=unfit,
+        notes=tuple(notes),
+        delete_markers=all(rule.delete_markers for rule in rules),
+        version_deletes=all(rule.version_deletes for rule in rules),
+        encryption=any(rule.encryption for rule in rules),
+        rpo_seconds=max((rule.rpo_seconds for rule in rules), default=0),
+    )
+    decided = decisions.find(region, bucket.name)
+    if not rules and decided and decided.main_now == own:
+        blocker = f"No enabled rule copies {bucket.name} from {own} to {region}: add one."
+        return replace(report, blocker=blocker)
+    return report
+
+
+def _notes(rules: Sequence[Rule], enabled: Sequence[Rule]) -> Iterator[str]:
+    if not rules:
+        return
+    own = settings.RS3GW_REGION
+    if all(rule.filter != ReplicationFilter() for rule in rules):
+        yield f"Only objects that match a filter are copied from {own}, and counted here."
+    if since_hlc := min(rule.since_hlc for rule in rules):
+        since = clock.from_ms(hlc.physical_ms(since_hlc))
+        yield f"Writes in {own} before {since:%Y-%m-%d %H:%M} UTC are not copied."
+    if not all(rule.delete_markers and rule.version_deletes for rule in rules):
+        yield f"Some deletes are not copied from {own}."
+    if any(rule not in rules and not rule.forwards for rule in enabled):
+        yield f"A rule from {own} to a third region does not forward the writes of other regions."
+
+
+def _with_jobs(report: BucketReport, region: str) -> BucketReport:
+    if not report.is_sending:
+        return report
+    jobs = CopyJob.objects.filter(region=region, bucket__in=["", report.bucket])
+    copies = jobs.filter(kind__in=[CopyKind.BACKFILL, CopyKind.RESYNC], is_dry_run=False)
+    report = replace(report, is_copying=copies.filter(state__in=OPEN_STATES).exists())
+    job = jobs.filter(kind=CopyKind.RESYNC, bucket=report.bucket).first()
+    if job is None:
+        return report
+    return replace(
+        report,
+        compared=job.state,
+        compared_for=job.options.get("failover", 0),
+        compared_ms=int(1000 * job.started_at.timestamp()),
+        differing=job.differing,
+        left=job.left,
+        sample=tuple(one["key"] for one in job.sample),
+    )
+
+
+def compare(region: str, report: BucketReport, author: str, *, for_ms: int = 0) -> None:
+    """Start to compare a bucket with its copy; for a fail-over, also send what the copy lacks."""
+    if report.is_sending and not report.blocker and (for_ms or report.compared not in OPEN_STATES):
+        order = Order(
+            kind=CopyKind.RESYNC,
+            region=region,
+            bucket=report.bucket,
+            options={"failover": for_ms},
+            is_dry_run=not for_ms,
+        )
+        steering.start(order, "comparison for a fail-over", author=author, is_anew=True)

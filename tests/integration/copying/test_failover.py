@@ -1,0 +1,327 @@
+"""Fail-over between two regions, one step at a time, with cuts between the steps."""
+
+from dataclasses import asdict, replace
+
+import pytest
+from django.core.management import CommandError, call_command
+
+from cluster import selectors as cluster
+from cluster.errors import PeerError
+from replication.jobs import turns
+from replication.log import bucket_writes, object_writes
+from replication.log.errors import ControlError, WritesHeld
+from replication.models import BucketReplicationConfig, CopyJob, Lane, ReplicationRegion
+from replication.regions import region_writes, share_agreements
+from replication.regions.core.failover import Decision, Phase
+from replication.regions.failover import (
+    actions,
+    decisions,
+    drill_buckets,
+    drills,
+    exchange,
+    plan,
+    worker,
+)
+from replication.regions.failover.drill_run import DrillRun
+from rs3gw.alerts import measuring
+from rs3gw.audit.models import AuditEntry
+from rs3gw.common import clock
+from rs3gw.people import services as people
+from rs3gw.storage import selectors
+from tests.integration.copying.regions import EAST, WEST, deliver, put, texts
+
+OTHER = {EAST: WEST, WEST: EAST}
+NAMES = {EAST: "photos", WEST: "copies"}
+JSON = "application/json"
+
+
+class Sites:
+    """The bucket photos in the east, copied to the bucket copies in the west."""
+
+    def __init__(self, regions):
+        self.regions, self.at = regions, regions.at
+
+    def share(self, site, shares):
+        with self.at(site):
+            share_agreements.share_with_region(ReplicationRegion.objects.get(), shares)
+
+    def work(self, site, *, delivers=True):
+        with self.at(site):
+            exchange.sync(OTHER[site])
+            worker.take_steps(OTHER[site])
+            if not self.regions.is_down:
+                turns.work_on_all(CopyJob.objects.filter(state="running"))
+                if delivers:
+                    deliver(OTHER[site])
+
+    def settle(self):
+        for site in (EAST, WEST) * 5:
+            self.work(site)
+
+    def promote(self, site, **options):
+        with self.at(site):
+            actions.promote(OTHER[site], author="admin", **options)
+
+    def write(self, site, key):
+        with self.at(site):
+            try:
+                return bool(put(selectors.get_bucket(NAMES[site]), key))
+            except WritesHeld:
+                return False
+
+    def each(self, look):
+        found = {}
+        for site in OTHER:
+            with self.at(site):
+                found[site] = look(NAMES[site])
+        return found
+
+    def writable(self):
+        held = self.each(lambda name: selectors.get_bucket(name).writes_held_for)
+        return [site for site in held if not held[site]]
+
+    def rules_on(self):
+        return self.each(lambda _: [r.is_enabled for r in BucketReplicationConfig.objects.all()])
+
+    def keys(self):
+        found = self.each(texts)
+        assert found[EAST] == found[WEST]
+        return set(found[EAST])
+
+
+@pytest.fixture
+def sites(regions, west):
+    made = Sites(regions)
+    for site in OTHER:
+        made.share(site, ["failover"])
+    put(bucket_writes.create_bucket(name="photos"), "first")
+    region_writes.save_rule(name="r", bucket="photos", region=west, destination_bucket="copies")
+    made.work(EAST)
+    made.work(WEST)
+    return made
+
+
+@pytest.fixture
+def holding(sites):
+    """A planned fail-over in which the east holds writes and has one left to send."""
+    sites.promote(WEST)
+    sites.work(EAST)
+    assert sites.write(EAST, "last")
+    for site in (EAST, WEST, EAST):
+        sites.work(site, delivers=False)
+    assert phase() is Phase.HOLDING
+    assert not sites.write(EAST, "refused")
+    return sites
+
+
+def phase():
+    return decisions.find(WEST, "photos").phase
+
+
+def pass_seconds(monkeypatch, seconds):
+    then = clock.now() + seconds
+    monkeypatch.setattr(clock, "now", lambda: then)
+    monkeypatch.setattr(clock, "now_ms", lambda: int(1000 * then))
+
+
+def test_a_planned_failover_and_the_way_back_lose_nothing(holding):
+    holding.settle()
+    assert holding.rules_on() == {EAST: [False], WEST: [True]}
+    assert holding.write(WEST, "there")
+    holding.promote(EAST)
+    for site in (EAST, WEST) * 5:
+        holding.work(site)
+        assert len(holding.writable()) <= 1
+    assert holding.writable() == [EAST]
+    assert holding.rules_on() == {EAST: [True], WEST: [False]}
+    assert holding.keys() == {"first", "last", "there"}
+    assert AuditEntry.objects.filter(who=f"region {WEST}").exists()
+
+
+def test_a_write_that_the_queue_missed_is_shown_and_then_copied(sites):
+    sites.write(EAST, "missed")
+    Lane.objects.update(cursor=10**6)
+    with sites.at(WEST):
+        actions.compare(EAST, author="admin")
+        sites.work(EAST)
+        (found,) = plan.make(EAST).buckets[0].differences
+        assert (found.left, found.sample, set(texts("copies"))) == (1, ("missed",), {"first"})
+    sites.promote(WEST)
+    sites.settle()
+    assert sites.keys() == {"first", "missed"}
+
+
+def test_the_old_site_takes_writes_again_if_it_cannot_drain_in_time(holding, monkeypatch):
+    holding.regions.is_down = True
+    with monkeypatch.context() as later:
+        pass_seconds(later, 121)
+        holding.work(EAST)
+    assert phase() is Phase.CANCELLED
+    holding.regions.is_down = False
+    with holding.at(WEST):
+        exchange.sync(EAST)
+    assert holding.writable() == [EAST, WEST]
+    assert holding.rules_on() == {EAST: [True], WEST: []}
+
+
+def test_a_drained_site_stays_held_because_the_other_may_have_taken_over(holding, monkeypatch):
+    holding.work(EAST)
+    holding.work(EAST)
+    holding.regions.is_down = True
+    pass_seconds(monkeypatch, 121)
+    holding.work(EAST)
+    with pytest.raises(ControlError, match="may have taken over"):
+        actions.cancel(WEST, author="admin")
+    assert holding.writable() == [WEST]
+
+
+def test_a_node_that_does_not_report_keeps_the_site_from_being_drained(holding, monkeypatch):
+    silent = replace(cluster.self_info(), node_id="node-2", state="failed")
+    deliver(WEST)
+    monkeypatch.setattr(cluster, "peers", lambda: [silent])
+    worker.take_steps(WEST)
+    assert phase() is Phase.HOLDING
+
+
+def test_the_loss_is_counted_first_and_late_writes_follow(sites, monkeypatch):
+    sites.write(EAST, "reported")
+    sites.work(WEST)
+    sites.regions.is_down = True
+    sites.write(EAST, "unknown")
+    with sites.at(WEST), monkeypatch.context() as later:
+        pass_seconds(later, 600)
+        (row,) = plan.make(EAST).buckets
+        assert (row.missing_changes, row.missing_bytes) == (1, 1)
+        assert row.seconds_at_risk >= 600
+        assert row.estimated_changes >= 20
+    with pytest.raises(ControlError, match=r"had 1 change .* cannot be known"):
+        sites.promote(WEST)
+    sites.promote(WEST, force=True)
+    sites.regions.is_down = False
+    sites.work(WEST)
+    assert sites.writable() == [WEST]
+    sites.settle()
+    assert phase() is Phase.DONE
+    assert sites.keys() == {"first", "reported", "unknown"}
+
+
+@pytest.mark.parametrize("later", OTHER)
+def test_if_both_sites_promote_themselves_the_later_one_stays(sites, later):
+    sites.regions.is_down = True
+    for site in (OTHER[later], later):
+        sites.promote(site, force=True)
+        assert sites.write(site, site)
+    sites.regions.is_down = False
+    sites.settle()
+    assert sites.writable() == [later]
+    assert sites.rules_on() == {later: [True], OTHER[later]: [False]}
+    assert sites.keys() == {"first", EAST, WEST}
+
+
+def test_earlier_deletes_in_the_copy_do_not_reach_the_originals(sites):
+    with sites.at(WEST):
+        object_writes.delete_object(bucket=selectors.get_bucket("copies"), key="first")
+    sites.promote(WEST)
+    sites.settle()
+    assert (phase(), set(texts("photos"))) == (Phase.DONE, {"first"})
+
+
+@pytest.mark.parametrize("ends_agreement", [True, False])
+def test_both_sites_can_take_writes_again(holding, ends_agreement):
+    holding.settle()
+    if ends_agreement:
+        holding.share(EAST, [])
+        worker.tend()
+    else:
+        call_command("failover", "release")
+    assert holding.writable() == [EAST, WEST]
+    assert holding.rules_on() == {EAST: [True], WEST: [True]}
+
+
+def test_what_cannot_be_done_is_refused(sites, west, monkeypatch):
+    with pytest.raises(CommandError, match=f"ask a node of {WEST}"):
+        call_command("failover", "promote", WEST)
+    with pytest.raises(CommandError, match="Add --yes"):
+        call_command("failover", "promote", EAST, "--json")
+    with pytest.raises(ControlError, match="No rule copies typo"):
+        sites.promote(WEST, buckets=["typo"])
+    region_writes.pause_rule(BucketReplicationConfig.objects.get(), author="admin")
+    with pytest.raises(ControlError, match="is paused"):
+        sites.promote(WEST)
+    options = {"destination_bucket": "copies", "transforms": ({"kind": "prefix", "to": "b/"},)}
+    region_writes.save_rule(name="renames", bucket="photos", region=west, **options)
+    with pytest.raises(ControlError, match="cannot be turned round"):
+        sites.promote(WEST, force=True)
+    monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
+    with pytest.raises(ControlError, match="Upgrade node-2"):
+        sites.promote(WEST)
+
+
+def test_a_region_has_a_say_only_about_common_buckets_and_only_by_agreement(sites):
+    bucket_writes.create_bucket(name="private")
+    valid = Decision(bucket="copies", other_bucket="photos", main=WEST, at_ms=1, phase=Phase.DONE)
+
+    def tell(**fields):
+        with sites.at(WEST):
+            exchange.ask(EAST, exchange.PATH, {"decisions": [asdict(valid) | fields]})
+
+    tell(other_bucket="private")
+    for wrong in ({"at_ms": "1"}, {"at_ms": 2**52}, {"main": "ap-1"}, {"phase": "x"}):
+        with pytest.raises(PeerError, match="invalid"):
+            tell(**wrong)
+    with pytest.raises(ControlError, match="no bucket of this drill"):
+        drill_buckets.answer(WEST, "photos", "remove")
+    sites.share(EAST, [])
+    with pytest.raises(PeerError, match="has not agreed"):
+        tell()
+    assert not decisions.by_region()
+
+
+def test_only_admins_switch_and_operators_may_practise(sites, client):
+    pages = f"/admin/failover/{WEST}"
+    client.force_login(people.make_person(username="viewer", role="viewer"))
+    assert "photos" in client.get("/admin/failover/").text
+    for path in ("/api/drills", f"{pages}/do/drill/", f"{pages}/schedule/"):
+        assert client.post(path).status_code == 403
+    client.force_login(people.make_person(username="operator", role="operator"))
+    for path in ("promote", "release", "do/cancel"):
+        assert client.post(f"{pages}/{path}/").status_code == 403
+        assert client.post(f"/api/failover/{path.removeprefix('do/')}").status_code == 403
+    client.post(f"{pages}/do/drill/")
+    assert client.post("/api/drills/stop", {}, JSON).json()["state"] == "stopped"
+    client.force_login(people.make_person(username="admin", role="admin"))
+    client.post(f"{pages}/promote/", {"buckets": "photos", "hold_seconds": "1 min"})
+    assert phase() is Phase.COMPARING
+    client.post(f"{pages}/do/cancel/")
+    assert phase() is Phase.CANCELLED
+
+
+def test_a_scheduled_drill_that_fails_is_shown_and_alerts(sites, client, monkeypatch):
+    client.force_login(people.make_person(username="operator", role="operator"))
+    assert client.put("/api/drills/schedule", {"interval_seconds": 5}, JSON).status_code == 400
+    wanted = {"configuration": {"drills": {WEST: {"interval_seconds": 3600}}}}
+    assert client.post("/api/config/apply/", wanted, JSON).status_code == 200
+    sites.regions.is_down = True
+    worker.tend_drills(WEST)
+    DrillRun(drills.history()[0]).run()
+    worker.tend_drills(WEST)
+    (drill,) = client.get("/api/drills").json()["drills"]
+    assert (drill["state"], drill["author"], drill["rto_seconds"]) == ("failed", "schedule", None)
+    assert measuring.take()["drill_failed", WEST] == 1
+    assert f"drill with {WEST} failed" in client.get("/admin/").text
+    pass_seconds(monkeypatch, 3601)
+    worker.tend_drills(WEST)
+    assert len(drills.history()) == 2
+
+
+def test_a_drill_whose_worker_was_restarted_fails(sites):
+    drills.save(replace(drills.start(WEST, author="admin"), steps=["first"]))
+    worker.tend_drills(WEST)
+    assert "was stopped" in drills.latest()[WEST].problem
+
+
+def test_a_new_rule_does_not_send_other_buckets_again(sites, west):
+    bucket_writes.create_bucket(name="new")
+    deliver(WEST)
+    region_writes.save_rule(name="new", bucket="new", region=west)
+    assert deliver(WEST) == ["applied"]
