@@ -10,7 +10,7 @@ import json
 import logging
 import re
 import threading
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -113,7 +113,7 @@ def _repair(row_id: int) -> bool:
         return True
     if row_sums.has_wrong_mark(row):
         # Only the flag for the latest version is wrong, and it can be recomputed.
-        commit.run(partial(_recompute_latest, row[1], row[2]))
+        _commit_repair(partial(_recompute_latest, row[1], row[2]))
         return True
     known = _damaged_beside(row)
     for found in known:
@@ -122,10 +122,22 @@ def _repair(row_id: int) -> bool:
     batches = _ask(known)
     if not _is_known(known, batches):
         return False
-    commit.run(partial(_replace, row_ids, row[1], row[2], batches))
+    _commit_repair(partial(_replace, row_ids, row[1], row[2], batches))
     _close(row_ids)
     logger.warning("fetched %s of bucket %s again from a member", row[2], row[1])
     return True
+
+
+def _commit_repair(change: Callable[[], None]) -> None:
+    """Change damaged rows. SQLite refuses that while their values differ from its own indexes."""
+    try:
+        commit.run(change)
+    except DatabaseError as error:
+        if not getattr(error.__cause__, "sqlite_errorname", "").startswith("SQLITE_CORRUPT"):
+            raise
+        logger.warning("rebuilding the database's indexes of objects; writes wait meanwhile")
+        commit.run(partial(rows.execute, "REINDEX storage_objectversion", ()))
+        commit.run(change)
 
 
 def _recompute_latest(bucket_id: int, key: str) -> None:
@@ -251,7 +263,7 @@ def give_up() -> int:
         for row_id in found:
             for row in rows.read_rows([row_id]):
                 row_ids = [int(beside[0]) for beside in _damaged_beside(row)]
-                commit.run(partial(_replace, row_ids, row[1], row[2], ()))
+                _commit_repair(partial(_replace, row_ids, row[1], row[2], ()))
                 DamagedBody.objects.filter(entry_row__in=row_ids).update(is_needed=False)
                 removed += len(row_ids)
     return removed

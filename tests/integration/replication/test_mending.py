@@ -99,6 +99,30 @@ def test_a_key_that_is_no_text_any_more_is_as_it_was_again(member, bucket, put):
     assert all_rows() == before
 
 
+def define_index(text):
+    """Change the definition of one of SQLite's indexes, but not its entries."""
+    with connection.cursor() as cursor:
+        cursor.execute("PRAGMA writable_schema=ON")
+        cursor.execute("UPDATE sqlite_master SET sql = %s WHERE name = 'storage_ov_key'", [text])
+        cursor.execute("PRAGMA writable_schema=RESET")
+
+
+def test_a_row_that_differs_from_sqlites_own_index_is_repaired(member, bucket, put):
+    if connection.vendor != "sqlite":
+        # PostgreSQL does not look for index entries when it deletes a row.
+        return
+    entry = put("k")
+    before = all_rows()
+    member.remember(bucket)
+    [text] = rows.fetch_one("SELECT sql FROM sqlite_master WHERE name = 'storage_ov_key'", ())
+    define_index(f"{text} WHERE 0")
+    rot("version_id", entry.row_id)
+    define_index(text)
+    assert index_repair.repair_rows(entry.row_id)
+    assert all_rows() == before
+    assert rows.fetch_all("SELECT * FROM pragma_integrity_check", ()) == [("ok",)]
+
+
 def test_two_damaged_versions_of_one_key_are_mended_together(member, bucket, put):
     bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value="Enabled")
     first, second = put("k", "one"), put("k", "two")
