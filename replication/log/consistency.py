@@ -4,6 +4,8 @@ import logging
 from functools import lru_cache
 from uuid import UUID
 
+from django.conf import settings
+
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from replication.log import bucket_state, engine, registers
@@ -46,10 +48,10 @@ def _of_revision(pk: int, _incarnation: UUID, _revision: int) -> Consistency:
 
 def write_mode(bucket: Bucket) -> ReplicationMode:
     """Return who must confirm a write to a bucket now."""
-    wanted = of(bucket)
+    wanted, default = of(bucket), engine.MODES[settings.RS3GW_REPLICATION_MODE]
     if wanted.degrade_after_seconds:
-        return effective_write(wanted, engine.default_mode(), silences_seconds())
-    return wanted.write or engine.default_mode()
+        return effective_write(wanted, default, silences_seconds())
+    return wanted.write or default
 
 
 def preflight(bucket: Bucket) -> None:

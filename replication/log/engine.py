@@ -23,7 +23,7 @@ from rs3gw.storage.core.siblings import Dot, Newer
 
 BODY_BYTES_PER_SECOND_MIN = 1024 * 1024
 RESTAMPS_MAX = 8
-_MODES = {mode.value: mode for mode in ReplicationMode}
+MODES = {mode.value: mode for mode in ReplicationMode}
 
 Restamp = Callable[[Newer, Collection[Dot]], ReplicationEvent | None]
 
@@ -44,7 +44,7 @@ class EngineStats:
 
 
 def default_mode() -> ReplicationMode:
-    return _MODES[settings.RS3GW_REPLICATION_MODE]
+    return MODES[settings.RS3GW_REPLICATION_MODE]
 
 
 def needed_acks(mode: ReplicationMode) -> int:

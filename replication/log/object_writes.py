@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
@@ -167,12 +167,14 @@ class Delete:
     condition: Condition | None = None
     imported: Mapping[str, str] | None = None
     result: Deleted | Rs3gwError | None = None
+    is_missing: bool = False
 
     def make(self, bucket: Bucket) -> Entry:
         """Check the condition, and return the tombstone or delete marker."""
         if bucket.writes_held_for:
             raise WritesHeld(bucket.writes_held_for)
         found = selectors.find_version(bucket, self.key, self.version_id)
+        self.is_missing = found is None
         if self.condition is not None:
             self.condition(found)
         if bucket.history and self.version_id is not None:
@@ -196,6 +198,10 @@ class Delete:
             was_marker = bool(self.version_id and found and found.is_delete_marker)
             self.result = Deleted(self.version_id, was_marker)
         return entry
+
+
+class _NothingToDeleteError(Exception):
+    """Rolls back a delete that needs no tombstone, so that it takes no number."""
 
 
 def delete_object(
@@ -227,8 +233,16 @@ def delete_object(
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
     delete = Delete(key, version_id, condition, imported)
-    if _needed(bucket, [delete]):
-        _write(bucket, key, delete.make, is_exclusive=is_exclusive)
+    is_alone = not cluster_selectors.registered_peers()
+
+    def make(current: Bucket) -> Entry:
+        entry = delete.make(current)
+        if is_alone and delete.is_missing and _can_skip(current, [delete]):
+            raise _NothingToDeleteError
+        return entry
+
+    with suppress(_NothingToDeleteError):
+        _write(bucket, key, make, is_exclusive=is_exclusive)
     assert isinstance(delete.result, Deleted)
     return delete.result
 
@@ -240,8 +254,11 @@ def delete_objects(bucket: Bucket, deletes: Sequence[Delete]) -> None:
     """
     mode = consistency.write_mode(bucket)
     by_shard: dict[int, list[Delete]] = defaultdict(list)
-    for delete in _needed(bucket, deletes):
-        by_shard[clock_shards.shard_of(bucket.name, delete.key)].append(delete)
+    for delete in () if cluster_selectors.registered_peers() else _can_skip(bucket, deletes):
+        delete.result = Deleted(delete.version_id)
+    for delete in deletes:
+        if delete.result is None:
+            by_shard[clock_shards.shard_of(bucket.name, delete.key)].append(delete)
     sent = []
     for shard, some in by_shard.items():
         for delete, stored, event in commit.run(partial(_store_deletes, bucket, shard, some)):
@@ -254,18 +271,15 @@ def delete_objects(bucket: Bucket, deletes: Sequence[Delete]) -> None:
             delete.result = error
 
 
-def _needed(bucket: Bucket, deletes: Sequence[Delete]) -> Sequence[Delete]:
-    """Return the deletes that must be stored: a lone node skips keys that it does not have."""
-    if bucket.versioning or cluster_selectors.registered_peers():
-        return deletes
+def _can_skip(bucket: Bucket, deletes: Sequence[Delete]) -> list[Delete]:
+    """Return the deletes that a lone node need not store, because it does not have their keys."""
+    if bucket.versioning:
+        return []
     unknown = versions.keys_without_versions([(bucket.id, delete.key) for delete in deletes])
     # An import under way must not bring the object back.
     if not unknown or bucket.name in importing_buckets():
-        return deletes
-    for delete in deletes:
-        if delete.condition is None and (bucket.id, delete.key) in unknown:
-            delete.result = Deleted(delete.version_id)
-    return [delete for delete in deletes if delete.result is None]
+        return []
+    return [one for one in deletes if one.condition is None and (bucket.id, one.key) in unknown]
 
 
 def _store_deletes(

@@ -5,10 +5,14 @@ so that a test can say what time it is.
 """
 
 import time
+from collections.abc import Callable
 from datetime import UTC, datetime
+from functools import partial
 
 # Wall-clock seconds since 1970-01-01 UTC.
 now = time.time
+# The wall clock as an aware datetime.
+utcnow: Callable[[], datetime] = partial(datetime.now, UTC)
 # Seconds of a clock that never steps back; only differences have a meaning.
 monotonic = time.monotonic
 # Blocks the calling thread for so many seconds.
@@ -18,11 +22,6 @@ sleep = time.sleep
 def now_ms() -> int:
     """Return wall-clock milliseconds since 1970-01-01 UTC."""
     return time.time_ns() // 1_000_000
-
-
-def utcnow() -> datetime:
-    """Return the wall clock as an aware UTC datetime."""
-    return datetime.now(UTC)
 
 
 def from_ms(milliseconds: int) -> datetime:

@@ -87,24 +87,20 @@ def _escaped(found: re.Match[str]) -> str:
     return "\\ufffd" if "\ud800" <= found[0] <= "\udfff" else f"\\u{ord(found[0]):04x}"
 
 
-def _bounded(text: str) -> str:
-    """Return a text, or the two ends of a long one: a traceback ends in what went wrong."""
-    if len(text) <= TEXT_MAX_CHARS:
-        return text
-    half = TEXT_MAX_CHARS // 2
-    return f"{text[:half]} [...] {text[-half:]}"
-
-
 class _Formatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
+        traceback = self.formatException(record.exc_info) if record.exc_info else ""
         return self.line(
             record.created,
             record.levelname,
             record.name,
-            without_secrets(record.getMessage()),
+            self.shorten(without_secrets(record.getMessage())),
             getattr(record, "fields", {}),
-            without_secrets(self.formatException(record.exc_info)) if record.exc_info else "",
+            self.shorten(without_secrets(traceback)),
         )
+
+    def shorten(self, text: str) -> str:
+        return text
 
     @abstractmethod
     def line(
@@ -138,6 +134,11 @@ class JsonFormatter(_Formatter):
         super().__init__()
         self._place = {"node": "", "region": region, "process": process}
 
+    def shorten(self, text: str) -> str:
+        """Keep the two ends of a long text: a traceback ends in what went wrong."""
+        half = TEXT_MAX_CHARS // 2
+        return text if len(text) <= TEXT_MAX_CHARS else f"{text[:half]} [...] {text[-half:]}"
+
     def line(
         self, at: float, level: str, logger: str, message: str, known: Fields, traceback: str = ""
     ) -> str:
@@ -149,7 +150,7 @@ class JsonFormatter(_Formatter):
             "time": _utc(at),
             "level": level.lower(),
             "logger": logger,
-            "message": _bounded(message),
+            "message": message,
             **self._place,
         }
         ids = request_ids.current()
@@ -160,6 +161,6 @@ class JsonFormatter(_Formatter):
                 found["task"] = ids.task
         found.update(known)
         if traceback:
-            found["exception"] = _bounded(traceback)
+            found["exception"] = traceback
         line = _encode(found)
         return line if line.isprintable() else _CONTROLS.sub(_escaped, line)

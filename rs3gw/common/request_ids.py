@@ -9,6 +9,7 @@ import random
 import re
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from rs3gw.common import clock
 
@@ -44,6 +45,7 @@ class RequestIds:
 _current: ContextVar[RequestIds | None] = ContextVar("request_ids", default=None)
 # Returns the current ids; None outside of requests and tasks.
 current = _current.get
+end = partial(_current.set, None)
 
 
 def begin(trace_parent: str = "", *, task: str = "") -> RequestIds:
@@ -71,10 +73,6 @@ def begin_batch() -> None:
     made = begin()
     if found is not None:
         _current.set(replace(found, request_id=made.request_id))
-
-
-def end() -> None:
-    _current.set(None)
 
 
 def note_write(actor: int, seq: int) -> None:

@@ -1,7 +1,5 @@
 """Counters of the S3 endpoint."""
 
-from functools import cache
-
 from prometheus_client import Counter, Gauge, Histogram
 
 REQUESTS = Counter("rs3gw_s3_requests_total", "S3 requests answered.", ["operation", "status"])
@@ -23,12 +21,3 @@ PRESSED = Counter(
 )
 for _action in ("delayed", "refused"):
     PRESSED.labels(_action)
-
-# Looking up the counter of some labels takes longer than counting.
-_requests = cache(REQUESTS.labels)
-_seconds = cache(SECONDS.labels)
-
-
-def count(operation: str, status: int, seconds: float) -> None:
-    _requests(operation, status).inc()
-    _seconds(operation).observe(seconds)

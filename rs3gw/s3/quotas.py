@@ -44,6 +44,9 @@ def check_request(request: S3Request, key: str = "") -> None:
     Raises:
         S3Error: QuotaExceeded.
     """
+    owner = cache.user(request.bucket.owner)
+    if not request.bucket.quota and not (owner and owner.quota):
+        return
     is_framed = request.declared_sha256.startswith("STREAMING-")
     size = request.headers.get(
         "x-amz-decoded-content-length" if is_framed else "content-length", ""
@@ -62,9 +65,6 @@ def check(
     Raises:
         S3Error: QuotaExceeded.
     """
-    owner = cache.user(bucket.owner)
-    if not bucket.quota and not (owner and owner.quota):
-        return
     accepted = []
     for kind, name, quota, buckets in _quotas_of(bucket):
         added, whose = Amount(objects, size_bytes), f"The {kind} {name}"

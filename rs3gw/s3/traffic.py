@@ -5,6 +5,7 @@ import logging
 import re
 import secrets
 from collections import defaultdict
+from functools import cache
 from urllib.parse import quote
 
 from django.db import DatabaseError
@@ -37,11 +38,15 @@ _RESOURCES = {"partNumber": "PART", "uploadId": "UPLOAD", "delete": "MULTI_OBJEC
                  "replication", "retention", "tagging", "uploads", "versioning", "versions")
 }  # fmt: skip
 _PRINTABLE = " !#$%&'()*+,/:;<=>?@[]^{|}"
+# Looking up the counter of some labels takes longer than counting.
+_requests = cache(metrics.REQUESTS.labels)
+_seconds = cache(metrics.SECONDS.labels)
 
 
 def count(request: S3Request, operation: str, response: HttpResponseBase, seconds: float) -> None:
     """Count an answered request in the metrics, and as usage if it got as far as its bucket."""
-    metrics.count(operation, response.status_code, seconds)
+    _requests(operation, response.status_code).inc()
+    _seconds(operation).observe(seconds)
     bucket = vars(request).get("bucket")
     if bucket is None:
         return

@@ -229,9 +229,7 @@ def _log_when_sent(
             "error": request.error_code or None,
             "dots": ids and list(starmap("{}.{}".format, sorted(ids.written.items()))),
             "bytes_in": int(length) if length.isdecimal() and length.isascii() else 0,
-            "bytes_out": int(response.get("Content-Length") or 0)
-            if request.method in routes.READS
-            else 0,
+            "bytes_out": 0 if is_change else int(response.get("Content-Length") or 0),
             "access_key": request.caller.access_key_id,
             "remote": request.client.address,
         }

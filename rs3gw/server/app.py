@@ -5,10 +5,12 @@ handler without any: they have their own authentication, and each middleware cos
 whole small request.
 """
 
+import json
 import logging
 import re
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache, partial
+from types import SimpleNamespace
 from typing import Any
 from urllib.parse import unquote
 
@@ -35,36 +37,28 @@ WAIT_SECONDS_MAX = 5.0
 View = Callable[..., HttpResponseBase]
 
 
-class BareRequest:
-    """As much of a request as the S3 views read; Django's own costs as much as a query."""
-
-    __slots__ = ("META", "method")
-
-    def __init__(self, environ: dict[str, Any]) -> None:
-        self.META = environ
-        self.method: str = environ["REQUEST_METHOD"].upper()
-
-
 class LeanHandler:
     """A WSGI handler without middleware, signals or URL resolution: one view answers all.
 
     Args:
         view_path: The view.
-        request_class: What it is given, made of the environment.
+        is_s3: The view reads only `META` and `method`; Django's request costs as much as a query.
     """
 
-    def __init__(
-        self, view_path: str, request_class: Callable[[dict[str, Any]], object] = WSGIRequest
-    ) -> None:
+    def __init__(self, view_path: str, *, is_s3: bool = False) -> None:
         self._view: View = import_string(view_path)
-        self._request_class = request_class
+        self._is_s3 = is_s3
 
     def __call__(self, environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
         """Answer one request."""
         database: Any = own_connection()
         database.has_read = True
         try:
-            response = self._view(self._request_class(environ))
+            response = self._view(
+                SimpleNamespace(META=environ, method=environ["REQUEST_METHOD"])
+                if self._is_s3
+                else WSGIRequest(environ)
+            )
         except BaseException:
             release_connections()
             raise
@@ -125,12 +119,15 @@ def _is_durable(database: Any, environ: dict[str, Any]) -> bool:
     return True
 
 
-def _disk_fails(start_response: Any) -> Iterable[bytes]:
+def _disk_fails(start_response: Any, *, is_s3: bool = True) -> Iterable[bytes]:
     error = NotSynced("The disk of this node fails. Retry at another node.")
     logger.error("the disk fails to sync the database")
-    headers = [("Content-Type", "application/xml"), ("Retry-After", "1"), *error.headers.items()]
+    kind = "application/xml" if is_s3 else "application/json"
+    headers = [("Content-Type", kind), ("Retry-After", "1"), *error.headers.items()]
     start_response("503 Service Unavailable", headers, (NotSynced, error, None))
-    return [error_xml(error, resource="", request_id="", host_id="")]
+    if is_s3:
+        return [error_xml(error, resource="", request_id="", host_id="")]
+    return [json.dumps({"code": error.code, "message": error.message}).encode()]
 
 
 def _is_signed(environ: dict[str, Any]) -> bool:
@@ -142,7 +139,7 @@ def _is_signed(environ: dict[str, Any]) -> bool:
 def s3_port_app() -> WsgiApp:
     """Return what answers on the S3 port."""
     control = import_string("rs3gw.wsgi.application")
-    endpoint = LeanHandler("rs3gw.s3.views.endpoint", BareRequest)
+    endpoint = LeanHandler("rs3gw.s3.views.endpoint", is_s3=True)
 
     def app(environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
         if (
@@ -155,7 +152,7 @@ def s3_port_app() -> WsgiApp:
             if _is_monitoring(environ["PATH_INFO"]) or _is_durable(own_connection(), environ):
                 return chunks
             chunks.close()  # type: ignore[attr-defined]
-            return _disk_fails(start_response)
+            return _disk_fails(start_response, is_s3=False)
         return endpoint(environ, start_response)
 
     return app
@@ -180,7 +177,7 @@ def s3_admission(*, running_max: int, waiting_max: int) -> Admission:
             waiting_max=waiting_max,
             wait_seconds=WAIT_SECONDS_MAX,
             is_limited=is_s3_request,
-            shed_app=LeanHandler("rs3gw.s3.views.slow_down", BareRequest),
+            shed_app=LeanHandler("rs3gw.s3.views.slow_down", is_s3=True),
             on_shed=lambda reason: metrics.SHED.labels(reason).inc(),
         )
     )

@@ -125,7 +125,21 @@ class _Events:
         request.method = self.parser.get_method()
         request.version = self.parser.get_http_version()
         request.keeps_alive = self.parser.should_keep_alive()
-        _check_head(request)
+        if request.version not in ("1.0", "1.1"):
+            raise BadRequestError(505)
+        if request.method == b"CONNECT":
+            raise BadRequestError(501)
+        headers = request.headers
+        if "transfer-encoding" in headers:
+            if request.version == "1.0":
+                raise BadRequestError(400)
+            if headers["transfer-encoding"].lower() != "chunked":
+                raise BadRequestError(501)
+            request.content_length = None
+        elif "content-length" in headers:
+            request.content_length = int(headers["content-length"])
+        if "host" not in headers and request.version == "1.1":
+            raise BadRequestError(400)
         request.is_head_complete = True
 
     def on_body(self, data: bytes) -> None:
@@ -138,21 +152,3 @@ class _Events:
         if not self.is_muted:
             self.unheard_bytes = 0
             self._requests[-1].is_complete = True
-
-
-def _check_head(request: Request) -> None:
-    if request.version not in ("1.0", "1.1"):
-        raise BadRequestError(505)
-    if request.method == b"CONNECT":
-        raise BadRequestError(501)
-    headers = request.headers
-    if "transfer-encoding" in headers:
-        if request.version == "1.0":
-            raise BadRequestError(400)
-        if headers["transfer-encoding"].lower() != "chunked":
-            raise BadRequestError(501)
-        request.content_length = None
-    elif "content-length" in headers:
-        request.content_length = int(headers["content-length"])
-    if "host" not in headers and request.version == "1.1":
-        raise BadRequestError(400)

@@ -5,12 +5,13 @@ import os
 import signal
 from collections import Counter
 
+import boto3
 import psutil
 import pytest
 import requests
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests.crash.client import ACCESS_KEY, Client, NoAnswerError
+from tests.crash.client import ACCESS_KEY, SECRET_KEY, Client, NoAnswerError
 from tests.crash.node import CrashNode
 from tests.servers import wait_until
 
@@ -177,3 +178,34 @@ def test_no_process_outlives_the_supervisor(node, number, status):
     assert node.process.wait(30) == status
     wait_until(lambda: not any(map(is_running, processes)), seconds=10, what="all have ended")
     assert "Traceback" not in node.log_tail()
+
+
+def test_a_worker_that_dies_is_replaced_and_does_its_work(tmp_path):
+    # Without a key of the operator's, `serve` runs the worker too.
+    settings = {"RS3GW_SECRET_KEY": "", "RS3GW_BROKER_URL": "", "RS3GW_LIFECYCLE_DAY_SECONDS": "1"}
+    node = CrashNode(tmp_path, settings=settings | {"RS3GW_INIT_BUCKETS": BUCKET})
+    node.start()
+    try:
+        wait_until(lambda: "working" in node.log_tail(), seconds=30, what="the worker runs")
+        [worker] = [one for one in processes_of(node) if one.name() == "rs3gw worker"]
+        assert not worker.net_connections("tcp"), "the worker keeps a port open"
+        worker.kill()
+        s3 = boto3.client(
+            "s3",
+            endpoint_url=f"http://127.0.0.1:{node.port}",
+            aws_access_key_id=ACCESS_KEY,
+            aws_secret_access_key=SECRET_KEY,
+        )
+        rules = [{"Status": "Enabled", "Filter": {}, "Expiration": {"Days": 1}}]
+        s3.put_object(Bucket=BUCKET, Key="old", Body=b"x")
+        s3.put_bucket_lifecycle_configuration(
+            Bucket=BUCKET, LifecycleConfiguration={"Rules": rules}
+        )
+        wait_until(
+            lambda: not s3.list_objects_v2(Bucket=BUCKET)["KeyCount"],
+            seconds=30,
+            what="the new worker deletes the object",
+        )
+    finally:
+        node.stop()
+    assert node.process.returncode == 0

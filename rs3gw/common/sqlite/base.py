@@ -13,7 +13,7 @@ import re
 import shutil
 import sqlite3
 from collections.abc import Callable
-from functools import cache
+from functools import cache, cached_property
 from typing import Any
 
 from django.db import OperationalError
@@ -152,7 +152,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
             self._writer_lock = WriterLock(f"{name}.lock")
         return self._writer_lock
 
-    @property
+    @cached_property
     def wal_sync(self) -> WalSync:
         return _wal_sync_of(self.settings_dict["NAME"])
 
@@ -182,13 +182,11 @@ class DatabaseWrapper(base.DatabaseWrapper):
             self.connection.execute(f"PRAGMA wal_autocheckpoint={pages}")
 
     def get_connection_params(self) -> dict[str, Any]:
-        """Return connection parameters; transactions begin by taking the write lock."""
         options = self.settings_dict["OPTIONS"]
         is_relaxed = options.pop("is_relaxed", False)
         pragmas = PRAGMAS + (SYNC_RELAXED if is_relaxed else SYNC_DURABLE)
         if options.pop("is_read_only", False):
             pragmas += READ_ONLY
-        options.setdefault("transaction_mode", "IMMEDIATE")
         options.setdefault("init_command", pragmas)
         options.setdefault("timeout", 30)
         options.setdefault("factory", _Connection)
@@ -204,8 +202,20 @@ class DatabaseWrapper(base.DatabaseWrapper):
         cursor.writer_lock = self._writer_lock or self.writer_lock
         return cursor
 
+    def _start_transaction_under_autocommit(self) -> None:
+        # Django's cursor would cost more than the statement.
+        lock = self._writer_lock or self.writer_lock
+        if lock is not None and not lock.is_held:
+            lock.acquire()
+        try:
+            with self.wrap_database_errors:
+                self.connection.execute("BEGIN IMMEDIATE")
+        except BaseException:
+            self._release_if_done()
+            raise
+
     def _commit(self) -> None:
-        numbers = _wal_sync_of(self.settings_dict["NAME"]).numbers if self._syncs_later else None
+        numbers = self.wal_sync.numbers if self._syncs_later else None
         if numbers is not None:
             self.last_commit = numbers[BEGUN] = numbers[BEGUN] + 1
         try:

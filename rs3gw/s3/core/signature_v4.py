@@ -288,7 +288,8 @@ def canonical_query(pairs: Iterable[tuple[str, str]]) -> str:
     return "&".join(map("=".join, sorted(encoded)))
 
 
-_quoted = partial(quote, safe=SAFE, errors="surrogateescape")
+# Presigned URLs repeat all their parameters but the signature.
+_quoted = lru_cache(maxsize=128)(partial(quote, safe=SAFE, errors="surrogateescape"))
 
 
 def canonical_path(raw_path: str) -> str:

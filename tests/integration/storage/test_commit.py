@@ -101,3 +101,16 @@ def test_a_remote_timestamp_raises_the_clock():
     commit.run(lambda: rows.observe_clock(0, 2_000_000_000_000 << 16))
     stamp, _ = commit.run(lambda: rows.take_stamp(0, 1_000_000_000_000))
     assert stamp.hlc > 2_000_000_000_000 << 16
+
+
+def test_a_change_is_announced_when_other_connections_can_read_it():
+    clock_shards.init_clock()
+    seen, announced = [], threading.Event()
+
+    def announce():
+        in_threads(1, lambda _: seen.append(ClockShard.objects.get(shard=0).seq))
+        announced.set()
+
+    commit.run(lambda: rows.take_stamp(0, clock.now_ms()), then=announce)
+    assert announced.wait(60)
+    assert seen == [1]
