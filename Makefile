@@ -184,7 +184,7 @@ bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives;
 	$(BIN)/python -m tests.bench.heal_bench --write-docs
 
 lock: setup ## pin the dependencies of pyproject.toml, with hashes
-	$(COMPILE) --output-file requirements.txt
+	$(COMPILE) --extra nats --output-file requirements.txt
 	$(COMPILE) --constraint requirements.txt --extra dev --output-file requirements-dev.txt
 
 clean: ## remove environments, caches and build output

@@ -12,12 +12,12 @@ done
 command -v gcc >/dev/null || missing+=(gcc libc6-dev)
 compgen -G "/usr/lib/postgresql/*/bin/initdb" >/dev/null || missing+=(postgresql)
 
-declare -A package_of=([promtool]=prometheus [nginx]=nginx [haproxy]=haproxy)
+declare -A package_of=([promtool]=prometheus [nginx]=nginx [haproxy]=haproxy [nats-server]=nats-server)
 programs=()
 for program in "${!package_of[@]}"; do
     [[ -x .programs/bin/$program ]] || command -v "$program" >/dev/null || programs+=("$program")
 done
-if ((${#missing[@]} + ${#programs[@]} == 0)); then
+if ((${#missing[@]} + ${#programs[@]} == 0)) && [[ -d .programs/rabbitmq ]]; then
     exit 0
 fi
 
@@ -48,3 +48,14 @@ for program in "${programs[@]}"; do
     dpkg-deb --extract "$archive" "$folder/$package"
     install -D -m 755 "$folder/$package"/usr/*bin/"$program" ".programs/bin/$program"
 done
+
+if [[ ! -d .programs/rabbitmq ]]; then
+    mkdir -p "$folder/rabbitmq" .programs
+    (cd "$folder/rabbitmq" && apt-get download -qq -o APT::Sandbox::User="$(id -un)" rabbitmq-server \
+        erlang-{asn1,base,crypto,eldap,inets,mnesia,os-mon,public-key,runtime-tools,ssl,syntax-tools,tools,xmerl})
+    for archive in "$folder"/rabbitmq/*.deb; do
+        dpkg-deb --extract "$archive" "$folder/rabbitmq"
+    done
+    sed -i 's|ROOTDIR=/usr/lib/erlang|ROOTDIR=$ERL_ROOTDIR|' "$folder"/rabbitmq/usr/lib/erlang/{.,erts-*}/bin/erl
+    mv "$folder/rabbitmq/usr/lib" .programs/rabbitmq
+fi

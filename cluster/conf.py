@@ -105,7 +105,7 @@ def metadata() -> Mapping[str, str]:
         labels[LABEL_PROTOCOL] = protocol.told()
     if commit():
         labels[LABEL_COMMIT] = commit()
-    labels[LABEL_FEATURES] = "failover history mail people sts timed-pauses"
+    labels[LABEL_FEATURES] = "failover history mail notifications people sts timed-pauses"
     labels[LABEL_SETTINGS] = to_label(shared_settings())
     return labels
 

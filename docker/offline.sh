@@ -22,5 +22,5 @@ fi
 
 "$python" -m venv --without-pip "$target"
 pip=$(echo wheels/pip-*.whl)/pip # Python runs it out of its archive.
-"$target/bin/python" "$pip" install --quiet --no-index --find-links wheels rs3gw
+"$target/bin/python" "$pip" install --quiet --no-index --find-links wheels 'rs3gw[nats]'
 echo "Start a node in an empty folder: $target/bin/rs3gw serve"

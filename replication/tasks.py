@@ -18,6 +18,7 @@ from replication.log import (
     link_history,
     links,
     multipart_uploads,
+    notifier,
 )
 from replication.models import UnconfirmedKey
 from replication.regions.copying import worker
@@ -58,7 +59,7 @@ def carry(*, lane_id: int, stream: str, **_: object) -> None:
     time_limit=60,
 )
 def sweep(**_: object) -> bool:
-    """Start to send what waits in lanes that nobody was told about.
+    """Start to send what waits in lanes that nobody was told about, and notifications.
 
     Returns:
         Whether nothing waits, so that only a change can bring something; see `rs3gw.server.beat`.
@@ -67,8 +68,9 @@ def sweep(**_: object) -> bool:
     cluster_selectors.read()
     lanes.ensure_lanes()
     links.ensure_rows()
+    has_notifications = notifier.wake()
     if not lanes.is_anything_waiting():
-        return True
+        return not has_notifications
     for lane_id in lanes.due_lane_ids():
         drain_lane.apply_async(
             kwargs={"lane_id": lane_id}, expires=settings.RS3GW_SWEEP_INTERVAL_SECONDS * 5

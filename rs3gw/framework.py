@@ -31,6 +31,7 @@ INSTALLED_APPS = [
     "cluster",
     "replication",
     "rs3gw.alerts",
+    "rs3gw.notifications",
     "rs3gw.usage",
     "rs3gw.s3",
     "rs3gw.console",

@@ -18,6 +18,7 @@ urlpatterns = [
     path("api/", include("rs3gw.console.api.urls")),
     path("api/", include("replication.urls")),
     path("api/", include("rs3gw.alerts.api.urls")),
+    path("api/", include("rs3gw.notifications.api")),
     path("api/", include("rs3gw.s3.api.urls")),
     path("api/", include("rs3gw.usage.api")),
     path("api/", include("rs3gw.config.api.urls")),

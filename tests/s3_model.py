@@ -66,7 +66,7 @@ GetBucketMetadataConfiguration no
 GetBucketMetadataTableConfiguration no
 GetBucketMetricsConfiguration no
 GetBucketNotification yes the older name of GetBucketNotificationConfiguration
-GetBucketNotificationConfiguration yes none
+GetBucketNotificationConfiguration yes
 GetBucketOwnershipControls yes
 GetBucketPolicy yes byte for byte
 GetBucketPolicyStatus yes
@@ -118,7 +118,7 @@ PutBucketLifecycleConfiguration yes expiry, noncurrent versions, delete markers,
 PutBucketLogging partly into a bucket of the same account
 PutBucketMetricsConfiguration no
 PutBucketNotification partly the older name of PutBucketNotificationConfiguration
-PutBucketNotificationConfiguration partly only none
+PutBucketNotificationConfiguration partly to [webhooks and brokers](notifications.md)
 PutBucketOwnershipControls yes without one, the writer of an object owns it
 PutBucketPolicy yes
 PutBucketReplication yes [rules like those of the admin](#replication-to-other-regions)
@@ -205,10 +205,19 @@ ListPartsRequest: MaxParts PartNumberMarker UploadId $client_key
 Metrics: Status EventThreshold
 NoncurrentVersionExpiration: NoncurrentDays NewerNoncurrentVersions
 NoncurrentVersionTransition: NoncurrentDays StorageClass NewerNoncurrentVersions
-NotificationConfiguration: TopicConfigurations! QueueConfigurations! LambdaFunctionConfigurations!
+NotificationConfiguration: TopicConfigurations QueueConfigurations LambdaFunctionConfigurations
     EventBridgeConfiguration!
-NotificationConfigurationDeprecated: TopicConfiguration! QueueConfiguration!
-    CloudFunctionConfiguration!
+NotificationConfigurationDeprecated: TopicConfiguration QueueConfiguration
+    CloudFunctionConfiguration
+NotificationConfigurationFilter: Key
+S3KeyFilter: FilterRules
+FilterRule: Name Value
+QueueConfiguration: Id QueueArn Events Filter
+QueueConfigurationDeprecated: Id Event Events Queue
+TopicConfiguration: Id TopicArn Events Filter
+TopicConfigurationDeprecated: Id Event Events Topic
+LambdaFunctionConfiguration: Id LambdaFunctionArn Events Filter
+CloudFunctionConfiguration: Id Event Events CloudFunction InvocationRole!
 ObjectIdentifier: Key VersionId ETag LastModifiedTime Size
 ObjectLockConfiguration: ObjectLockEnabled Rule
 ObjectLockLegalHold: Status
@@ -308,7 +317,6 @@ NOTHING_TO_DO = {
     "MFA": "no bucket asks for a second factor",
     "OptionalObjectAttributes": "nothing is archived, so nothing has a state of its restoration",
     "RequestPayer": "nobody is billed",
-    "SkipDestinationValidation": "there are no destinations of notifications",
     "Token": "object lock and replication need no permission of a provider",
 }
 

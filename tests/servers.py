@@ -11,6 +11,8 @@ import tempfile
 import time
 from pathlib import Path
 
+from tests.programs import INSTALLED, program
+
 START_SECONDS = 30
 SCRATCH = "TESTS_SCRATCH_DIR"
 # What waits for the processor waits for the disk and for other processes too.
@@ -160,17 +162,62 @@ class PostgresServer(_Server):
 class RedisServer(_Server):
     """A Redis server without persistence."""
 
-    def start(self):
+    def start(self, *options):
         """Start the server."""
         program = shutil.which("redis-server")
         assert program, "Redis is not installed: run `make apt`"
-        words = ["--port", str(self.port), "--bind", "127.0.0.1", "--save", ""]
+        words = ["--port", str(self.port), "--bind", "127.0.0.1", "--save", "", *options]
         self._launch([*ENDS_WITH_US, program, *words, "--dir", str(self.directory)])
 
     @property
     def url(self):
         """Address for RS3GW_BROKER_URL."""
         return f"redis://127.0.0.1:{self.port}/0"
+
+
+class NatsServer(_Server):
+    """A NATS server with JetStream."""
+
+    def start(self, *options):
+        words = ["-a", "127.0.0.1", "-p", str(self.port), "-js", "-sd", self.directory, *options]
+        self._launch([*ENDS_WITH_US, program("nats-server"), *words])
+
+
+class RabbitServer(_Server):
+    """RabbitMQ with the user `guest`, also with TLS on `tls_port`."""
+
+    def start(self, certificate):
+        root, self.tls_port, self._names = INSTALLED.parent / "rabbitmq", free_port(), _Server()
+        assert root.is_dir(), "RabbitMQ is missing here: run `make apt`"
+        # Otherwise Erlang starts a name server that outlives the run.
+        epmd = [next(root.glob("erlang/erts-*/bin/epmd")), "-address", "127.0.0.1"]
+        self._names._launch([*ENDS_WITH_US, *epmd, "-port", str(self._names.port)])
+        (self.directory / "rabbitmq.conf").write_text(
+            f"listeners.tcp.1 = 127.0.0.1:{self.port}\n"
+            f"listeners.ssl.1 = 127.0.0.1:{self.tls_port}\n"
+            f"ssl_options.certfile = {certificate.cert}\nssl_options.keyfile = {certificate.key}\n"
+        )
+        env = {
+            "HOME": self.directory,
+            "ERL_ROOTDIR": root / "erlang",
+            "ERL_LIBS": next(root.glob("rabbitmq/lib/*/plugins")),
+            "ERL_EPMD_PORT": self._names.port,
+            "ERL_FLAGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false "
+            "-kernel inet_dist_use_interface {127,0,0,1}",
+            "RABBITMQ_NODENAME": "rabbit@localhost",
+            "RABBITMQ_DIST_PORT": free_port(),
+            "RABBITMQ_CONFIG_FILE": self.directory / "rabbitmq.conf",
+            "RABBITMQ_ENABLED_PLUGINS_FILE": self.directory / "plugins",
+            "RABBITMQ_MNESIA_BASE": self.directory,
+            "RABBITMQ_LOG_BASE": self.directory,
+        }
+        erl = [root / "erlang/bin/erl", "+Bd", "-noinput", "-boot", "start_sasl", "-s", "rabbit"]
+        self._launch([*ENDS_WITH_US, "env", *(f"{k}={v}" for k, v in env.items()), *erl, "boot"])
+        wait_until(lambda: _listens(self.tls_port), seconds=START_SECONDS, what="RabbitMQ's TLS")
+
+    def stop(self):
+        super().stop()
+        self._names.stop()
 
 
 class SignOnServer(_Server):

@@ -178,6 +178,27 @@ groups:
 
   - name: rs3gw-clients
     rules:
+      - alert: Rs3gwNotificationsFail
+        expr: rs3gw_notifications_failing > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The notification target {{ $labels.target }} does not accept events."
+          runbook: docs/alerts.md#rs3gwnotificationsfail
+      - alert: Rs3gwNotificationsLate
+        expr: rs3gw_notifications_lag_seconds > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "An event has waited {{ $value | humanizeDuration }} for the notification target {{ $labels.target }}."
+          runbook: docs/alerts.md#rs3gwnotificationslate
+      - alert: Rs3gwNotificationsDropped
+        expr: increase(rs3gw_notifications_dropped_total[1h]) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Events for the notification target {{ $labels.target }} were dropped."
+          runbook: docs/alerts.md#rs3gwnotificationsdropped
       - alert: Rs3gwRequestsFail
         expr: |-
           sum without (operation, status) (rate(rs3gw_s3_requests_total{status=~"5.."}[5m]))

@@ -23,6 +23,8 @@ _SETTINGS = {
     "quota": "each region sets its own quotas",
     # This setting names another bucket of the region.
     "logging": "access logs are set up in each region",
+    # This setting names targets of the region.
+    "notification": "notifications are set up in each region",
     # This setting describes the rules, which lead elsewhere in another region.
     "replication": "a bucket's replication document stays in the region of its rules",
 }

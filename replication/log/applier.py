@@ -22,6 +22,7 @@ from replication.log import (
     bucket_history,
     bucket_state,
     entries,
+    notifier,
     other_regions,
     outbox,
     registers,
@@ -30,6 +31,7 @@ from replication.log.bucket_state import Places
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.envelope import Batch, ItemResult
 from replication.log.doorbell import doorbell
+from replication.log.notifier import NOTIFY
 from rs3gw.common import clock, hlc
 from rs3gw.common.errors import SealError
 from rs3gw.common.vector_clock import VectorClock
@@ -324,6 +326,11 @@ def _apply(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None
         # It is not passed on either: members of an earlier release would carry it out.
         return "superseded", None
     code = _HANDLERS[event.kind](event, state)
+    if NOTIFY in event.payload and state.is_member:
+        notifier.receive(event)
+    elif NOTIFY in event.payload:
+        # Each region has its own targets and rules.
+        event = replace(event, payload={k: v for k, v in event.payload.items() if k != NOTIFY})
     if state.is_member or (entries.is_copy(event) and code != "applied"):
         return code, None
     if entries.placing_of(event) != HERE:
@@ -333,6 +340,8 @@ def _apply(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None
         return code, None
     shard = shard_of(event)
     position = rows.take_position(shard)
+    if code == "applied" and event.bucket_incarnation in state.places.notifying:
+        event = notifier.attach(event, state.places.notifying[event.bucket_incarnation])
     outbox.append(event.forwarded(state.sender.node_id), shard=shard, position=position)
     return code, shard
 

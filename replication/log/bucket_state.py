@@ -180,6 +180,8 @@ class Places:
     def __init__(self, records: Mapping[str, Mapping[str, object]]) -> None:
         self._records = records
         self._known: dict[str, Place] = {}
+        # The buckets that were found and have notification rules, by incarnation.
+        self.notifying: dict[str, Bucket] = {}
 
     def find(self, event: ReplicationEvent) -> Place | None:
         """Return the bucket of an event, None if the event is too late or the bucket unknown."""
@@ -192,6 +194,8 @@ class Places:
                 others = self._known.items()
                 self._known = {i: p for i, p in others if p.bucket.name != place.bucket.name}
                 self._known[incarnation] = place
+                if place.bucket.notification:
+                    self.notifying[incarnation] = place.bucket
         return None if place is None or place.is_too_late(event) else place
 
     def settle(self, place: Place) -> None:

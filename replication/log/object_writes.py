@@ -12,7 +12,15 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from replication.core.events import ReplicationEvent
-from replication.log import bucket_state, consistency, doorbell, engine, outbox, quorum_reads
+from replication.log import (
+    bucket_state,
+    consistency,
+    doorbell,
+    engine,
+    notifier,
+    outbox,
+    quorum_reads,
+)
 from replication.log.entries import attribute_event, entry_event
 from replication.log.errors import WritesHeld
 from replication.log.selectors import importing_buckets
@@ -404,6 +412,8 @@ def _log(stored: Entry, bucket: Bucket, shard: int, position: int) -> Replicatio
     event = entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
     if bucket.state == BucketState.DELETE_CONFLICT:
         bucket_state.settle(bucket_state.base_name(bucket))
+    if bucket.notification:
+        event = notifier.attach(event, bucket)
     outbox.append(event, shard=shard, position=position)
     return event
 
@@ -452,6 +462,8 @@ def set_attribute(
             origin_region=settings.RS3GW_REGION,
             is_replica=AppliedActor.objects.filter(actor=entry.actor, is_remote=True).exists(),
         )
+        if current.notification:
+            event = notifier.attach(event, current)
         outbox.append(event, shard=shard, position=position)
         return changed, event
 

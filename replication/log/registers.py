@@ -18,6 +18,7 @@ IN_BUCKET_ROW = {
     "conflict_resolution": "resolution",
     "quota": "quota",
     "history": "history",
+    "notification": "notification",
 }
 Value = Mapping[str, object] | None
 Apply = Callable[[str, Value], None]

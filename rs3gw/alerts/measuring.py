@@ -1,7 +1,7 @@
 """Reads what the alert rules watch. Everything is recorded by other packages already."""
 
 from collections import defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import timedelta
 from pathlib import Path
 
@@ -36,6 +36,8 @@ from rs3gw.storage import quota_usage
 FRESH = timedelta(minutes=3)
 EVENTS_READ_MAX = 10_000
 CERTIFICATE_SECONDS = 14 * 86_400
+# Packages above this one add functions that yield their values.
+sources: list[Callable[[], Iterable[tuple[Key, float]]]] = []
 
 
 def take() -> dict[Key, float]:
@@ -49,6 +51,7 @@ def take() -> dict[Key, float]:
         },
         **_of_links(down),
         **_of_node(),
+        **{key: value for source in sources for key, value in source()},
         **{("channel_fails", name): 1.0 for name in failing_channels()},
         **{
             ("quota_used", f"The {one.kind} {one.name}"): 100 * one.used_ratio

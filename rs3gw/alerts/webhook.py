@@ -24,7 +24,7 @@ def post(url: str, body: bytes, headers: Mapping[str, str]) -> None:
     port = parts.port or (443 if is_secure else 80)
     target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
     try:
-        with _connection(host, port, is_secure=is_secure) as connection:
+        with connect(host, port, is_secure=is_secure) as connection:
             connection.request("POST", target, body, {"Connection": "close", **headers})
             status = connection.getresponse().status
     except Rs3gwError as error:
@@ -39,9 +39,9 @@ def post(url: str, body: bytes, headers: Mapping[str, str]) -> None:
 
 
 @contextmanager
-def _connection(host: str, port: int, *, is_secure: bool) -> Iterator[http.client.HTTPConnection]:
+def connect(host: str, port: int, *, is_secure: bool) -> Iterator[http.client.HTTPConnection]:
     """Connect to the address that was checked: the name may resolve to another one by now."""
-    sock = _reach(addresses.allowed(host, port, called=host), port)
+    sock = reach(addresses.allowed(host, port, called=host), port)
     connection = http.client.HTTPConnection(host, port)
     if is_secure:
         context = ssl.create_default_context()
@@ -49,7 +49,7 @@ def _connection(host: str, port: int, *, is_secure: bool) -> Iterator[http.clien
         connection = http.client.HTTPSConnection(host, port, context=context)
     # The socket timeout limits each read; the timer stops a server that answers byte by byte.
     sock.settimeout(WHOLE_SECONDS)
-    timer = threading.Timer(WHOLE_SECONDS, _hang_up, [sock])
+    timer = threading.Timer(WHOLE_SECONDS, hang_up, [sock])
     timer.daemon = True
     timer.start()
     try:
@@ -62,7 +62,7 @@ def _connection(host: str, port: int, *, is_secure: bool) -> Iterator[http.clien
         sock.close()
 
 
-def _reach(found: Sequence[str], port: int) -> socket.socket:
+def reach(found: Sequence[str], port: int) -> socket.socket:
     failure = OSError("it has no address")
     for address in found[:ADDRESSES_MAX]:
         try:
@@ -72,7 +72,7 @@ def _reach(found: Sequence[str], port: int) -> socket.socket:
     raise failure
 
 
-def _hang_up(sock: socket.socket) -> None:
+def hang_up(sock: socket.socket) -> None:
     try:
         socket.socket.shutdown(sock, socket.SHUT_RDWR)
     except OSError:

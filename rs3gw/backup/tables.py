@@ -79,6 +79,7 @@ _WITH_BODIES = frozenset(
         "cluster.leaverun",
         "cluster.nodetransition",
         "cluster.peerview",
+        "notifications.notification",
     }
 )
 

@@ -129,4 +129,5 @@ def _secret_name(change: Change) -> str:
 
 def _needs_secret(change: Change) -> bool:
     has_one = SECRET in change.kind.defaults and change.action == Action.CREATE
-    return has_one and not _secret_name(change)
+    section = _SECTIONS[change.kind.section]
+    return has_one and section.needs_secret(change.after) and not _secret_name(change)

@@ -17,6 +17,7 @@ from replication.repair.healing import report
 from rs3gw.alerts.measuring import failing_channels
 from rs3gw.console import process_metrics
 from rs3gw.console.states import link_facts
+from rs3gw.notifications import status as notifications
 from rs3gw.storage import quota_usage
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 from rs3gw.storage.selectors import SERVED_STATES, largest_buckets
@@ -42,6 +43,7 @@ class NodeCollector(Collector):
         yield from _flow()
         yield from _buckets()
         yield from _quotas()
+        yield from notifications.metrics()
         yield from process_metrics.collect()
 
 

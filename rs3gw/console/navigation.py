@@ -188,6 +188,7 @@ SECTIONS = {
             ),
         ),
         Entry("Usage", "admin:usage", "history"),
+        Entry("Notifications", "admin:notifications", "share"),
         Entry(
             "Access keys",
             "admin:access",

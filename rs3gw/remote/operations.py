@@ -45,6 +45,7 @@ def _steps(command: str, path: str, steps: Mapping[str, str]) -> list[Operation]
 _JOB = "name state percent seconds_left sent_objects sent_bytes differing last_error"
 _RULE = "name bucket region destination_bucket is_enabled is_paused waiting"
 _REGION = "name kind endpoints is_enabled"
+_TARGET = "/api/notification-targets/{name}/"
 _POLICY, _GROUP = "/api/s3-policies/{name}/", "/api/s3-groups/{name}/"
 _PAUSE = {
     "pause": "Pause replication; changes are kept.",
@@ -162,6 +163,20 @@ OPERATIONS: Sequence[Operation] = (
         columns="identity bucket key state strategy",
     ),
     Operation("conflicts show", "GET", "/api/conflicts/{identity}/", "Show a conflict."),
+    Operation(
+        *("targets", "GET", "/api/notification-targets/", "List targets of bucket notifications."),
+        columns="name arn state waiting lag_seconds error",
+    ),
+    Operation("targets show", "GET", _TARGET, "Show a target."),
+    Operation(
+        *("targets set", "PUT", _TARGET, "Create or change a target."),
+        takes="endpoint topic exchange secret accounts is_enabled retention_days queue_limit",
+    ),
+    Operation("targets delete", "DELETE", _TARGET, "Delete a target and its waiting events."),
+    *_steps(
+        *("targets", _TARGET),
+        {"test": "Send a test message.", "skip": "Give up the oldest event of a failing target."},
+    ),
     Operation(
         *("alerts", "GET", "/api/alerts/", "List alert rules and their state."),
         columns="name severity state value unit muted_until",

@@ -9,6 +9,7 @@ from rs3gw.s3.buckets import operations as buckets
 from rs3gw.s3.buckets import permissions
 from rs3gw.s3.buckets.settings import delete_setting
 from rs3gw.s3.lifecycle import operations as lifecycle
+from rs3gw.s3.notifications import operations as notifications
 from rs3gw.s3.objects import attributes, copy, delete, form_upload, listing, multipart, put, read
 from rs3gw.s3.replication_rules import operations as replication_rules
 from rs3gw.s3.request import S3Request
@@ -41,7 +42,7 @@ OPERATIONS: Mapping[str, Operation] = {
     "GetBucketLifecycleConfiguration": lifecycle.get_lifecycle,
     "GetBucketLocation": buckets.get_location,
     "GetBucketLogging": traffic.get_logging,
-    "GetBucketNotificationConfiguration": buckets.get_notification,
+    "GetBucketNotificationConfiguration": notifications.get_notification,
     "GetBucketOwnershipControls": permissions.get_ownership,
     "GetBucketPolicy": permissions.get_policy,
     "GetBucketPolicyStatus": permissions.get_policy_status,
@@ -72,7 +73,7 @@ OPERATIONS: Mapping[str, Operation] = {
     "PutBucketEncryption": encryption.put_encryption,
     "PutBucketLifecycleConfiguration": lifecycle.put_lifecycle,
     "PutBucketLogging": traffic.put_logging,
-    "PutBucketNotificationConfiguration": buckets.put_notification,
+    "PutBucketNotificationConfiguration": notifications.put_notification,
     "PutBucketOwnershipControls": permissions.put_ownership,
     "PutBucketPolicy": permissions.put_policy,
     "PutBucketReplication": replication_rules.put_replication,

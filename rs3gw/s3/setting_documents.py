@@ -26,6 +26,7 @@ PARAMETERS = {
     "cors": "cors",
     "tagging": "tagging",
     "logging": "logging",
+    "notification": "notification",
 }
 _PERMANENT = {
     "versioning": "Versioning can be suspended, but not removed.",
@@ -46,6 +47,8 @@ def write(bucket: Bucket, name: str, document: str, *, author: str) -> None:
         raise S3Error("InvalidRequest", _PERMANENT[name])
     if not document and name == "logging":
         document = "<BucketLoggingStatus/>"
+    if not document and name == "notification":
+        document = "<NotificationConfiguration/>"
     _call("PUT" if document else "DELETE", bucket, name, document.encode(), author)
 
 

@@ -2,6 +2,7 @@
 
 from celery import shared_task
 
+from rs3gw.notifications import capture
 from rs3gw.s3 import traffic
 from rs3gw.s3.lifecycle import run
 
@@ -12,7 +13,8 @@ from rs3gw.s3.lifecycle import run
     time_limit=3600,
 )
 def expire_objects(**_: object) -> None:
-    run.run()
+    with capture.caused_by(lambda: capture.LIFECYCLE):
+        run.run()
 
 
 @shared_task(name="rs3gw.s3.tasks.deliver_access_logs", ignore_result=True, time_limit=600)

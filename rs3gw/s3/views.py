@@ -18,6 +18,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3 import authentication, authorization, cors, encryption, metrics, traffic
 from rs3gw.s3.core import names, routes, signature_v4
 from rs3gw.s3.core.errors import S3Error, error_xml, status_of
+from rs3gw.s3.notifications import operations as notifications
 from rs3gw.s3.objects import past
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.request import S3Request
@@ -135,7 +136,9 @@ def _run(request: S3Request, operation: str) -> HttpResponseBase:
     authorize(request, operation)
     if operation in WRITES:
         apply_backpressure(request, operation)
-    return OPERATIONS[operation](request)
+    run = OPERATIONS[operation]
+    notifies = operation in notifications.CAUSES and request.bucket.notification
+    return notifications.run(request, run) if notifies else run(request)
 
 
 def _check_query(request: S3Request) -> None:

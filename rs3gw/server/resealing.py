@@ -34,6 +34,7 @@ OWN: Mapping[str, Purposes] = {
     "replication.regionpairing.sealed_next_key": {"": "pairing"},
     "replication.pairinginvite.sealed_secret": {"": "pairing-invite"},
     "alerts.alertchannel.sealed": {"": "alert-channel"},
+    "notifications.notificationtarget.sealed_secret": {"": "notification-target"},
     "audit.auditchain.sealed_key": {"": "audit-log"},
     "mfa.authenticator.data": dict.fromkeys(("secret", "seed", "migrated_codes"), "second-factor"),
 }
@@ -44,6 +45,7 @@ SHARED: Purposes = {
     "next_key": "pairing",
     "credentials": "s3-credentials",
     "sealed": "alert-channel",
+    "target_secret": "notification-target",
     "login": "person",
 }
 INDEX = "storage.objectversion.headers"

@@ -21,6 +21,7 @@ ORDER = [
     "test_consistency",
     "test_multipart",
     "test_faults",
+    "test_notifications",
     "test_other_regions",
     "test_memory",
     "test_tls",

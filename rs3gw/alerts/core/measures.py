@@ -172,6 +172,27 @@ _ALL = (
         is_of_region=True,
     ),
     Measure(
+        name="notification_fails",
+        title="Notification targets that do not accept events",
+        unit=Unit.STATE,
+        sentence="The notification target {about} does not accept events",
+        is_of_region=True,
+    ),
+    Measure(
+        name="notification_lag",
+        title="Age of the oldest event that waits for a notification target",
+        unit=Unit.SECONDS,
+        sentence="An event has waited for {value} to reach the notification target {about}",
+        is_of_region=True,
+    ),
+    Measure(
+        name="notification_drops",
+        title="Notification targets whose events were dropped in the last hour",
+        unit=Unit.STATE,
+        sentence="Events for the notification target {about} were dropped",
+        is_of_region=True,
+    ),
+    Measure(
         name="channel_fails",
         title="Channels that do not accept alerts",
         unit=Unit.STATE,

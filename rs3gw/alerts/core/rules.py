@@ -171,6 +171,20 @@ DEFAULTS = (
         "Rs3gwDiskFull", "A disk is nearly full", "disk_used", threshold=90.0, clears_at=85.0
     ),
     Rule("Rs3gwChannelFails", "Alerts cannot be sent", "channel_fails", for_seconds=_MINUTE),
+    Rule("Rs3gwNotificationsFail", "A notification target fails", "notification_fails"),
+    Rule(
+        "Rs3gwNotificationsLate",
+        "Notifications arrive late",
+        "notification_lag",
+        threshold=900.0,
+        clears_at=60.0,
+    ),
+    _critical(
+        "Rs3gwNotificationsDropped",
+        "Notifications were dropped",
+        "notification_drops",
+        for_seconds=_MINUTE,
+    ),
     Rule(
         "Rs3gwQuotaLow", "A quota is nearly used up", "quota_used", threshold=80.0, clears_at=78.0
     ),

@@ -5,6 +5,7 @@ from rs3gw.config.sections.bandwidth import BANDWIDTH
 from rs3gw.config.sections.buckets import BUCKETS
 from rs3gw.config.sections.drills import DRILLS
 from rs3gw.config.sections.keys import ACCESS_KEYS
+from rs3gw.config.sections.notifications import NOTIFICATION_TARGETS
 from rs3gw.config.sections.policies import GROUPS, POLICIES
 from rs3gw.config.sections.regions import REGIONS
 from rs3gw.config.sections.rules import RULES
@@ -22,6 +23,7 @@ SECTIONS = (
     BANDWIDTH,
     DRILLS,
     ALERT_RULES,
+    NOTIFICATION_TARGETS,
 )
 
 __all__ = ["SECRET", "SECTIONS", "Order", "Section"]

@@ -39,6 +39,7 @@ class Section:
         save: Creates or changes one.
         remove: Removes one.
         others: Returns those that a paired region shares and looks after, with its name.
+        needs_secret: Returns whether a new object must name a secret, if its kind has one.
     """
 
     kind: Kind
@@ -47,6 +48,7 @@ class Section:
     save: Callable[[Order], None]
     remove: Callable[[Order], None]
     others: Callable[[], Mapping[str, str]] = dict
+    needs_secret: Callable[[Fields], bool] = lambda fields: True
 
 
 def plain(value: Any) -> Any:

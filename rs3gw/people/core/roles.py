@@ -8,13 +8,14 @@ from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from typing import Any
 
-APPS = frozenset({"alerts", "cluster", "console", "replication", "storage", "s3"})
+APPS = frozenset({"alerts", "cluster", "console", "notifications", "replication", "storage", "s3"})
 # Whoever may change these could give rights or reach data beyond an operator's.
 ADMIN_MODELS = frozenset(
     {
         "accesskey",
         "alertchannel",
         "jointoken",
+        "notificationtarget",
         "removednode",
         "replicationregion",
         "s3group",
@@ -67,6 +68,7 @@ _CHANGES = tuple(
         (r"alerts/preview/?$", "alerts.view_alertrule"),
         (r"alerts(/|$)", "alerts.change_alertrule"),
         (r"(alert-channels|mail-server)(/|$)", "alerts.change_alertchannel"),
+        (r"notification-targets(/|$)", "notifications.change_notificationtarget"),
         (r"access-keys(/|$)", "s3.change_accesskey"),
         (r"s3-groups(/|$)", "s3.change_s3group"),
         (r"s3-policies(/|$)", "s3.change_s3policy"),

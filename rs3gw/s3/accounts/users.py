@@ -16,6 +16,7 @@ from replication.log import publishing, registers
 from replication.models import Register
 from rs3gw.common import cache, clock, ids, shared
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.notifications import targets
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import AccessKey, S3Group, S3Policy, S3User
 from rs3gw.storage.core.quotas import Quota
@@ -217,6 +218,7 @@ def delete_user(user: S3User, *, author: str = "") -> None:
                 f"{user.user_id} still has {what}: {', '.join(found[:NAMED_MAX])}{more}. "
                 "Delete them first."
             )
+    targets.withdraw_from(user.user_id, author=author)
     publishing.delete_register(scope=USER_SCOPE, name=user.user_id, author=author)
 
 

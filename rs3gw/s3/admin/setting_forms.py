@@ -10,6 +10,8 @@ from django import forms
 from replication.log import bucket_history, bucket_writes
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import CountField
+from rs3gw.notifications import targets
+from rs3gw.notifications.core import rules as notifications
 from rs3gw.s3 import bucket_settings, setting_documents, traffic
 from rs3gw.s3.admin import setting_words as words
 from rs3gw.s3.core import cors_rules, object_lock, xml
@@ -20,6 +22,7 @@ from rs3gw.s3.lifecycle.core import rules as lifecycle
 from rs3gw.s3.lifecycle.core.documents import lifecycle_xml, parse_lifecycle
 from rs3gw.s3.lifecycle.preview import preview
 from rs3gw.s3.lifecycle.versions import rules_of
+from rs3gw.s3.notifications.core.documents import notification_xml
 from rs3gw.storage import quota_fields, selectors
 from rs3gw.storage.core.history import History
 from rs3gw.storage.core.quotas import Quota
@@ -343,3 +346,40 @@ class CorsForm(RuleForm):
                 problem = "Write a site like https://app.example.com, without a slash or path."
                 raise forms.ValidationError({"origins": problem})
         return self.with_rule(replace(self.rule, **lists, methods=given["methods"]))
+
+
+class NotificationForm(RuleForm):
+    to_xml = staticmethod(notification_xml)
+    target = forms.ChoiceField(
+        label="Send to",
+        help_text="Under Notifications, an administrator gives targets to this bucket's account.",
+    )
+    events = forms.MultipleChoiceField(label="When an object", widget=forms.CheckboxSelectMultiple)
+    start = _text("For keys that start with", "Such as uploads/. Empty for all.", strip=False)
+    end = _text("And end with", "Such as .jpg.", strip=False)
+    EVENTS = {
+        "s3:ObjectCreated:*": "is written",
+        "s3:ObjectRemoved:*": "is deleted",
+        "s3:LifecycleExpiration:*": "expires by a lifecycle rule",
+        "s3:ObjectTagging:*": "gets other tags",
+        "s3:ObjectAcl:Put": "gets another access control list",
+        "s3:ObjectAccessed:*": "is read",
+    }
+
+    def current(self) -> Values:
+        new = notifications.Rule(rule_id="", arn="", events=["s3:ObjectCreated:*"], filters={})
+        rule = self.rule = self.chosen(notifications.rules_in(self.bucket.notification), new)
+        self.targets = targets.of_account(self.bucket.owner)
+        fields: Any = self.fields
+        fields["target"].choices = {name: name for name in self.targets} or {"": "No target yet"}
+        fields["events"].choices = {e: self.EVENTS.get(e, e) for e in [*self.EVENTS, *rule.events]}
+        start, end = rule.ends
+        return {"target": rule.target, "events": rule.events, "start": start, "end": end}
+
+    def written(self, given: Values) -> bytes:
+        ends = {"prefix": given["start"], "suffix": given["end"]}
+        filters = {name: value for name, value in ends.items() if value}
+        rule = replace(self.rule, events=given["events"], filters=filters)
+        if given["target"] != rule.target:
+            rule = replace(rule, element="Queue", arn=self.targets[given["target"]].arn)
+        return self.with_rule(rule)

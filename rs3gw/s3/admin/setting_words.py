@@ -6,6 +6,8 @@ from typing import Any
 from xml.dom import minidom
 
 from rs3gw.common.units import format_bytes
+from rs3gw.notifications import targets
+from rs3gw.notifications.core.rules import rules_in
 from rs3gw.s3 import bucket_settings, traffic
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import is_public_acl
@@ -69,6 +71,7 @@ def of(bucket: Bucket) -> dict[str, list[str]]:
         "cors": [f"{', '.join(r.origins)} may send {', '.join(r.methods)}." for r in config.cors],
         "tagging": [f"{k} = {v}" for k, v in json.loads(texts.get("tagging", "{}")).items()],
         "logging": [f"Written to {logs['bucket']}/{logs['prefix']}"] if logs else [],
+        "notification": _notifications(bucket),
     }
 
 
@@ -78,6 +81,16 @@ def _history(bucket: Bucket) -> list[str]:
         f"Kept for {_count(kept.days, 'day')}: no access key or lifecycle rule can delete it.",
         f"Complete since {complete_since(bucket):%F %T} UTC. Older versions "
         + ("are deleted." if kept.delete_older else "stay until something deletes them."),
+    ]
+
+
+def _notifications(bucket: Bucket) -> list[str]:
+    allowed = targets.of_account(bucket.owner)
+    return [
+        f"{', '.join(rule.events)} of {'*'.join(rule.ends) if rule.filters else 'all keys'} "
+        f"to {rule.target}."
+        + ("" if rule.target in allowed else f" Not sent: {bucket.owner} may not use this target.")
+        for rule in rules_in(bucket.notification)
     ]
 
 

@@ -70,6 +70,11 @@ DATA = {
         "Off.",
     ),
     "tagging": Setting("Tags", forms.TagsForm, "Labels of the bucket, not of its objects."),
+    "notification": Setting(
+        "Notifications",
+        forms.NotificationForm,
+        "A webhook or broker gets a message for each event that a rule selects.",
+    ),
 }
 ACCESS = {
     "public_access_block": Setting(

@@ -190,22 +190,7 @@ def _always(name: str, content: str = "") -> Callable[[S3Request], HttpResponse]
     return lambda _: xml_answer(xml.document(name, content))
 
 
-def _only_empty(name: str, feature: str) -> Callable[[S3Request], HttpResponse]:
-    """Return an operation that accepts the document by which clients turn a feature off."""
-
-    def put(request: S3Request) -> HttpResponse:
-        root = xml.parse(read_document(request))
-        xml.expect(root, name)
-        if len(root):
-            raise S3Error("NotImplemented", f"{feature} is not supported.")
-        return Answer()
-
-    return put
-
-
 get_accelerate = _always("AccelerateConfiguration")
-get_notification = _always("NotificationConfiguration")
-put_notification = _only_empty("NotificationConfiguration", "Event notification")
 get_request_payment = _always("RequestPaymentConfiguration", "<Payer>BucketOwner</Payer>")
 
 

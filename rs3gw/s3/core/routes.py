@@ -275,15 +275,14 @@ _READ_HEADERS = frozenset(
         "x-amz-server-side-encryption-customer-key",
         "x-amz-server-side-encryption-customer-key-md5", "x-amz-storage-class", "x-amz-tagging",
         "x-amz-tagging-directive", "x-amz-transition-default-minimum-object-size",
-        "x-amz-website-redirect-location",
+        "x-amz-website-redirect-location", "x-amz-skip-destination-validation",
     }
 )  # fmt: skip
-# Headers without effect here: there is no MFA, no key service, no annotation and no notification.
+# Headers without effect here: there is no MFA, no key service and no annotation.
 NOTHING_TO_DO = frozenset(
     {
         "x-amz-bucket-object-lock-token", "x-amz-confirm-remove-self-bucket-access", "x-amz-mfa",
         "x-amz-object-annotation-directive", "x-amz-server-side-encryption-bucket-key-enabled",
-        "x-amz-skip-destination-validation",
     }
 )  # fmt: skip
 # Headers of which only this value is accepted; it changes nothing.

@@ -62,6 +62,7 @@ class Bucket(HasQuota, models.Model):
     resolution = models.TextField(blank=True, default="", editable=False)
     history = models.TextField(blank=True, default="", db_default="", editable=False)
     resolution_in_force = models.TextField(blank=True, default="", editable=False)
+    notification = models.TextField(blank=True, default="", db_default="", editable=False)
     created_at = models.DateTimeField(editable=False)
     create_actor = models.BigIntegerField(editable=False)
     create_seq = models.BigIntegerField(editable=False)

@@ -27,6 +27,7 @@ from rs3gw.alerts.models import AlertChannel
 from rs3gw.audit import services as audit
 from rs3gw.audit.models import AuditChain
 from rs3gw.common import clock, grant, identity, secretbox
+from rs3gw.notifications import targets
 from rs3gw.s3.models import AccessKey
 from rs3gw.server import resealing
 from rs3gw.storage import clock_shards
@@ -67,6 +68,7 @@ def s3(alone):
     options = S3Options(access_key="a", secret_key="its secret")
     save_s3_region(name="aws", endpoints=["http://127.0.0.1:9"], options=options)
     alerts.save_webhook("ops", url="http://127.0.0.1:9/T0KEN", secret="", author="")
+    targets.save("hook", {"endpoint": "http://127.0.0.1:9", "secret": "h" * 16}, author="")
     person = get_user_model().objects.create_user("olga")
     TOTP.activate(person, "JBSWY3DPEHPK3PXP")
     RecoveryCodes.activate(person)
@@ -90,6 +92,10 @@ def opens_everything(s3):
     assert region_rows.credentials_of(aws) == ("a", "its secret")
     assert invite_secrets(PairingInvite.objects.get().invite_id)
     assert replicated.secrets_of(AlertChannel.objects.get())["url"].endswith("T0KEN")
+    assert (
+        secretbox.unseal(targets.get("hook").sealed_secret, purpose="notification-target")
+        == b"h" * 16
+    )
     totp, codes = (Authenticator.objects.get(type=kind) for kind in ("totp", "recovery_codes"))
     assert secretbox.unseal(totp.data["secret"], purpose="second-factor") == b"JBSWY3DPEHPK3PXP"
     assert len(RecoveryCodes(codes).get_unused_codes()) == 10
@@ -130,7 +136,7 @@ def reseal():
 
 def test_a_former_key_opens_everything_until_nothing_needs_it(s3, alone):
     before, written = sealed_texts(), stamps()
-    assert len(before) == 16
+    assert len(before) == 18
     change_key(alone)
     opens_everything(s3)
     assert sealed_texts() >= before

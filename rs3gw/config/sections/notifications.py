@@ -1,0 +1,28 @@
+"""Targets of bucket notifications. Their secrets are never exported."""
+
+from rs3gw.config.core.document import Kind
+from rs3gw.config.sections.section import SECRET, Order, Section
+from rs3gw.notifications import targets
+from rs3gw.notifications.core.targets import DEFAULTS, checked, needs_secret
+from rs3gw.notifications.models import NotificationTarget
+
+
+def _save(order: Order) -> None:
+    fields = {**order.change.after, "secret": order.secret}
+    targets.save(order.change.name, fields, author=order.author)
+
+
+NOTIFICATION_TARGETS = Section(
+    kind=Kind(
+        section="notification_targets",
+        noun="notification target",
+        defaults={**DEFAULTS, SECRET: ""},
+        create_only=frozenset({SECRET}),
+        check=checked,
+    ),
+    right="notifications.change_notificationtarget",
+    read=lambda: {target.name: target.to_fields() for target in NotificationTarget.objects.all()},
+    save=_save,
+    remove=lambda order: targets.delete(order.change.name, author=order.author),
+    needs_secret=needs_secret,
+)

@@ -1,0 +1,1 @@
+"""Bucket notifications: their targets, queues and delivery."""

@@ -1,0 +1,125 @@
+"""Pages to watch, add, change, test and remove notification targets."""
+
+from typing import Any
+
+from django import forms
+from django.contrib import admin, messages
+from django.contrib.auth.decorators import permission_required
+from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import redirect
+from django.urls import reverse
+from django.views.decorators.http import require_POST, require_safe
+
+from rs3gw.common.admin import secret_page
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.form_fields import CountField
+from rs3gw.common.pages import page, respond
+from rs3gw.notifications import status, targets
+from rs3gw.notifications.core.targets import DEFAULTS, HELP
+from rs3gw.notifications.models import NotificationTarget
+
+CHANGE = "notifications.change_notificationtarget"
+STATES = {
+    "ok": ("Up to date", "ok"),
+    "late": ("Late", "warn"),
+    "failing": ("Failing", "bad"),
+    "paused": ("Paused", "off"),
+}
+
+
+class TargetForm(forms.Form):
+    name = forms.CharField(help_text="Buckets name it in their rules. It cannot be changed.")
+    endpoint = forms.CharField()
+    topic = forms.CharField(required=False)
+    exchange = forms.CharField(required=False)
+    secret = forms.CharField(
+        required=False,
+        strip=False,
+        max_length=2000,
+        widget=forms.PasswordInput({"autocomplete": "new-password"}, render_value=True),
+    )
+    accounts = forms.CharField(required=False)
+    retention_days = CountField(label="Retry for … days")
+    queue_limit = CountField(label="Queue limit")
+    is_enabled = forms.BooleanField(label="Send events", required=False)
+
+    def __init__(self, data: Any, target: NotificationTarget | None) -> None:
+        now = target.to_fields() if target else DEFAULTS
+        super().__init__(data, initial={**now, "accounts": ", ".join(now["accounts"])})
+        for name, text in HELP.items():
+            self.fields[name].help_text = text
+        if target:
+            del self.fields["name"]
+
+    def clean_name(self) -> str:
+        name: str = self.cleaned_data["name"]
+        if NotificationTarget.objects.filter(name=name).exists():
+            raise forms.ValidationError("This name is taken. Open that target to change it.")
+        return name
+
+    def clean_accounts(self) -> list[str]:
+        return str(self.cleaned_data["accounts"]).replace(",", " ").split()
+
+
+@page("notifications/", "notifications")
+@require_safe
+@permission_required("notifications.view_notificationtarget", raise_exception=True)
+def show(request: HttpRequest) -> HttpResponse:
+    rows = [(one, *STATES[one.state]) for one in status.of_all()]
+    context = {"title": "Bucket notifications", "rows": rows}
+    return respond(request, "notifications/targets.html", context, live=["targets"])
+
+
+@page("notifications/target/", "notification-target")
+@permission_required(CHANGE, raise_exception=True)
+def edit(request: HttpRequest) -> HttpResponse:
+    try:
+        target = targets.get(request.GET["name"]) if "name" in request.GET else None
+    except targets.NoSuchTarget as error:
+        raise Http404(error.message) from None
+    form = TargetForm(request.POST or None, target)
+    if form.is_valid():
+        name = target.name if target else form.cleaned_data["name"]
+        try:
+            secret = targets.save(name, form.cleaned_data, author=request.user.get_username())
+        except Rs3gwError as error:
+            form.add_error(getattr(error, "field", None), error.message)
+        else:
+            return _saved(request, name, secret)
+    title = f"Target {target}" if target else "New notification target"
+    context = {"title": title, "form": form, "target": target and status.of(target)}
+    return respond(request, "notifications/target.html", context)
+
+
+def _saved(request: HttpRequest, name: str, secret: str) -> HttpResponse:
+    if not secret:
+        messages.success(request, f"Saved {name}. Send a test to see whether it works.")
+        return redirect("admin:notifications")
+    context = {
+        "title": f"Secret of {name}",
+        "intro": "The receiver uses this secret to check the signature of messages.",
+        "values": [("Secret", secret)],
+        "continue_url": reverse("admin:notifications"),
+    }
+    return secret_page(request, admin.site, context)
+
+
+@page("notifications/target/<str:name>/<str:action>/", "notification-target-action")
+@require_POST
+@permission_required(CHANGE, raise_exception=True)
+def act(request: HttpRequest, name: str, action: str) -> HttpResponse:
+    try:
+        if action == "test":
+            targets.test(targets.get(name))
+            messages.success(request, f"{name} accepted the test.")
+        elif action == "skip":
+            targets.skip(targets.get(name))
+            messages.success(request, f"Skipped the oldest event of {name}.")
+        elif action == "remove":
+            targets.delete(name, author=request.user.get_username())
+            messages.success(request, f"Removed {name}.")
+        else:
+            raise Http404("There is no such action.")
+    except Rs3gwError as error:
+        messages.error(request, error.message)
+    return redirect("admin:notifications")

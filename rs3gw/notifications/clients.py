@@ -1,0 +1,213 @@
+"""Connections to webhooks and brokers. Sending returns when the receiver has confirmed.
+
+Each client library is imported when a target needs it.
+"""
+
+import asyncio
+import socket
+import ssl
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from importlib.util import find_spec
+from typing import Any
+from urllib.parse import unquote, urlsplit
+
+from django.conf import settings
+
+from replication.regions import addresses
+from rs3gw.alerts import webhook
+from rs3gw.alerts.core.messages import signature
+from rs3gw.common import clock, secretbox
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.notifications.core.messages import Message
+from rs3gw.notifications.core.targets import SCHEMES, BadTarget, path_of
+from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
+
+TIMEOUT_SECONDS = 10
+KEEP_ALIVE_SECONDS = 1.0
+ANSWER_BYTES_MAX = 65_536
+Send = Callable[[Message], object]
+
+
+class TargetFailed(Rs3gwError):
+    """A target did not accept a message."""
+
+    code = "TargetFailed"
+
+
+class _Endpoint:
+    """Where and how to reach a target."""
+
+    def __init__(self, target: NotificationTarget) -> None:
+        self.url = url = urlsplit(target.endpoint)
+        self.kind, port, self.has_tls = SCHEMES[url.scheme]
+        self.host, self.port = url.hostname or "", url.port or port
+        self.user, self.topic = unquote(url.username or ""), target.topic
+        self.exchange = target.exchange
+        self.secret = secretbox.unseal(target.sealed_secret, purpose=SECRET_PURPOSE).decode()
+
+    def checked_address(self) -> str:
+        """Return `host:port` with an allowed IP address; with TLS, the name of the certificate."""
+        found = addresses.allowed(self.host, self.port, called=self.host)
+        host = self.host if self.has_tls else found[0]
+        if len(found) > 1 and not self.has_tls:
+            with webhook.reach(found, self.port) as sock:
+                host = sock.getpeername()[0]
+        return f"[{host}]:{self.port}" if ":" in host else f"{host}:{self.port}"
+
+
+def require_library(kind: str) -> None:
+    if kind != "webhook" and find_spec(kind) is None:
+        raise BadTarget(
+            f"Install the client on every node: pip install 'rs3gw[{kind}]'.", "endpoint"
+        )
+
+
+@contextmanager
+def connect(target: NotificationTarget) -> Iterator[Send]:
+    """Yield a function that sends a message. Connecting and sending raise `TargetFailed`."""
+    stack = ExitStack()
+    try:
+        with _as_target_failure():
+            endpoint = _Endpoint(target)
+            require_library(endpoint.kind)
+            send = _CLIENTS[endpoint.kind](endpoint, stack)
+        yield _as_target_failure()(send)
+    finally:
+        # A broken connection may fail to close, which changes nothing.
+        with suppress(Exception):
+            stack.close()
+
+
+@contextmanager
+def _as_target_failure() -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:  # noqa: BLE001  (each library has errors of its own)
+        text = "".join(filter(str.isprintable, str(error)[:500]))
+        raise TargetFailed(text or type(error).__name__) from None
+
+
+def _webhook(to: _Endpoint, stack: ExitStack) -> Send:
+    connection: Any = None
+    opened_at = 0.0
+
+    def send(message: Message) -> None:
+        nonlocal connection, opened_at
+        # The time limit is for a whole connection, so one is used only briefly.
+        if (
+            not (connection and connection.sock)
+            or clock.monotonic() > opened_at + KEEP_ALIVE_SECONDS
+        ):
+            stack.close()
+            opened_at = clock.monotonic()
+            connection = stack.enter_context(
+                webhook.connect(to.host, to.port, is_secure=to.has_tls)
+            )
+            connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        time = str(int(clock.now()))
+        headers = {
+            "Content-Type": "application/json",
+            "User-Agent": f"rs3gw/{settings.RS3GW_VERSION}",
+            "X-Rs3gw-Webhook-Id": message.message_id,
+            "X-Rs3gw-Webhook-Time": time,
+            "X-Rs3gw-Webhook-Signature": signature(to.secret, time, message.body),
+        }
+        connection.request("POST", "/" + path_of(to.url).removeprefix("/"), message.body, headers)
+        with connection.getresponse() as answer:
+            if not 200 <= answer.status < 300:
+                raise TargetFailed(f"{to.host} answered with status {answer.status}.")
+            if answer.will_close or len(answer.read(ANSWER_BYTES_MAX)) == ANSWER_BYTES_MAX:
+                connection.close()
+
+    return send
+
+
+def _nats(to: _Endpoint, stack: ExitStack) -> Send:
+    from nats.aio.client import Client
+    from nats.js.errors import NoStreamResponseError
+
+    runner, client = stack.enter_context(asyncio.Runner()), Client()
+
+    def run(step: Any) -> None:
+        runner.run(asyncio.wait_for(step, TIMEOUT_SECONDS))
+
+    async def stop_connecting(error: Exception) -> None:
+        if not client.is_connected:
+            raise TargetFailed(str(error) or type(error).__name__)
+
+    def send(message: Message) -> None:
+        headers = {"Nats-Msg-Id": message.message_id}
+        try:
+            run(client.jetstream().publish(to.topic, message.body, headers=headers))
+        except NoStreamResponseError:
+            raise TargetFailed(f"Create a JetStream stream for the subject {to.topic}.") from None
+
+    login: Any = (
+        {"user": to.user, "password": to.secret} if to.user else {"token": to.secret or None}
+    )
+    url = f"{to.url.scheme}://{to.checked_address()}"
+    stack.callback(lambda: run(client.close()))
+    run(client.connect(url, stop_connecting, allow_reconnect=False, tls_hostname=to.host, **login))
+    return send
+
+
+def _amqp(to: _Endpoint, stack: ExitStack) -> Send:
+    import amqp
+
+    connection: Any = amqp.Connection(
+        to.checked_address(),
+        to.user,
+        to.secret,
+        virtual_host=unquote(to.url.path[1:]) or "/",
+        ssl=to.has_tls and {"server_hostname": to.host, "cert_reqs": ssl.CERT_REQUIRED},
+        confirm_publish=True,
+    )
+    # Not every wait of the library has a time limit, so a timer ends the connection.
+    connection.connect_timeout = TIMEOUT_SECONDS
+    stack.callback(connection.collect)
+
+    def bounded(step: Callable[[], Any]) -> Any:
+        timer = threading.Timer(TIMEOUT_SECONDS + 1, lambda: webhook.hang_up(connection.sock))
+        timer.start()
+        try:
+            return step()
+        finally:
+            timer.cancel()
+
+    bounded(connection.connect)
+    stack.callback(bounded, connection.close)
+    channel = bounded(connection.channel)
+
+    def send(message: Message) -> None:
+        persistent = amqp.Message(
+            message.body,
+            content_type="application/json",
+            message_id=message.message_id,
+            delivery_mode=2,
+        )
+        bounded(lambda: channel.basic_publish(persistent, to.exchange, to.topic, mandatory=True))
+
+    return send
+
+
+def _redis(to: _Endpoint, stack: ExitStack) -> Send:
+    import redis
+
+    client = redis.Redis.from_url(
+        f"{to.url.scheme}://{to.checked_address()}{to.url.path}",
+        username=to.user or None,
+        password=to.secret or None,
+        socket_timeout=TIMEOUT_SECONDS,
+        socket_connect_timeout=TIMEOUT_SECONDS,
+        protocol=2,
+        **({"ssl_check_hostname": True} if to.has_tls else {}),
+    )
+    stack.callback(client.close)
+    return lambda one: client.xadd(
+        to.topic, {"id": one.message_id, "key": one.key, "event": one.body}
+    )
+
+
+_CLIENTS = {"webhook": _webhook, "nats": _nats, "amqp": _amqp, "redis": _redis}

@@ -1,0 +1,1 @@
+"""Pure parts of bucket notifications."""

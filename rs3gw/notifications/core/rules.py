@@ -1,0 +1,73 @@
+"""The notification rules of a bucket: which events of which keys go to which target."""
+
+import json
+from dataclasses import dataclass
+from functools import cached_property, lru_cache
+from urllib.parse import quote_plus
+
+GROUPS = {
+    "ObjectCreated": ("Put", "Post", "Copy", "CompleteMultipartUpload"),
+    "ObjectRemoved": ("Delete", "DeleteMarkerCreated"),
+    "LifecycleExpiration": ("Delete", "DeleteMarkerCreated"),
+    "ObjectTagging": ("Put", "Delete"),
+    # MinIO's events for reads. `mc event add` asks for them by default.
+    "ObjectAccessed": ("Get", "Head"),
+}
+# What a rule may ask for, and the events that it then gets.
+EVENTS = {
+    **{f"s3:{group}:*": {f"{group}:{one}" for one in names} for group, names in GROUPS.items()},
+    **{f"s3:{group}:{one}": {f"{group}:{one}"} for group in GROUPS for one in GROUPS[group]},
+    "s3:ObjectAcl:Put": {"ObjectAcl:Put"},
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Rule:
+    """One configuration of S3's document.
+
+    Attributes:
+        element: `Queue`, `Topic` or `CloudFunction`.
+        target: The name of the target in `arn`.
+        filters: Values by `prefix` or `suffix`, in the case in which the client wrote these names.
+    """
+
+    rule_id: str
+    element: str = "Queue"
+    arn: str
+    target: str = ""
+    events: list[str]
+    filters: dict[str, str]
+
+    @cached_property
+    def event_names(self) -> set[str]:
+        return {name for event in self.events for name in EVENTS.get(event, ())}
+
+    @cached_property
+    def ends(self) -> tuple[str, str]:
+        """The prefix and the suffix."""
+        found = {name.lower(): value for name, value in self.filters.items()}
+        return found.get("prefix", ""), found.get("suffix", "")
+
+    def matches(self, event_name: str, key: str) -> bool:
+        prefix, suffix = self.ends
+        # Filters for AWS are URL-encoded, those for MinIO are not.
+        return event_name in self.event_names and any(
+            text.startswith(prefix) and text.endswith(suffix)
+            for text in (key, quote_plus(key, safe="/"))
+        )
+
+    def overlaps(self, other: "Rule") -> bool:
+        """Return whether both rules could send the same event to the same target."""
+        (prefix, suffix), (other_prefix, other_suffix) = self.ends, other.ends
+        return (
+            self.target == other.target
+            and not self.event_names.isdisjoint(other.event_names)
+            and (prefix.startswith(other_prefix) or other_prefix.startswith(prefix))
+            and (suffix.endswith(other_suffix) or other_suffix.endswith(suffix))
+        )
+
+
+@lru_cache(maxsize=1024)
+def rules_in(setting: str) -> tuple[Rule, ...]:
+    """Return the rules in `Bucket.notification`."""
+    return tuple(Rule(**fields) for fields in json.loads(setting or "[]"))

@@ -1,0 +1,137 @@
+"""This node's copy of the queue of each target.
+
+Writers number their notifications without gaps, so a few ranges say which ones are done. These
+ranges only grow, and nodes merge them in any order.
+"""
+
+import logging
+from collections.abc import Iterable, Mapping
+from functools import partial
+from typing import Any, NamedTuple
+
+from django.db.models import F, QuerySet
+
+from replication.log.core.applied import AppliedRanges
+from rs3gw.common import clock, database, hlc
+from rs3gw.notifications.models import Notification, NotificationTarget, Stream
+from rs3gw.storage import commit
+
+logger = logging.getLogger(__name__)
+HEAD_ROWS = 200
+DELETE_ROWS = 900
+GAPS_MAX = 1000
+HEALTHY = {"failures": 0, "error": "", "next_attempt_at": 0.0}
+_NUMBER = (
+    "INSERT INTO notifications_stream AS s (target, name, last_number, last_hlc) "
+    "VALUES (%s, %s, 1, %s) ON CONFLICT (target, name) DO UPDATE SET "
+    "last_number = s.last_number + 1, last_hlc = CASE WHEN excluded.last_hlc > s.last_hlc "
+    "THEN excluded.last_hlc ELSE s.last_hlc + 1 END RETURNING last_hlc, last_number"
+)
+_ADD = (
+    "INSERT INTO notifications_notification (target, hlc, stream, number, rule_id, facts) "
+    "SELECT name, %s, %s, %s, %s, %s FROM notifications_notificationtarget WHERE name = %s "
+    "ON CONFLICT DO NOTHING"
+)
+# The numbers that are done, by stream, as `AppliedRanges.to_json` writes them.
+Done = Mapping[str, Mapping[str, Any]]
+
+
+class Item(NamedTuple):
+    """A waiting notification. Items sort in the order in which they are sent."""
+
+    hlc: int
+    stream: str
+    number: int
+    rule_id: str
+    facts: str
+
+
+def append(target: str, stream: str, earliest_hlc: int, rule_id: str, facts: str) -> Item:
+    """Number and queue a new notification, in the caller's transaction."""
+    row = database.fetch_one(_NUMBER, (target, stream, earliest_hlc))
+    assert row is not None
+    item = Item(row[0], stream, row[1], rule_id, facts)
+    add(target, [item])
+    return item
+
+
+def add(target: str, items: Iterable[Item]) -> None:
+    """Queue notifications in the caller's transaction, unless their target was deleted."""
+    for item in items:
+        database.execute(_ADD, (*item, target))
+
+
+def waiting(target: str) -> QuerySet[Notification]:
+    return Notification.objects.filter(target=target)
+
+
+def head(target: str) -> list[Item]:
+    found = waiting(target).order_by("hlc", "stream").values_list(*Item._fields)
+    return [Item(*row) for row in found[:HEAD_ROWS]]
+
+
+def done(target: str) -> Done:
+    found = Stream.objects.filter(target=target, done__isnull=False)
+    return {stream.name: stream.done for stream in found if stream.done}
+
+
+def finish(target: str, items: list[Item]) -> None:
+    """Record that notifications were delivered or skipped."""
+    numbers: dict[str, list[int]] = {}
+    for item in items:
+        numbers.setdefault(item.stream, []).append(item.number)
+    merge(target, [{name: AppliedRanges().add_all(numbers[name]).to_json() for name in numbers}])
+
+
+def merge(target: str, reports: Iterable[Done]) -> dict[str, AppliedRanges]:
+    """Add to what is done, delete that from the queue, and return all that is done."""
+    known = {name: AppliedRanges.from_json(value) for name, value in done(target).items()}
+    for report in reports:
+        for name, value in report.items():
+            if name not in known or _union(known[name], value) != known[name]:
+                known[name] = commit.run(partial(_save_done, target, name, value))
+    for name, ranges in known.items():
+        rows = waiting(target).filter(stream=name)
+        first = rows.order_by("number").values_list("number", flat=True).first()
+        for low, high in [(1, ranges.frontier), *ranges.islands]:
+            if first is not None and first <= high:
+                _delete(rows.filter(number__range=(low, high)))
+    return known
+
+
+def _union(ranges: AppliedRanges, other: Mapping[str, Any]) -> AppliedRanges:
+    for low, high in {(1, other["frontier"]), *map(tuple, other["islands"])} - {*ranges.islands}:
+        ranges = ranges.add_through(low, high) if high else ranges
+    # Dropped notifications leave gaps that never close.
+    if len(ranges.islands) > GAPS_MAX:
+        return ranges.add_through(1, ranges.islands[-GAPS_MAX][1])
+    return ranges
+
+
+def _save_done(target: str, name: str, more: Mapping[str, Any]) -> AppliedRanges:
+    stream, _ = Stream.objects.select_for_update().get_or_create(target=target, name=name)
+    ranges = _union(AppliedRanges.from_json(stream.done or more), more)
+    stream.done = ranges.to_json()
+    stream.save(update_fields=["done"])
+    NotificationTarget.objects.filter(name=target, failures__gt=0).update(**HEALTHY)
+    return ranges
+
+
+def trim(target: NotificationTarget) -> None:
+    """Drop what has waited too long, and the oldest when too many wait."""
+    rows, limit = waiting(target.name), target.queue_limit
+    too_old = hlc.pack(clock.now_ms() - target.retention_days * 86_400_000)
+    too_many = rows.order_by("-hlc").values_list("hlc", flat=True)[limit : limit + 1]
+    if count := _delete(rows.filter(hlc__lte=max([too_old, *too_many]))):
+        logger.error("dropped %d events that waited for the target %s", count, target.name)
+        NotificationTarget.objects.filter(pk=target.pk).update(
+            dropped=F("dropped") + count, dropped_at=clock.now()
+        )
+
+
+def _delete(rows: QuerySet[Notification]) -> int:
+    """Delete in small transactions, because writes wait for each."""
+    count = 0
+    while ids := list(rows.values_list("pk", flat=True)[:DELETE_ROWS]):
+        count += commit.run(Notification.objects.filter(pk__in=ids).delete)[0]
+    return count

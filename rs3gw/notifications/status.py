@@ -1,0 +1,100 @@
+"""How each target is doing, for the admin, the REST API, metrics and alerts."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+
+from rs3gw.common import clock, hlc
+from rs3gw.notifications import queue
+from rs3gw.notifications.core.rules import rules_in
+from rs3gw.notifications.core.targets import kind_of
+from rs3gw.notifications.models import NotificationTarget
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
+
+DROP_ALERT_SECONDS = 3600
+LATE_SECONDS = 60
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TargetStatus:
+    """A notification target and its queue on the node that answers."""
+
+    name: str
+    arn: str
+    kind: str
+    endpoint: str
+    topic: str
+    exchange: str
+    accounts: list[str]
+    is_enabled: bool
+    retention_days: int
+    queue_limit: int
+    buckets: list[str]
+    state: str
+    error: str
+    waiting: int
+    lag_seconds: float
+    delivered: int
+    dropped: int
+
+
+def of(target: NotificationTarget) -> TargetStatus:
+    rows = queue.waiting(target.name)
+    oldest = rows.order_by("hlc").values_list("hlc", flat=True).first()
+    lag_seconds = max(0, clock.now_ms() - hlc.physical_ms(oldest)) / 1000 if oldest else 0.0
+    error = target.error if oldest else ""
+    state = "failing" if error else "late" if lag_seconds > LATE_SECONDS else "ok"
+    buckets = Bucket.objects.filter(state__in=SERVED_STATES).exclude(notification="")
+    return TargetStatus(
+        **target.to_fields(),
+        name=target.name,
+        arn=target.arn,
+        kind=kind_of(target.endpoint),
+        buckets=[
+            name
+            for name, owner, setting in buckets.values_list("name", "owner", "notification")
+            if target.allows(owner) and any(r.target == target.name for r in rules_in(setting))
+        ],
+        state=state if target.is_enabled else "paused",
+        error=error,
+        waiting=rows.count(),
+        lag_seconds=lag_seconds,
+        delivered=sum(
+            done["frontier"] + sum(high - low + 1 for low, high in done["islands"])
+            for done in queue.done(target.name).values()
+        ),
+        dropped=target.dropped,
+    )
+
+
+def of_all() -> list[TargetStatus]:
+    return [of(target) for target in NotificationTarget.objects.all()]
+
+
+def measures() -> Iterator[tuple[tuple[str, str], float]]:
+    """Yield the values that alert rules watch."""
+    for target in NotificationTarget.objects.all():
+        found, name = of(target), target.name
+        yield ("notification_fails", name), bool(found.error)
+        yield ("notification_lag", name), found.lag_seconds
+        yield ("notification_drops", name), clock.now() < target.dropped_at + DROP_ALERT_SECONDS
+
+
+def metrics() -> Iterator[Metric]:
+    found = of_all()
+    for name, field, text in (
+        ("rs3gw_notifications_waiting", "waiting", "Events that wait for a target."),
+        ("rs3gw_notifications_lag_seconds", "lag_seconds", "Age of the oldest waiting event."),
+        ("rs3gw_notifications_failing", "error", "1 while a target does not accept events."),
+        ("rs3gw_notifications_delivered_total", "delivered", "Events that the region delivered."),
+        ("rs3gw_notifications_dropped_total", "dropped", "Events dropped at a queue's limits."),
+    ):
+        family = CounterMetricFamily if name.endswith("_total") else GaugeMetricFamily
+        metric = family(name, text, labels=["target"])
+        for one in found:
+            metric.add_metric(
+                [one.name], bool(one.error) if field == "error" else getattr(one, field)
+            )
+        yield metric

@@ -1,0 +1,115 @@
+"""Creates, changes, tests and deletes notification targets, for every node of the region."""
+
+import secrets
+from collections.abc import Mapping
+from typing import Any
+
+from cluster import selectors as cluster
+from replication.log import publishing, registers
+from rs3gw.common import clock, identity, secretbox
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.notifications import clients, peers, queue, status
+from rs3gw.notifications.core import targets as core
+from rs3gw.notifications.core.messages import test_message
+from rs3gw.notifications.core.targets import BadTarget
+from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
+
+SCOPE = "notification_target"
+TARGETS_MAX = 50
+WEBHOOK_SECRET_CHARS_MIN = 16
+
+
+class NoSuchTarget(Rs3gwError):
+    code = "NoSuchTarget"
+
+
+def get(name: str) -> NotificationTarget:
+    found = NotificationTarget.objects.filter(name=name).first() if name.isprintable() else None
+    if found is None:
+        raise NoSuchTarget(f"There is no notification target {name[:80]!a}.")
+    return found
+
+
+def of_account(account: str) -> dict[str, NotificationTarget]:
+    """Return the targets that the buckets of an account may use, by name."""
+    return {one.name: one for one in NotificationTarget.objects.all() if one.allows(account)}
+
+
+def save(name: str, given: Mapping[str, Any], *, author: str) -> str:
+    """Create a target, or change the given fields; return its secret if one was generated."""
+    if older := cluster.nodes_without("notifications"):
+        raise BadTarget(f"Upgrade {', '.join(older)} first: all nodes take part in notifications.")
+    known = {one.name: one for one in NotificationTarget.objects.all()}
+    former = known.get(name)
+    if former is None and len(known) >= TARGETS_MAX:
+        raise BadTarget(f"There are {TARGETS_MAX} targets already. Delete one first.")
+    before = former.to_fields() if former else core.DEFAULTS
+    fields = core.checked(name, {field: given.get(field, before[field]) for field in before})
+    kind = core.kind_of(fields["endpoint"])
+    clients.require_library(kind)
+    for account in {*fields["accounts"]} - {*before["accounts"], "root", core.EVERY_ACCOUNT}:
+        user = registers.read("s3_user", account)
+        if user is None or user["account_id"] not in ("", account):
+            raise BadTarget(f"There is no account {account}.", "accounts")
+    secret, generated = given.get("secret", ""), ""
+    if not secret and former and core.kind_of(former.endpoint) == kind:
+        secret = secretbox.unseal(former.sealed_secret, purpose=SECRET_PURPOSE).decode()
+    if not secret and kind == "webhook":
+        secret = generated = secrets.token_urlsafe(32)
+    if not secret and core.needs_secret(fields):
+        raise BadTarget("Give the password of the user as the secret.", "secret")
+    if kind == "webhook" and len(secret) < WEBHOOK_SECRET_CHARS_MIN:
+        raise BadTarget(
+            f"The secret needs {WEBHOOK_SECRET_CHARS_MIN} characters or more.", "secret"
+        )
+    fields["target_secret"] = secretbox.seal_for_cluster(secret.encode(), purpose=SECRET_PURPOSE)
+    publishing.put_register(scope=SCOPE, name=name, value=fields, author=author)
+    return generated
+
+
+def delete(name: str, *, author: str) -> None:
+    """Delete a target that no bucket sends to, and the events that wait for it."""
+    if buckets := status.of(get(name)).buckets:
+        raise BadTarget(
+            f"These buckets send events to {name}: {', '.join(buckets[:5])}. "
+            "Remove their rules, or take their accounts off the target."
+        )
+    publishing.delete_register(scope=SCOPE, name=name, author=author)
+
+
+def withdraw_from(account: str, *, author: str) -> None:
+    """Take an account off all targets, so that a later account of its name inherits none."""
+    for name, value in registers.read_all([SCOPE]).items():
+        accounts: Any = value["accounts"]
+        if account in accounts:
+            rest = {**value, "accounts": [other for other in accounts if other != account]}
+            publishing.put_register(scope=SCOPE, name=name, value=rest, author=author)
+
+
+def apply(name: str, value: registers.Value) -> None:
+    """Update the row of a target from its register."""
+    if value is None:
+        NotificationTarget.objects.filter(name=name).delete()
+        queue.waiting(name).delete()
+        return
+    secret = secretbox.unseal_from_cluster(str(value["target_secret"]), purpose=SECRET_PURPOSE)
+    fields = {field: value[field] for field in core.DEFAULTS} | queue.HEALTHY
+    fields["sealed_secret"] = secretbox.seal(secret, purpose=SECRET_PURPOSE)
+    NotificationTarget.objects.update_or_create(name=name, defaults=fields)
+
+
+def test(target: NotificationTarget, bucket: str = "") -> None:
+    """Send S3's test message, or raise `TargetFailed`. Waiting events then follow at once."""
+    request_id, node = secrets.token_hex(8).upper(), identity.load().node_id
+    with clients.connect(target) as send:
+        send(test_message(bucket, request_id=request_id, node=node, now_ms=clock.now_ms()))
+    NotificationTarget.objects.filter(pk=target.pk).update(next_attempt_at=0.0)
+
+
+def skip(target: NotificationTarget) -> None:
+    """Give up the oldest event of a failing target, so that the later ones can go."""
+    head = peers.exchange(target.name).head
+    if not head or not get(target.name).error:
+        raise BadTarget(f"No event fails at {target.name} now. Nothing was skipped.")
+    queue.finish(target.name, head[:1])
+    peers.exchange(target.name)

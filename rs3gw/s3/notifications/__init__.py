@@ -1,0 +1,1 @@
+"""The notification configuration of a bucket in S3."""

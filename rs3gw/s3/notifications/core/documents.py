@@ -1,0 +1,109 @@
+"""Reads and writes S3's NotificationConfiguration."""
+
+import re
+from collections.abc import Callable, Iterable
+from itertools import combinations
+from xml.etree.ElementTree import Element
+
+from rs3gw.notifications.core.rules import EVENTS, Rule
+from rs3gw.s3.core import rule_elements, xml
+from rs3gw.s3.core.errors import S3Error
+
+RULES_MAX = 100
+_SERVICES = {"Queue": "sqs", "Topic": "sns", "CloudFunction": "lambda"}
+_ELEMENTS = [f"{name}Configuration" for name in _SERVICES]
+_ARN = re.compile(r"arn:([\w-]+):(\w+):([\w.-]*):([\w.-]*):(?:function:)?([\w.-]+)", re.ASCII)
+ARN_CHARS_MAX = 300
+
+
+def parse_notification(body: bytes, *, region: str, new_id: Callable[[], str]) -> list[Rule]:
+    root = xml.parse(body)
+    xml.expect(root, "NotificationConfiguration")
+    if root.find("EventBridgeConfiguration") is not None:
+        raise S3Error("NotImplemented", "EventBridge is not supported. Use a QueueConfiguration.")
+    xml.children(root, " ".join(_ELEMENTS), repeated=_ELEMENTS)
+    if len(root) > RULES_MAX:
+        raise S3Error("InvalidArgument", f"A bucket has at most {RULES_MAX} notification rules.")
+    rules = [_rule(element, region, new_id) for element in root]
+    rule_elements.check_unique(rule.rule_id for rule in rules)
+    if any(one.overlaps(other) for one, other in combinations(rules, 2)):
+        raise S3Error(
+            "InvalidArgument",
+            "Configuration is ambiguously defined. Two rules for the same target and event type "
+            "have overlapping prefixes and suffixes.",
+        )
+    return rules
+
+
+def _rule(element: Element, region: str, new_id: Callable[[], str]) -> Rule:
+    kind = element.tag.removesuffix("Configuration")
+    if element.find("InvocationRole") is not None:
+        raise S3Error("NotImplemented", "InvocationRole is not supported. Leave it out.")
+    parts = xml.children(element, f"Id Event Filter {kind}", repeated=["Event"])
+    if not {kind, "Event"} <= parts.keys():
+        raise xml.malformed()
+    events = list(dict.fromkeys(map(rule_elements.text, element.findall("Event"))))
+    for event in events:
+        if event not in EVENTS:
+            raise _invalid("The event is not supported for notifications", "Event", event)
+    arn = rule_elements.text(parts[kind])
+    return Rule(
+        rule_id=rule_elements.rule_id(parts.get("Id"), new_id),
+        element=kind,
+        arn=arn,
+        target=_target_in(arn, kind, region),
+        events=events,
+        filters=_filters(parts["Filter"]) if "Filter" in parts else {},
+    )
+
+
+def _target_in(arn: str, kind: str, region: str) -> str:
+    found = _ARN.fullmatch(arn) if len(arn) <= ARN_CHARS_MAX else None
+    if found is None or found[2] != _SERVICES[kind]:
+        example = f"arn:aws:{_SERVICES[kind]}:{region}::TARGET"
+        raise _invalid(f"The ARN could not be parsed. Write it like {example}.", kind, arn)
+    if found[3] not in ("", region):
+        raise _invalid(f"The destination must be in the bucket's region, {region}.", kind, arn)
+    # MinIO writes arn:minio:sqs::NAME:webhook.
+    return found[4] if found[1] == "minio" else found[5]
+
+
+def _filters(element: Element) -> dict[str, str]:
+    found: dict[str, str] = {}
+    for key in xml.children(element, "S3Key").values():
+        xml.children(key, "FilterRule", repeated=["FilterRule"])
+        for rule in key:
+            parts = xml.children(rule, "Name Value")
+            if len(parts) != 2:
+                raise xml.malformed()
+            name, value = rule_elements.text(parts["Name"]), parts["Value"].text or ""
+            if name.lower() not in ("prefix", "suffix"):
+                problem = "filter rule name must be either prefix or suffix"
+                raise _invalid(problem, "FilterRule.Name", name)
+            if name.lower() in map(str.lower, found):
+                problem = f"Cannot specify more than one {name.lower()} rule in a filter."
+                raise _invalid(problem, "FilterRule.Name", name)
+            if len(value.encode()) > rule_elements.PREFIX_BYTES_MAX:
+                raise _invalid("A filter has at most 1024 bytes.", "FilterRule.Value", value)
+            found[name] = value
+    return found
+
+
+def _invalid(message: str, name: str, value: str) -> S3Error:
+    details = {"ArgumentName": name, "ArgumentValue": value[:ARN_CHARS_MAX]}
+    return S3Error("InvalidArgument", message, details=details)
+
+
+def notification_xml(rules: Iterable[Rule]) -> bytes:
+    return xml.document("NotificationConfiguration", "".join(map(_rule_xml, rules)))
+
+
+def _rule_xml(rule: Rule) -> str:
+    content = xml.tag("Id", rule.rule_id) + xml.tag(rule.element, rule.arn)
+    content += "".join(xml.tag("Event", event) for event in rule.events)
+    filters = "".join(
+        f"<FilterRule>{xml.tag('Name', name)}{xml.tag('Value', value)}</FilterRule>"
+        for name, value in rule.filters.items()
+    )
+    content += filters and f"<Filter><S3Key>{filters}</S3Key></Filter>"
+    return f"<{rule.element}Configuration>{content}</{rule.element}Configuration>"

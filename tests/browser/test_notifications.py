@@ -1,0 +1,52 @@
+"""An administrator adds notification targets and sees which one fails."""
+
+import pytest
+
+from replication.log import bucket_writes, object_writes
+from rs3gw.notifications import targets
+from rs3gw.notifications.delivery import take_turn
+from rs3gw.storage import blobs, selectors
+from rs3gw.storage.core.objects import ObjectHeaders
+from tests.browser.axe import violations
+from tests.browser.test_console import overflow, shoot
+
+pytestmark = pytest.mark.browser
+
+
+@pytest.mark.parametrize("scheme", ["light", "dark"])
+def test_a_target_and_a_rule_are_added_and_a_failure_shows(busy_node, open_page, scheme):
+    page = open_page("/admin/notifications/", scheme=scheme, is_judged=True)
+
+    def check(name):
+        for width in (390, 1280):
+            page.set_viewport_size({"width": width, "height": 900})
+            shoot(page, f"notifications-{name}-{scheme}-{width}")
+            assert overflow(page) <= 0, name
+        assert violations(page) == [], name
+
+    check("empty")
+    page.get_by_role("link", name="Add a target").click()
+    page.fill("#id_name", "thumbnails")
+    page.fill("#id_endpoint", "nats://127.0.0.1:9")
+    page.uncheck("#id_is_enabled")
+    page.get_by_role("button", name="Save").click()
+    page.get_by_text("Enter a topic").wait_for()
+    check("form")
+    page.fill("#id_topic", "s3.events")
+    page.get_by_role("button", name="Save").click()
+    page.get_by_text("Saved thumbnails").wait_for()
+    bucket_writes.create_bucket(name="inbox")
+    page.goto("/admin/buckets/setting/?bucket=inbox&name=notification")
+    check("rule")
+    page.get_by_role("button", name="Save").click()
+    page.get_by_text("all keys to thumbnails").wait_for()
+    bucket, body = selectors.get_bucket("inbox"), blobs.stage([b""])
+    object_writes.put_object(bucket=bucket, key="k", body=body, headers=ObjectHeaders())
+    targets.save("thumbnails", {"is_enabled": True}, author="")
+    targets.save("long" * 15, {"endpoint": "https://127.0.0.1:9/" + "<b>" * 40}, author="")
+    take_turn("thumbnails")
+    page.goto("/admin/notifications/")
+    page.get_by_role("button", name="Send a test to thumbnails").click()
+    page.locator("#toasts li").wait_for()
+    assert page.get_by_text("Failing").is_visible()
+    check("full")

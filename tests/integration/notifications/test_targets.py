@@ -1,0 +1,81 @@
+"""Targets in the admin, the REST API and the configuration file."""
+
+import pytest
+from django.contrib.auth import get_user_model
+
+from rs3gw.audit.models import AuditEntry
+from rs3gw.config import services as config
+from rs3gw.config.core.document import BadConfiguration
+from rs3gw.notifications import status, targets
+from rs3gw.notifications.clients import TargetFailed
+from rs3gw.people import services as people
+
+API = "/api/notification-targets/"
+JSON = "application/json"
+
+
+def test_an_admin_adds_a_target_and_a_rule(hook, admin_client):
+    form = {"name": "second", "endpoint": hook.url, "secret": "only the receiver knows"}
+    form |= {"accounts": "*", "retention_days": 3, "queue_limit": 100, "is_enabled": "on"}
+    assert admin_client.post("/admin/notifications/target/", form).status_code == 302
+    assert b"is taken" in admin_client.post("/admin/notifications/target/", form).content
+    path = "/admin/buckets/setting/?bucket=photos&name=notification"
+    admin_client.post(path, {"target": "second", "events": "s3:ObjectCreated:*", "end": ".jpg"})
+    assert b"*.jpg to second" in admin_client.get("/admin/buckets/settings/?bucket=photos").content
+    found = admin_client.get(f"{API}second/").json()
+    assert found["buckets"] == ["photos"]
+    audited = str(list(AuditEntry.objects.values()))
+    assert "notification target" in audited
+    assert form["secret"] not in f"{audited} {found} {config.export()}"
+    admin_client.post(f"{path}&rule=0", {"remove": ""})
+    admin_client.post("/admin/notifications/target/second/remove/")
+    assert admin_client.get(f"{API}second/").status_code == 404
+
+
+def test_an_operator_only_looks(hook, client):
+    person = get_user_model().objects.create_user("operator", is_staff=True)
+    people.set_role(person, "operator")
+    client.force_login(person)
+    assert b"arn:aws:sqs:us-east-1::hook" in client.get("/admin/notifications/").content
+    assert client.put(f"{API}hook/", {"accounts": ["*"]}, JSON).status_code == 403
+    for path in ("/admin/notifications/target/", "/admin/notifications/target/hook/remove/"):
+        assert client.post(path).status_code == 403
+
+
+def test_wrong_targets_are_refused(hook, admin_client):
+    for problem, fields in {
+        "begins with": {"endpoint": "ftp://127.0.0.1"},
+        "password out": {"endpoint": "redis://:p@127.0.0.1:9"},
+        "number of a database": {"endpoint": "redis://127.0.0.1:9?db=1"},
+        "Enter a topic": {"endpoint": "nats://127.0.0.1:9", "topic": "a b"},
+        "password of the user": {"endpoint": "amqp://u@127.0.0.1:9", "topic": "a"},
+        "16 characters": {"secret": "short"},
+        "no account nobody": {"accounts": "root,nobody"},
+        "between 1": {"queue_limit": 0},
+    }.items():
+        answer = admin_client.put(f"{API}hook/", fields, JSON)
+        assert answer.status_code == 400
+        assert problem in answer.json()["message"]
+
+
+@pytest.mark.parametrize("start", ["http://", "nats://", "amqp://u@", "redis://"])
+def test_loopback_needs_the_consent_of_the_node(hook, settings, start):
+    settings.RS3GW_LOCAL_TARGETS = []
+    fields = {"endpoint": f"{start}127.0.0.1:{hook.server_port}", "secret": "s" * 16}
+    targets.save("local", fields | {"topic": "" if "http" in start else "s3"}, author="")
+    with pytest.raises(TargetFailed, match="RS3GW_LOCAL_TARGETS"):
+        targets.test(targets.get("local"))
+
+
+def test_the_configuration_file_creates_and_prunes_targets(hook):
+    wanted = {
+        "bus": {"endpoint": "nats://127.0.0.1:9", "topic": "s3"},
+        "web": {"endpoint": hook.url},
+    }
+    with pytest.raises(BadConfiguration, match="^notification target web.*secret_from_env"):
+        config.plan({"notification_targets": wanted})
+    wanted["web"]["secret_from_env"] = "KEY"
+    plan = config.plan({"notification_targets": wanted}, is_pruning=True)
+    config.apply(plan, secret_of={"KEY": "k" * 16}.get, author="")
+    assert [target.name for target in status.of_all()] == ["bus", "web"]
+    assert config.plan(config.export()).changes == ()
