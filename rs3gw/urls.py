@@ -20,6 +20,7 @@ urlpatterns = [
     path("api/", include("rs3gw.alerts.api.urls")),
     path("api/", include("rs3gw.notifications.api")),
     path("api/", include("rs3gw.s3.api.urls")),
+    path("api/", include("rs3gw.s3.tiers.api")),
     path("api/", include("rs3gw.usage.api")),
     path("api/", include("rs3gw.config.api.urls")),
     path("api/", include("rs3gw.people.api.urls")),

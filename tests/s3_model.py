@@ -114,7 +114,7 @@ PutBucketIntelligentTieringConfiguration no
 PutBucketInventoryConfiguration no
 PutBucketLifecycle yes the older name of PutBucketLifecycleConfiguration
 PutBucketLifecycleConfiguration yes expiry, noncurrent versions, delete markers, incomplete
-    uploads; transitions change the label
+    uploads; transitions
 PutBucketLogging partly into a bucket of the same account
 PutBucketMetricsConfiguration no
 PutBucketNotification partly the older name of PutBucketNotificationConfiguration

@@ -112,6 +112,13 @@ groups:
         annotations:
           summary: "Objects without a readable copy, as found by {{ $labels.instance }}: {{ $value }}."
           runbook: docs/alerts.md#rs3gwbodieslost
+      - alert: Rs3gwStorageClassFails
+        expr: rs3gw_storage_class_failing > 0
+        for: 2h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot move or delete objects in the storage class {{ $labels.name }}."
+          runbook: docs/alerts.md#rs3gwstorageclassfails
       - alert: Rs3gwPlacementBroken
         expr: max without (instance) (rs3gw_placement_violations) > 0
         for: 30m

@@ -42,6 +42,7 @@ class EventKind(StrEnum):
     DELETE_BUCKET_SETTING = "delete_bucket_setting"
     PUT_REGISTER = "put_register"
     DELETE_REGISTER = "delete_register"
+    PUT_OBJECT_TIER = "put_object_tier"
 
 
 REGISTER_KINDS = frozenset({EventKind.PUT_REGISTER, EventKind.DELETE_REGISTER})

@@ -201,7 +201,7 @@ def mismatch(rule: Rule, event: ReplicationEvent, *, own_region: str) -> str:
         return "it was written there"
     if event.origin_region != own_region and not rule.forwards:
         return f"it was written in {event.origin_region}, and the rule does not forward"
-    if not event.key:
+    if not event.key or event.kind == EventKind.PUT_OBJECT_TIER:
         return why_it_stays(event.kind, event.payload)
     if event.hlc < rule.since_hlc:
         return "it is older than the rule, which leaves old objects out"

@@ -89,7 +89,7 @@ def batch_of(found: Sequence[Entry]) -> Batch:
             entry,
             buckets[entry.bucket_id],
             origin_region=entry.origin_region or settings.RS3GW_REGION,
-            changes=attributes.read(VersionDot(entry.actor, entry.seq))
+            changes=attributes.read(VersionDot(entry.actor, entry.seq), with_tier=True)
             if (entry.actor, entry.seq) in changed
             else (),
         )

@@ -11,7 +11,7 @@ from django.db import DatabaseError
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
-from replication.log import placement
+from replication.log import moved_bodies, placement
 from replication.log.core.peer_health import PeerHealth, reading_order
 from replication.log.placement import holder_ids
 from replication.models import HealingItem, ItemKind
@@ -207,7 +207,7 @@ def open_one(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[
 
 
 def _read_from_afar(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
-    """Yield a range from this node's S3 endpoint, if it has one, and the rest from members.
+    """Yield a range from this node's S3 endpoint, from members, or from a storage class.
 
     Raises:
         BodyStoreDown: The endpoint does not answer, and no reachable member has the body.
@@ -226,11 +226,26 @@ def _read_from_afar(sha256: str, size_bytes: int, start: int, length: int) -> It
     if sent == length:
         return
     try:
-        yield from _fetch(sha256, size_bytes, start + sent, length - sent)
+        for chunk in _fetch(sha256, size_bytes, start + sent, length - sent):
+            sent += len(chunk)
+            yield chunk
     except BodyMissing:
+        for chunk in moved_bodies.read(sha256, size_bytes, start + sent, length - sent):
+            sent += len(chunk)
+            yield chunk
+        if sent == length:
+            return
         if away is None:
             raise
         raise away from None
+
+
+def bring_here(entry: Entry) -> None:
+    """Put the files of a moved version on this node's disk, before a new version shares them."""
+    for sha256, size_bytes in entry.bodies():
+        blobs.renew(sha256)
+        if not is_inline(size_bytes) and not has_body(sha256):
+            blobs.stage_stored(open_one(sha256, size_bytes, 0, size_bytes)).install()
 
 
 def blob_path(sha256: str, size_bytes: int) -> str:

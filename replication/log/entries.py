@@ -9,7 +9,7 @@ from replication.core.events import COPIED, PLACED, EventKind, ReplicationEvent
 from replication.core.filters import Facts
 from rs3gw.common import clock, hlc, request_ids
 from rs3gw.storage.attributes import VersionDot
-from rs3gw.storage.core.attributes import ACL, LEGAL_HOLD, RETENTION, TAGGING, Attribute
+from rs3gw.storage.core.attributes import ACL, LEGAL_HOLD, RETENTION, TAGGING, TIER, Attribute
 from rs3gw.storage.core.objects import (
     DEFAULT_CONTENT_TYPE,
     NULL_VERSION,
@@ -37,6 +37,7 @@ ATTRIBUTE_KINDS = {
     ACL: EventKind.PUT_OBJECT_ACL,
     RETENTION: EventKind.PUT_OBJECT_RETENTION,
     LEGAL_HOLD: EventKind.PUT_OBJECT_LEGAL_HOLD,
+    TIER: EventKind.PUT_OBJECT_TIER,
 }
 ATTRIBUTE_NAMES = {kind: name for name, kind in ATTRIBUTE_KINDS.items()}
 KEY_KINDS = OBJECT_KINDS | ATTRIBUTE_NAMES.keys()
@@ -121,6 +122,7 @@ def _delete_payload(entry: Entry) -> dict[str, object]:
     """Return the payload of a delete; rules select by what the deleted object was like."""
     payload: dict[str, object] = {}
     if headers := entry.headers.to_json():
+        headers.pop(TIER, None)
         payload["headers"] = headers
     if facts := _facts(entry):
         payload["was"] = facts
@@ -160,6 +162,8 @@ def _payload(entry: Entry) -> dict[str, object]:
         "metadata": dict(headers.metadata),
     }
     if found := headers.to_json():
+        # Members learn it from the attribute, and other regions must not.
+        found.pop(TIER, None)
         payload["headers"] = found
     if headers.tags:
         payload["tags"] = dict(headers.tags)

@@ -13,6 +13,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from replication.core.events import ReplicationEvent
 from replication.log import (
+    bodies,
     bucket_state,
     consistency,
     doorbell,
@@ -94,6 +95,8 @@ def copy_object(
         NoSuchBucket: The bucket was deleted in the meantime.
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
+    if source.headers.tier:
+        bodies.bring_here(source)
     # The copy is a local write, even if its source was imported.
     entry = _copy_of(source, _new_entry(bucket, key, replace(headers, imported={})))
     make = partial(_new_version, entry, condition)
@@ -313,7 +316,8 @@ def _new_entry(bucket: Bucket, key: str, headers: ObjectHeaders, **known: Any) -
         **known,
         bucket_id=bucket.id,
         key=key,
-        headers=headers,
+        # The copy of a moved version is a new one, on the disks.
+        headers=replace(headers, tier="") if headers.tier else headers,
         origin_node=identity.load().node_id,
         origin_region=settings.RS3GW_REGION,
     )

@@ -49,6 +49,7 @@ from replication.models.pauses import RulePause
 from replication.models.region import Addressing, RegionKind, ReplicationRegion
 from replication.models.register import Register, RegisterRevision
 from replication.models.site_reports import SiteReport
+from replication.models.tiers import StorageClass, UnusedCopy
 
 __all__ = [
     "OPEN_STATES",
@@ -106,8 +107,10 @@ __all__ = [
     "RulePause",
     "SiteReport",
     "SkippedEvent",
+    "StorageClass",
     "ToldArrival",
     "ToldLinks",
     "UnconfirmedKey",
+    "UnusedCopy",
     "UpkeepCount",
 ]

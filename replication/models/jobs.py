@@ -91,6 +91,7 @@ class JobKind(models.TextChoices):
     REPAIR = "repair", "Fetch missing objects"
     DRAIN = "drain", "Copy objects to other nodes before leaving"
     SCRUB = "scrub", "Check all objects for damage"
+    TIERS = "tiers", "Move objects to their storage class"
 
 
 # Fields ask for their choices by functions, so that a new kind needs no migration.
@@ -121,7 +122,7 @@ class HealingJob(Job):
     plan_key = models.TextField(blank=True, default="")
     given_up = models.JSONField(default=list, blank=True)
     phase = models.PositiveSmallIntegerField(default=0)
-    cursor = models.CharField(max_length=80, blank=True, default="")
+    cursor = models.TextField(blank=True, default="")
     total_bodies = models.BigIntegerField(default=0)
     total_bytes = models.BigIntegerField(default=0)
     done_bodies = models.BigIntegerField(default=0)

@@ -30,6 +30,7 @@ from replication.regions.region_writes import (
     check_new_s3_region,
     delete_region,
     delete_rule,
+    refuse_if_storing,
     save_s3_region,
 )
 from rs3gw.common import clock, secretbox
@@ -305,6 +306,7 @@ def remove_region(region: ReplicationRegion, *, rules: Sequence[str] = (), autho
     Raises:
         ControlError: Another rule leads there.
     """
+    refuse_if_storing(region)
     known = BucketReplicationConfig.objects.filter(region=region)
     others = known.exclude(name__in=rules).values_list("name", flat=True)[:5]
     if others:

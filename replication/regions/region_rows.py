@@ -15,6 +15,7 @@ from replication.models import (
     Lane,
     RegionKind,
     ReplicationRegion,
+    StorageClass,
     UnconfirmedKey,
 )
 from rs3gw.common import clock, hlc, secretbox
@@ -73,7 +74,8 @@ def drop_region(name: str) -> None:
     """
     rules = BucketReplicationConfig.objects.filter(region__name=name)
     rules.exclude(home="").delete()
-    if rules.exists():
+    # Another node may have created a storage class at the same time; it must stay readable.
+    if rules.exists() or StorageClass.objects.filter(endpoint=name).exists():
         ReplicationRegion.objects.filter(name=name).update(
             home="", is_enabled=False, pause=None, sealed_pairing_key=""
         )

@@ -23,6 +23,7 @@ from replication.models import (
     CopyKind,
     RegionKind,
     ReplicationRegion,
+    StorageClass,
 )
 from replication.regions import pauses, routing, share_agreements, shared_settings
 from replication.regions.copying.removal import snapshot
@@ -101,12 +102,20 @@ def save_region(  # noqa: PLR0913  (what a region's or rule's form holds)
     return ReplicationRegion.objects.get(name=name)
 
 
+def refuse_if_storing(region: ReplicationRegion) -> None:
+    if tier := StorageClass.objects.filter(endpoint=region.name).first():
+        raise ControlError(
+            f"The storage class {tier} keeps its objects at {region}. Remove that class first."
+        )
+
+
 def delete_region(*, region: ReplicationRegion, author: str = "") -> None:
     """Remove a remote region; a shared S3 region is also removed in the paired region.
 
     Raises:
-        ControlError: A rule or an import still uses it.
+        ControlError: A rule, an import or a storage class still uses it.
     """
+    refuse_if_storing(region)
     coming = selectors.importing_buckets(region.name)
     if coming:
         raise ControlError(

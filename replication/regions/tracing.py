@@ -123,7 +123,7 @@ def look(question: Question) -> dict[str, Any]:
 
 
 def _bodies(entry: Entry) -> dict[str, int]:
-    named = entry.bodies()
+    named = () if entry.headers.tier else entry.bodies()
     here = sum(bodies.has_body(sha256) for sha256, _ in named[:BODIES_MAX])
     return {"total": min(len(named), BODIES_MAX), "here": here}
 

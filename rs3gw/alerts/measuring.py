@@ -15,7 +15,7 @@ from cluster import selectors as cluster
 from cluster.core.node import NodeState
 from cluster.services import disk_space
 from replication.log import failures, link_history, selectors
-from replication.models import DestinationKind, LinkState
+from replication.models import DestinationKind, LinkState, StorageClass
 from replication.regions.failover import drills
 from replication.repair.healing import report
 from rs3gw.alerts import mail
@@ -52,6 +52,7 @@ def take() -> dict[Key, float]:
         **_of_links(down),
         **_of_node(),
         **{key: value for source in sources for key, value in source()},
+        **{("class_fails", one.name): 1.0 for one in StorageClass.objects.exclude(problem="")},
         **{("channel_fails", name): 1.0 for name in failing_channels()},
         **{
             ("quota_used", f"The {one.kind} {one.name}"): 100 * one.used_ratio

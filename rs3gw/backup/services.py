@@ -18,6 +18,8 @@ from rs3gw.backup.keys import BackupKey
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably
+from rs3gw.s3.tiers import reading
+from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import blobs, clock_shards, collector, rows, s3_bodies
 
 READ_BYTES = 1024 * 1024
@@ -39,7 +41,7 @@ class Summary:
     totals: Totals
 
 
-def create(file: IO[bytes], key: BackupKey, *, has_bodies: bool) -> Summary:
+def create(file: IO[bytes], key: BackupKey, *, has_bodies: bool, has_moved: bool = True) -> Summary:
     """Write a backup of this node, which may go on working."""
     node, writer = identity.load(), Writer()
     manifest = {
@@ -60,6 +62,8 @@ def create(file: IO[bytes], key: BackupKey, *, has_bodies: bool) -> Summary:
                 yield from tables.dump(writer, has_bodies=has_bodies)
             if has_bodies:
                 yield from _bodies(writer)
+            if has_bodies and has_moved:
+                yield from _moved_bodies(writer)
         yield writer.end()
 
     for chunk in keys.seal(records(), key):
@@ -79,6 +83,16 @@ def _bodies(writer: Writer) -> Iterator[bytes]:
             yield from writer.body(sha256, chunks)
 
 
+def _moved_bodies(writer: Writer) -> Iterator[bytes]:
+    try:
+        for sha256, chunks in reading.for_backup():
+            yield from writer.body(sha256, chunks)
+    except EndpointFailed as error:
+        raise BackupError(
+            f"Moved objects cannot be read; --without-moved leaves them out. {error.reason}"
+        ) from None
+
+
 def _body_files() -> Iterator[Path]:
     for prefix in range(256):
         directory = blobs.file_path(f"{prefix:02x}").parent
@@ -94,7 +108,9 @@ def _chunks(file: IO[bytes]) -> Iterator[bytes]:
         yield chunk
 
 
-def create_file(target: Path, key: BackupKey, *, has_bodies: bool) -> tuple[Path, Summary]:
+def create_file(
+    target: Path, key: BackupKey, *, has_bodies: bool, has_moved: bool = True
+) -> tuple[Path, Summary]:
     """Write a backup to a new file; in a directory, one named by node and time."""
     if target.is_dir():
         name = f"{identity.load().node_id}-{clock.utcnow():%Y%m%dT%H%M%SZ}{SUFFIX}"
@@ -104,7 +120,7 @@ def create_file(target: Path, key: BackupKey, *, has_bodies: bool) -> tuple[Path
     partial = target.with_name(f"{target.name}.partial")
     try:
         with open(partial, "wb", opener=_private) as file:
-            summary = create(file, key, has_bodies=has_bodies)
+            summary = create(file, key, has_bodies=has_bodies, has_moved=has_moved)
             os.fsync(file.fileno())
         partial.replace(target)
         sync_directory(target.absolute().parent)

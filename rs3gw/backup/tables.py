@@ -73,6 +73,7 @@ _WITH_BODIES = frozenset(
                 "toldarrival",
                 "toldlinks",
                 "unconfirmedkey",
+                "unusedcopy",
                 "upkeepcount",
             )
         ),

@@ -12,6 +12,7 @@ from cluster import selectors as cluster
 from cluster.services import disk_space
 from replication.log import backlog, failures, rpo_targets
 from replication.log import selectors as replication
+from replication.models import StorageClass
 from replication.regions.failover import drills
 from replication.repair.healing import report
 from rs3gw.alerts.measuring import failing_channels
@@ -40,6 +41,7 @@ class NodeCollector(Collector):
         yield from _conflicts()
         yield from _upkeep(statuses)
         yield from _healing()
+        yield from _storage_classes()
         yield from _flow()
         yield from _buckets()
         yield from _quotas()
@@ -345,6 +347,20 @@ def _healing() -> Iterator[Metric]:
         yield GaugeMetricFamily(name, text, value=value)
     yield from _healing_jobs()
     yield from _healing_counts()
+
+
+def _storage_classes() -> Iterator[Metric]:
+    size = CounterMetricFamily(
+        "rs3gw_storage_class_bytes", "Bytes moved, read back and freed.", labels=["name", "what"]
+    )
+    failing = GaugeMetricFamily(
+        "rs3gw_storage_class_failing", "1 while moving or deleting fails.", labels=["name"]
+    )
+    for name, tier in {tier.name: tier for tier in StorageClass.objects.reverse()}.items():
+        failing.add_metric([name], bool(tier.problem))
+        for what in ("moved", "read", "freed"):
+            size.add_metric([name, what], getattr(tier, f"{what}_bytes"))
+    yield from (size, failing)
 
 
 def _healing_jobs() -> Iterator[Metric]:

@@ -187,6 +187,7 @@ SECTIONS = {
                 "admin:storage_multipartupload_changelist",
             ),
         ),
+        Entry("Storage classes", "admin:replication_storageclass_changelist", "region"),
         Entry("Usage", "admin:usage", "history"),
         Entry("Notifications", "admin:notifications", "share"),
         Entry(

@@ -51,6 +51,8 @@ _PAUSE = {
     "pause": "Pause replication; changes are kept.",
     "resume": "Resume, and send the changes that waited.",
 }
+_CLASSES = "/api/storage-classes/"
+_CLASS = _CLASSES + "{name}/"
 
 OPERATIONS: Sequence[Operation] = (
     Operation("status", "GET", "/api/cluster/status", "Show the region and its health."),
@@ -138,6 +140,22 @@ OPERATIONS: Sequence[Operation] = (
         needs="interval_seconds",
         takes="other_region rpo_seconds rto_seconds",
     ),
+    Operation(
+        *("storage-classes", "GET", _CLASSES, "List storage classes with their cost in bytes."),
+        columns="name endpoint bucket cost.stored_bytes cost.moved_bytes cost.read_bytes "
+        "cost.freed_bytes cost.problems",
+    ),
+    Operation(
+        *("storage-classes create", "POST", _CLASSES, "Map a storage class to an S3 endpoint."),
+        needs="name endpoint bucket",
+        takes="prefix",
+    ),
+    Operation(
+        *("storage-classes change", "PATCH", _CLASS, "Start or stop bringing objects back."),
+        takes="brings_back",
+    ),
+    Operation("storage-classes delete", "DELETE", _CLASS, "Remove an empty storage class."),
+    *_steps("storage-classes", _CLASS, {"confirm-restore": "Say that the original node is gone."}),
     Operation("jobs", "GET", "/api/jobs/", "List copying and comparing jobs.", columns=_JOB),
     Operation("jobs show", "GET", "/api/jobs/{name}/", "Show a job."),
     Operation(

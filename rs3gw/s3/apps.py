@@ -30,6 +30,7 @@ class S3Config(AppConfig):
         from rs3gw.storage import quota_usage
 
         access_keys.define_registers()
+        _define_tiers()
         policies.define_registers()
         kinds[CopyKind.EMPTY] = jobs.kind(emptying.empty_bucket, "empty")
         kinds[CopyKind.RESTORE] = jobs.kind(restoring.restore_objects, "restore")
@@ -39,6 +40,19 @@ class S3Config(AppConfig):
         hooks.gossip_sections[last_use.SECTION] = (last_use.say, last_use.hear)
         draft.define_s3(_say)
         quota_usage.account_quotas.append(quotas.of_accounts)
+
+
+def _define_tiers() -> None:
+    from replication.jobs.turns import Kind, kinds
+    from replication.log import moved_bodies, registers
+    from replication.models import JobKind
+    from replication.repair.healing import scrub
+    from rs3gw.s3.tiers import classes, job, reading
+
+    registers.define(classes.SCOPE, classes.apply_register)
+    kinds[JobKind.TIERS] = Kind(work=job.work)
+    moved_bodies.readers.append(reading.read)
+    scrub.moved_checks.append(reading.scrub)
 
 
 def _say(rule: "Rule") -> "S3Call":

@@ -2,9 +2,11 @@
 
 from celery import shared_task
 
+from replication.jobs import turns
 from rs3gw.notifications import capture
 from rs3gw.s3 import traffic
 from rs3gw.s3.lifecycle import run
+from rs3gw.s3.tiers import job
 
 
 @shared_task(
@@ -15,6 +17,8 @@ from rs3gw.s3.lifecycle import run
 def expire_objects(**_: object) -> None:
     with capture.caused_by(lambda: capture.LIFECYCLE):
         run.run()
+    if moving := job.start():
+        turns.work_on(moving)
 
 
 @shared_task(name="rs3gw.s3.tasks.deliver_access_logs", ignore_result=True, time_limit=600)

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from rs3gw.storage import rows
-from rs3gw.storage.core.attributes import Attribute, applied, supersedes
+from rs3gw.storage.core.attributes import TIER, Attribute, applied, supersedes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Dot, Stamp
 
@@ -35,11 +35,12 @@ class VersionDot:
     seq: int
 
 
-def read(version: VersionDot) -> list[Attribute]:
-    """Return the attributes that were set after a version was written."""
+def read(version: VersionDot, *, with_tier: bool = False) -> list[Attribute]:
+    """Return the attributes that were set after a version was written; `TIER` is for members."""
     return [
         Attribute(name, json.loads(value), Stamp(actor, seq, hlc))
         for name, value, actor, seq, hlc in rows.fetch_all(_READ, (version.actor, version.seq))
+        if with_tier or name != TIER
     ]
 
 
@@ -61,7 +62,7 @@ def write(version: VersionDot, attribute: Attribute) -> bool:
     Returns:
         Whether it is the value that counts now.
     """
-    known = {current.name: current for current in read(version)}.get(attribute.name)
+    known = {one.name: one for one in read(version, with_tier=True)}.get(attribute.name)
     if known is not None and not supersedes(attribute, known):
         return False
     stamp = attribute.stamp
@@ -91,5 +92,5 @@ def newest_hlc(version: VersionDot) -> int:
 
 def complete(entry: Entry) -> Entry:
     """Return an arriving version with the attributes that arrived before it."""
-    early = read(VersionDot(entry.actor, entry.seq))
+    early = read(VersionDot(entry.actor, entry.seq), with_tier=True)
     return replace(entry, headers=applied(entry.headers, early)) if early else entry

@@ -9,7 +9,7 @@ arrival and the commit of its row.
 import fcntl
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from datetime import timedelta
 from pathlib import Path
 
@@ -56,7 +56,7 @@ def collect(*, now: float, grace_seconds: float) -> int:
         now: Wall-clock seconds.
         grace_seconds: Younger bodies are kept.
     """
-    with _locked(fcntl.LOCK_EX | fcntl.LOCK_NB) as is_ours:
+    with unless_held() as is_ours:
         return _collect(now=now, grace_seconds=grace_seconds) if is_ours else 0
 
 
@@ -65,7 +65,7 @@ def make_room(*, now: float) -> int:
     if disk_reserve.has_room(FULL_DISK_RESERVES):
         return 0
     grace_seconds = min(FULL_DISK_GRACE_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
-    with _locked(fcntl.LOCK_EX | fcntl.LOCK_NB) as is_ours:
+    with unless_held() as is_ours:
         if not is_ours:
             return 0
         deleted = _collect_files(now - grace_seconds)
@@ -77,6 +77,11 @@ def held() -> Iterator[None]:
     """Keep the collector from deleting any body meanwhile."""
     with _locked(fcntl.LOCK_SH):
         yield
+
+
+def unless_held() -> AbstractContextManager[bool]:
+    """Take the lock for deleting bodies without waiting; its value is whether that worked."""
+    return _locked(fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 
 @contextmanager

@@ -18,6 +18,7 @@ KINDS: Mapping[str, str] = {
     EventKind.PUT_OBJECT_ACL: "Access list changed",
     EventKind.PUT_OBJECT_RETENTION: "Retention changed",
     EventKind.PUT_OBJECT_LEGAL_HOLD: "Legal hold changed",
+    EventKind.PUT_OBJECT_TIER: "Storage class changed",
     EventKind.CREATE_BUCKET: "Bucket created",
     EventKind.DELETE_BUCKET: "Bucket deleted",
     EventKind.PUT_BUCKET_POLICY: "Bucket policy set",

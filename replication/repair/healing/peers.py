@@ -22,6 +22,8 @@ ASK_SECONDS = 10.0
 SILENCE_SECONDS_MAX = 10.0
 # The hash of a body and its size in bytes.
 Body = tuple[str, int]
+# Passes chunks on within a job's limit.
+Paced = Callable[[Iterable[bytes]], Iterable[bytes]]
 
 
 # All transfers of this process share the limit.

@@ -30,8 +30,11 @@ FILES = "file:"
 SMALL = "small:"
 ENTRIES = "entries:"
 SUMS = "sums:"
+MOVED = "moved:"
 SMALL_AT_ONCE = 200
 ASIDE_KEPT_SECONDS = 30 * 86_400
+# Checks the bodies in storage classes, from a cursor with `MOVED`; returns whether it is done.
+moved_checks: list[Callable[[Turn[HealingJob]], bool]] = []
 
 
 def totals() -> dict[str, int]:
@@ -52,7 +55,7 @@ def read_all(turn: Turn[HealingJob], *, tranquility: float | None = None) -> Non
     job = turn.job
     bodies, size_bytes = job.done_bodies, job.done_bytes
     try:
-        is_done = (
+        is_done = job.cursor.startswith(MOVED) or (
             (job.cursor.startswith((SMALL, ENTRIES, SUMS)) or _read_files(turn, pause))
             and (job.cursor.startswith((ENTRIES, SUMS)) or _read_small(turn, pause))
             and (job.cursor.startswith(SUMS) or _read_index(turn, pause))
@@ -60,7 +63,7 @@ def read_all(turn: Turn[HealingJob], *, tranquility: float | None = None) -> Non
         )
     finally:
         transfers.count("scrubbed", job.done_bodies - bodies, job.done_bytes - size_bytes)
-    if is_done:
+    if is_done and all(check(turn) for check in moved_checks):
         _forget_old()
         turn.finish()
 
@@ -111,6 +114,7 @@ def _recount_sums(turn: Turn[HealingJob], tranquility: float) -> bool:
         actor, span = map(int, turn.job.cursor.removeprefix(SUMS).split(":"))
         following, _ = index_sums.recount((actor, span))
         if following is None:
+            turn.job.cursor = f"{MOVED}0"
             return True
         turn.job.cursor = f"{SUMS}{following[0]}:{following[1]}"
         turn.rest(rest_seconds(clock.monotonic() - began_at, tranquility))

@@ -17,7 +17,7 @@ from django.db.models import F, QuerySet
 from cluster.core.node import NodeInfo
 from cluster.transport import PeerError
 from replication.jobs.turns import Turn
-from replication.log import bodies
+from replication.log import bodies, moved_bodies
 from replication.log.core.body_placement import may_drop, retry_seconds
 from replication.log.flow_control import Halted
 from replication.log.placement import holder_ids
@@ -28,6 +28,7 @@ from replication.models import (
     HealingItem,
     HealingJob,
     ItemKind,
+    StorageClass,
 )
 from replication.repair.healing import peers
 from replication.repair.healing.peers import NOTHING, Body, Holding
@@ -96,6 +97,12 @@ def _fetch_batch(turn: Turn[HealingJob], batch: Sequence[HealingItem]) -> None:
     needed = [item for item in batch if _is_needed(item)]
     nodes = peers.reachable()
     answers = peers.ask_all(nodes, [(item.sha256, item.size_bytes) for item in needed])
+    if StorageClass.objects.exists():
+        at_nodes = {sha256 for answer in answers.values() for sha256 in answer.present}
+        for item in needed:
+            if item.sha256 not in at_nodes and turn.goes_on():
+                _record(turn, [_fetch_moved(turn, item)])
+        needed = [item for item in needed if item.sha256 in at_nodes]
     slots = {node.node_id: threading.Semaphore(PER_SOURCE_MAX) for node in nodes}
     halted = threading.Event()
     outcomes: list[Outcome] = []
@@ -147,6 +154,20 @@ def _fetch(
                 return Outcome(item, problem=error.message)
         problem = f"{node.node_id} sent bytes that do not match the hash"
     return Outcome(item, problem=problem)
+
+
+def _fetch_moved(turn: Turn[HealingJob], item: HealingItem) -> Outcome:
+    """Fetch a body that no node has from a storage class."""
+    chunks = moved_bodies.read(item.sha256, item.size_bytes, 0, item.size_bytes)
+    try:
+        staged = blobs.stage_stored(peers.pace.paced(chunks, turn.is_halted))
+        if staged.sha256_hex != item.sha256:
+            staged.discard()
+            return Outcome(item, problem=NO_SOURCE)
+        staged.install()
+    except StorageError as error:
+        return Outcome(item, problem=error.message)
+    return Outcome(item, staged)
 
 
 def _record(turn: Turn[HealingJob], outcomes: Sequence[Outcome]) -> None:

@@ -99,12 +99,17 @@ def _look_at_page(turn: Turn[HealingJob], *, is_urgent: bool) -> bool:
     page = next_page(turn.job)
     if not page:
         return False
-    wanted = list(dict(body for entry in page for body in entry.bodies()).items())
+    wanted = list(dict(body for entry in page for body in _on_disks(entry)).items())
     for start in range(0, len(wanted), BODIES_AT_ONCE):
         _look_at(turn, wanted[start : start + BODIES_AT_ONCE], is_urgent=is_urgent)
     if not turn.is_halted():
         page_done(turn, page)
     return True
+
+
+def _on_disks(entry: Entry) -> list[Body]:
+    """Return the bodies that the nodes keep for a version: only small ones if it was moved."""
+    return [body for body in entry.bodies() if not entry.headers.tier or bodies.is_inline(body[1])]
 
 
 def _look_at(turn: Turn[HealingJob], found: Sequence[Body], *, is_urgent: bool) -> None:

@@ -115,10 +115,10 @@ def _start_repair() -> None:
 
 
 def scrub_round() -> None:
-    """Start a scrub if one is due, and work on the open one."""
+    """Start a scrub if one is due, and work on it and on the job of storage classes."""
     if _is_scrub_due():
         start_scrub("regular scrub")
-    work_on_all(_open_jobs(JobKind.SCRUB))
+    work_on_all(_open_jobs(JobKind.SCRUB, JobKind.TIERS))
 
 
 def _is_scrub_due() -> bool:

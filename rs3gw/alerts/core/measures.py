@@ -125,6 +125,12 @@ _ALL = (
         is_told_elsewhere=True,
     ),
     Measure(
+        name="class_fails",
+        title="Storage classes in which objects cannot be moved or deleted",
+        unit=Unit.STATE,
+        sentence="{node} cannot move or delete objects in the storage class {about}",
+    ),
+    Measure(
         name="placement_broken",
         title="Placement requirements that cannot be met",
         unit=Unit.COUNT,

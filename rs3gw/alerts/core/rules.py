@@ -140,6 +140,7 @@ DEFAULTS = (
     _critical(
         "Rs3gwBodiesLost", "Objects without a readable copy", "bodies_lost", for_seconds=_HOUR
     ),
+    Rule("Rs3gwStorageClassFails", "A storage class fails", "class_fails", for_seconds=2 * _HOUR),
     Rule(
         "Rs3gwPlacementBroken",
         "Too few copies of objects",

@@ -14,6 +14,7 @@ _NAMES = {
     "replicationregion": "region",
     "bandwidthlimit": "bandwidth limit",
     "conflictrecord": "conflict",
+    "storageclass": "storage class",
     "jointoken": "join token",
     "accesskey": "access key",
     "2fa": "second factor",

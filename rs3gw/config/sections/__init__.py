@@ -10,6 +10,7 @@ from rs3gw.config.sections.policies import GROUPS, POLICIES
 from rs3gw.config.sections.regions import REGIONS
 from rs3gw.config.sections.rules import RULES
 from rs3gw.config.sections.section import SECRET, Order, Section
+from rs3gw.config.sections.storage_classes import STORAGE_CLASSES
 from rs3gw.config.sections.users import USERS
 
 SECTIONS = (
@@ -22,6 +23,7 @@ SECTIONS = (
     RULES,
     BANDWIDTH,
     DRILLS,
+    STORAGE_CLASSES,
     ALERT_RULES,
     NOTIFICATION_TARGETS,
 )

@@ -21,6 +21,7 @@ ADMIN_MODELS = frozenset(
         "s3group",
         "s3policy",
         "s3user",
+        "storageclass",
     }
 )
 
@@ -104,6 +105,7 @@ _CHANGES = tuple(
         (r"work(/|$)", "replication.change_copyjob"),
         (r"rules/preview/?$", "replication.view_bucketreplicationconfig"),
         (r"rules(/|$)", "replication.change_bucketreplicationconfig"),
+        (r"storage-classes(/|$)", "replication.change_storageclass"),
         (r"trace/copy(/|$)", "replication.change_copyjob"),
     )
 )

@@ -12,6 +12,7 @@ from rs3gw.s3.admin import (
 )
 from rs3gw.s3.admin.keys import AccessKeyAdmin
 from rs3gw.s3.admin.policies import S3GroupAdmin, S3PolicyAdmin
+from rs3gw.s3.admin.storage_classes import StorageClassAdmin
 from rs3gw.s3.admin.users import S3UserAdmin
 
 __all__ = [
@@ -19,6 +20,7 @@ __all__ = [
     "S3GroupAdmin",
     "S3PolicyAdmin",
     "S3UserAdmin",
+    "StorageClassAdmin",
     "access",
     "browser",
     "bucket_jobs",

@@ -19,9 +19,9 @@ from rs3gw.s3.core.policies import ownership
 from rs3gw.s3.core.policies.documents import parse_bucket_policy
 from rs3gw.s3.core.policies.model import is_public
 from rs3gw.s3.lifecycle.core import rules as lifecycle
-from rs3gw.s3.lifecycle.core.documents import lifecycle_xml, parse_lifecycle
+from rs3gw.s3.lifecycle.core.documents import lifecycle_xml, named_classes, parse_lifecycle
 from rs3gw.s3.lifecycle.preview import preview
-from rs3gw.s3.lifecycle.versions import rules_of
+from rs3gw.s3.lifecycle.versions import known_classes, rules_of
 from rs3gw.s3.notifications.core.documents import notification_xml
 from rs3gw.storage import quota_fields, selectors
 from rs3gw.storage.core.history import History
@@ -83,7 +83,11 @@ class SettingForm(forms.Form):
                     "is_public": is_public(policy),
                 }
             if self.document and self.name == "lifecycle":
-                rules = parse_lifecycle(self.document.encode(), new_id=secrets.token_hex)
+                rules = parse_lifecycle(
+                    self.document.encode(),
+                    new_id=secrets.token_hex,
+                    classes=known_classes(self.bucket),
+                )
                 lines = [words.lifecycle_rule(rule) for rule in rules]
                 return {"lines": lines, "due": preview(self.bucket, rules)}
         except Rs3gwError as error:
@@ -277,6 +281,9 @@ class LifecycleForm(RuleForm):
     to_xml = staticmethod(lifecycle_xml)
     rule_id = forms.CharField(label="Name", max_length=255)
     start = _text("For keys that start with", "Such as logs/. Empty for all objects.", strip=False)
+    move_to = forms.ChoiceField(label="Move to the storage class", required=False)
+    move_days = CountField(label="Move objects after … days", required=False)
+    move_older_days = CountField(label="Move older versions after … days", required=False)
     days = _days("Delete objects after … days")
     older_days = _days("Delete older versions after … days", "From when they were replaced.")
     kept = CountField(label="But keep the newest … of them", required=False, max_value=100)
@@ -291,6 +298,7 @@ class LifecycleForm(RuleForm):
         rule = self.rule = self.chosen(rules, lifecycle.LifecycleRule(rule_id=free))
         older = rule.noncurrent_expiration
         return {
+            **self._moves(),
             "rule_id": rule.rule_id,
             "start": rule.chosen_by().prefix,
             "days": rule.expiration and rule.expiration.days,
@@ -298,6 +306,20 @@ class LifecycleForm(RuleForm):
             "kept": older and older.newer_versions,
             "abort_days": rule.abort_days,
             "is_enabled": rule.is_enabled,
+        }
+
+    def _moves(self) -> Values:
+        """Return the values of the transitions, or remove the fields if they cannot show them."""
+        current, older = self.rule.transitions, self.rule.noncurrent_transitions
+        known, named = sorted(known_classes(self.bucket)), named_classes([self.rule])
+        if not known or len(named) > 1 or any(s.date or s.newer_versions for s in current + older):
+            self.fields = {n: f for n, f in self.fields.items() if not n.startswith("move_")}
+            return {}
+        self.fields["move_to"].choices = [("", "Do not move"), *((n, n) for n in known)]  # type: ignore[attr-defined]
+        return {
+            "move_to": min(named, default=""),
+            "move_days": current[0].days if current else None,
+            "move_older_days": older[0].days if older else None,
         }
 
     def written(self, given: Values) -> bytes:
@@ -314,6 +336,15 @@ class LifecycleForm(RuleForm):
         rule = replace(
             self.rule, filter=chosen, expiration=expiration, noncurrent_expiration=older, **same
         )
+        if "move_to" in self.data and "move_to" in given:
+            name = given["move_to"]
+            current, noncurrent = (
+                () if age is None else (lifecycle.Transition(storage_class=name, days=age),)
+                for age in (given["move_days"], given["move_older_days"])
+            )
+            if bool(name) != bool(current or noncurrent):
+                raise forms.ValidationError("To move objects, enter a storage class and the days.")
+            rule = replace(rule, transitions=current, noncurrent_transitions=noncurrent)
         if not words.lifecycle_actions(rule):
             raise forms.ValidationError("Enter at least one number of days.")
         return self.with_rule(rule)

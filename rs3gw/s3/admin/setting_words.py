@@ -14,7 +14,7 @@ from rs3gw.s3.core.policies.acl import is_public_acl
 from rs3gw.s3.core.policies.documents import parse_bucket_policy
 from rs3gw.s3.core.policies.model import is_public
 from rs3gw.s3.lifecycle.core.rules import LifecycleRule
-from rs3gw.s3.lifecycle.versions import rules_of
+from rs3gw.s3.lifecycle.versions import has_endpoint, rules_of
 from rs3gw.storage.core.history import History
 from rs3gw.storage.history import complete_since
 from rs3gw.storage.models import Bucket
@@ -121,9 +121,11 @@ def _when(step: Any) -> str:
 
 
 def lifecycle_actions(rule: LifecycleRule) -> list[str]:
-    found = [f"label as {step.storage_class} {_when(step)}" for step in rule.transitions]
-    for step in rule.noncurrent_transitions:
-        found.append(f"label older versions as {step.storage_class} {_when(step)}")
+    found = []
+    for what, steps in (("", rule.transitions), (" older versions", rule.noncurrent_transitions)):
+        for step in steps:
+            verb = f"move{what} to" if has_endpoint(step.storage_class) else f"label{what} as"
+            found.append(f"{verb} {step.storage_class} {_when(step)}")
     if (current := rule.expiration) and current.expired_delete_marker is None:
         found.append(f"delete objects {_when(current)}")
     elif current:

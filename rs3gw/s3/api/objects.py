@@ -72,7 +72,7 @@ def _listed(entry: Entry, bucket: Bucket) -> dict[str, object]:
         "etag": entry.etag,
         "last_modified": entry.last_modified,
         "owner": entry.headers.owner or bucket.owner,
-        "storage_class": listed_class(entry.headers.storage_class),
+        "storage_class": listed_class(entry.headers.tier or entry.headers.storage_class),
         "origin_node": entry.origin_node,
     }
 
@@ -80,10 +80,10 @@ def _listed(entry: Entry, bucket: Bucket) -> dict[str, object]:
 def _detail(entry: Entry, bucket: Bucket) -> dict[str, object]:
     headers = entry.headers
     shown = {k: v for k, v in headers.to_json().items() if isinstance(v, str)}
-    bodies = entry.bodies()[:HOLDERS_OF_PARTS_MAX]
+    bodies = () if headers.tier else entry.bodies()[:HOLDERS_OF_PARTS_MAX]
     return _listed(entry, bucket) | {
         "content_type": headers.content_type,
-        "headers": {k: v for k, v in shown.items() if k not in ("owner", "storage_class")},
+        "headers": {k: v for k, v in shown.items() if k not in ("owner", "storage_class", "tier")},
         "metadata": dict(headers.metadata),
         "tags": dict(headers.tags),
         "checksums": dict(entry.checksums),

@@ -15,6 +15,7 @@ from rs3gw.s3 import setting_documents
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.documents import parse_lifecycle
 from rs3gw.s3.lifecycle.preview import preview
+from rs3gw.s3.lifecycle.versions import known_classes
 from rs3gw.s3.setting_documents import PARAMETERS
 from rs3gw.storage import selectors
 
@@ -77,5 +78,6 @@ class LifecyclePreviewView(APIView):
     )
     def post(self, request: Request, name: str) -> Response:
         """Return what a LifecycleConfiguration would delete now. Nothing is changed."""
-        rules = parse_lifecycle(_document(request).encode(), new_id=secrets.token_hex)
-        return Response(LifecyclePreviewSerializer(preview(selectors.get_bucket(name), rules)).data)
+        bucket, body = selectors.get_bucket(name), _document(request).encode()
+        rules = parse_lifecycle(body, new_id=secrets.token_hex, classes=known_classes(bucket))
+        return Response(LifecyclePreviewSerializer(preview(bucket, rules)).data)

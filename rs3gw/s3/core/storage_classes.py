@@ -1,4 +1,4 @@
-"""Storage classes are only labels: every object is stored alike, and can be read at once."""
+"""How clients see storage classes: objects of every class can be read at once."""
 
 STORAGE_CLASSES = frozenset(
     {

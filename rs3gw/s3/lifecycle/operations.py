@@ -9,7 +9,7 @@ from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.settings import put_setting
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.documents import lifecycle_xml, parse_lifecycle, to_json
-from rs3gw.s3.lifecycle.versions import rules_of
+from rs3gw.s3.lifecycle.versions import known_classes, rules_of
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import xml_answer
 
@@ -33,7 +33,9 @@ def put_lifecycle(request: S3Request) -> HttpResponse:
     minimum = request.headers.get(MINIMUM_HEADER, MINIMUMS[0])
     if minimum not in MINIMUMS:
         raise S3Error("InvalidRequest", f"{MINIMUM_HEADER} must be one of {', '.join(MINIMUMS)}.")
-    rules = parse_lifecycle(body, new_id=lambda: secrets.token_hex(ID_BYTES))
+    rules = parse_lifecycle(
+        body, new_id=lambda: secrets.token_hex(ID_BYTES), classes=known_classes(request.bucket)
+    )
     text = json.dumps({"rules": to_json(rules), "minimum": minimum})
     response = put_setting(request, SETTING, text)
     response[MINIMUM_HEADER] = minimum

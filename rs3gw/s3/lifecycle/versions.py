@@ -7,11 +7,13 @@ from datetime import datetime
 
 from django.conf import settings
 
-from rs3gw.common import clock
+from replication.log.bodies import is_inline
+from replication.models import StorageClass
+from rs3gw.common import cache, clock
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import object_lock
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.lifecycle.core.documents import from_json
+from rs3gw.s3.lifecycle.core.documents import from_json, named_classes
 from rs3gw.s3.lifecycle.core.rules import (
     Expiration,
     LifecycleRule,
@@ -33,6 +35,11 @@ def rules_of(bucket: Bucket) -> tuple[LifecycleRule, ...]:
     if "lifecycle" not in config.texts:
         return ()
     return config.parsed("lifecycle", lambda text: from_json(json.loads(text)["rules"]))
+
+
+def known_classes(bucket: Bucket) -> set[str]:
+    """Return the classes at endpoints, and those that the bucket's rules name already."""
+    return {*StorageClass.objects.values_list("name", flat=True), *named_classes(rules_of(bucket))}
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +115,8 @@ def changes_classes(bucket: Bucket) -> bool:
 def labelled(bucket: Bucket, entries: Sequence[Entry]) -> Sequence[Entry]:
     """Return entries with the storage class that transitions gave them.
 
+    A class at an endpoint shows only once the object is there, as its `tier`.
+
     Args:
         entries: Sorted by key, newest version first.
     """
@@ -117,20 +126,34 @@ def labelled(bucket: Bucket, entries: Sequence[Entry]) -> Sequence[Entry]:
     now = clock.utcnow()
     found = []
     for part in parts_of(iter(entries), now=now):
-        newer_noncurrent = part.newer_noncurrent
-        for entry, facts in zip(part.entries, part.facts, strict=True):
-            name = storage_class(
-                rules,
-                entry.key,
-                facts,
-                now=now,
-                day_seconds=settings.RS3GW_LIFECYCLE_DAY_SECONDS,
-                newer_noncurrent=newer_noncurrent,
-            )
-            newer_noncurrent += not facts.is_latest
-            headers = replace(entry.headers, storage_class=name) if name else entry.headers
+        for entry, name in classes_of(rules, part, now):
+            is_label = name and (is_inline(entry.size_bytes) or not has_endpoint(name))
+            headers = replace(entry.headers, storage_class=name) if is_label else entry.headers
             found.append(replace(entry, headers=headers))
     return found
+
+
+@cache.cached
+def has_endpoint(name: str) -> bool:
+    return StorageClass.objects.filter(name=name).exists()
+
+
+def classes_of(
+    rules: Sequence[LifecycleRule], part: Part, now: datetime
+) -> Iterator[tuple[Entry, str]]:
+    """Yield each version with the class that transitions give it now; "" for none."""
+    newer_noncurrent = part.newer_noncurrent
+    for entry, facts in zip(part.entries, part.facts, strict=True):
+        name = storage_class(
+            rules,
+            entry.key,
+            facts,
+            now=now,
+            day_seconds=settings.RS3GW_LIFECYCLE_DAY_SECONDS,
+            newer_noncurrent=newer_noncurrent,
+        )
+        newer_noncurrent += not facts.is_latest
+        yield entry, name
 
 
 def describe_expiration(response: Described, bucket: Bucket, entry: Entry) -> None:

@@ -116,7 +116,7 @@ def _check_self_copy(request: S3Request, source: Entry, headers: ObjectHeaders) 
     replaces = (
         _directive(request, "x-amz-metadata-directive") or headers.tags != source.headers.tags
     )
-    changes = headers.storage_class != source.headers.storage_class or any(
+    changes = headers.storage_class != (source.headers.tier or source.headers.storage_class) or any(
         name.startswith("x-amz-server-side-encryption") or name == "x-amz-website-redirect-location"
         for name in request.headers
     )

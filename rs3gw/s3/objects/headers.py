@@ -164,10 +164,10 @@ def describe(response: Described, entry: Entry) -> None:
     for name, value in optional.items():
         if value:
             response[name] = _wire(value)
-    if headers.storage_class != "STANDARD":
-        if restored := restoration(headers.storage_class):
+    if (shown := headers.tier or headers.storage_class) != "STANDARD":
+        if restored := restoration(shown):
             response["x-amz-restore"] = restored
-        response["x-amz-storage-class"] = headers.storage_class
+        response["x-amz-storage-class"] = shown
     for name, value in headers.metadata.items():
         response[META_PREFIX + name] = _wire(value)
     for name, header in LOCK_HEADERS.items():

@@ -225,10 +225,11 @@ def _version(entry: Entry, encoding: str, owner: str) -> str:
     bytes_ = ""
     if not entry.is_delete_marker:
         checksum = checksum_xml(tuple(entry.checksums), entry.checksum_type)
+        shown = listed_class(entry.headers.tier or entry.headers.storage_class)
         bytes_ = (
             f"<ETag>&quot;{entry.etag}&quot;</ETag>"
             f"{checksum}<Size>{entry.size_bytes}</Size>"
-            f"<StorageClass>{xml.text(listed_class(entry.headers.storage_class))}</StorageClass>"
+            f"<StorageClass>{xml.text(shown)}</StorageClass>"
         )
     return (
         f"<{element}><Key>{xml.key_text(entry.key, encoding)}</Key>"
@@ -259,7 +260,7 @@ def contents(lines: Sequence[Listed], encoding: str, bucket_owner: str) -> str:
     @cache
     def rest(headers: str) -> str:
         found = json.loads(headers)
-        shown = listed_class(found.get("storage_class", "STANDARD"))
+        shown = listed_class(found.get("tier") or found.get("storage_class", "STANDARD"))
         owner = owner_xml(found.get("owner") or bucket_owner) if bucket_owner else ""
         return f"{owner}{xml.tag('StorageClass', shown)}"
 

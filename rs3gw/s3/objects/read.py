@@ -186,7 +186,7 @@ def get_attributes(request: S3Request) -> HttpResponse:
         "ETag": xml.tag("ETag", entry.etag),
         "Checksum": _checksum_element(entry),
         "ObjectParts": _parts_element(request, entry),
-        "StorageClass": xml.tag("StorageClass", entry.headers.storage_class),
+        "StorageClass": xml.tag("StorageClass", entry.headers.tier or entry.headers.storage_class),
         "ObjectSize": xml.tag("ObjectSize", entry.size_bytes),
     }
     named = [element for name, element in found.items() if name in wanted]

@@ -12,7 +12,29 @@ ACL = "acl"
 RETENTION = "retention"
 LEGAL_HOLD = "legal_hold"
 NAMES = (TAGGING, ACL, RETENTION, LEGAL_HOLD)
+TIER = "tier"
 COMPLIANCE = "COMPLIANCE"
+
+
+@dataclass(frozen=True, slots=True)
+class Mark:
+    """The value of `TIER`: where the bytes of a version are.
+
+    Attributes:
+        move: How often it was moved; the mark with the higher number wins.
+        uid: Of its storage class, which is called `name`; "" for the disks of the nodes.
+    """
+
+    move: int
+    uid: str = ""
+    name: str = ""
+
+    def to_json(self) -> dict[str, Any]:
+        return {"move": self.move} | ({"uid": self.uid, "name": self.name} if self.uid else {})
+
+    @classmethod
+    def from_json(cls, value: Mapping[str, Any]) -> "Mark":
+        return cls(int(value.get("move", 0)), str(value.get("uid", "")), str(value.get("name", "")))
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,7 +42,7 @@ class Attribute:
     """One attribute of a version and when it was set.
 
     Attributes:
-        name: One of `NAMES`.
+        name: One of `NAMES`, or `TIER`.
         value: The tags; the access list as JSON; `mode` and `until` of a retention, both missing
             when there is none, and `floor`; `hold`, ON or OFF.
     """
@@ -46,9 +68,10 @@ def supersedes(incoming: Attribute, current: Attribute) -> bool:
     return _rank(incoming) > _rank(current)
 
 
-def _rank(attribute: Attribute) -> tuple[str, tuple[int, int, int]]:
+def _rank(attribute: Attribute) -> tuple[str, int, tuple[int, int, int]]:
     floor = str(attribute.value.get("floor", "")) if attribute.name == RETENTION else ""
-    return floor, attribute.stamp.order_key()
+    move = Mark.from_json(attribute.value).move if attribute.name == TIER else 0
+    return floor, move, attribute.stamp.order_key()
 
 
 def applied(headers: ObjectHeaders, attributes: Iterable[Attribute]) -> ObjectHeaders:
@@ -64,4 +87,6 @@ def applied(headers: ObjectHeaders, attributes: Iterable[Attribute]) -> ObjectHe
             headers = replace(headers, lock={**rest, **{k: str(v) for k, v in value.items()}})
         elif attribute.name == LEGAL_HOLD:
             headers = replace(headers, lock={**headers.lock, "hold": str(value.get("hold", ""))})
+        elif attribute.name == TIER:
+            headers = replace(headers, tier=Mark.from_json(value).name)
     return headers

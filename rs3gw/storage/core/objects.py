@@ -25,6 +25,7 @@ TEXT_FIELDS = (
     "storage_class",
     "website_redirect",
     "owner",
+    "tier",
 )
 FACT_FIELDS = ("acl", "lock", "encryption", "source", "imported")
 
@@ -34,7 +35,8 @@ class ObjectHeaders:
     """The metadata of a version.
 
     Attributes:
-        storage_class: A label; all classes are kept alike.
+        storage_class: The label that its writer chose.
+        tier: The storage class that this region has moved it to, copied from its `Mark`.
         owner: Canonical id of the account that wrote it; "" for the bucket's owner.
         acl: Access control list as JSON; empty for private.
         lock: `mode` and `until` of its retention, `hold` of a legal hold, where set.
@@ -53,6 +55,7 @@ class ObjectHeaders:
     storage_class: str = "STANDARD"
     website_redirect: str = ""
     owner: str = ""
+    tier: str = ""
     acl: Mapping[str, Any] = field(default_factory=dict)
     lock: Mapping[str, str] = field(default_factory=dict)
     encryption: Mapping[str, str] = field(default_factory=dict)

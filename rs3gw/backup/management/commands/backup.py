@@ -26,6 +26,9 @@ class Command(ReportCommand):
         create = actions.add_parser("create", help="create a backup; the node may be running")
         create.add_argument("file", help="a new file, a directory, or - for the standard output")
         create.add_argument("--with-bodies", action="store_true", help="include objects")
+        create.add_argument(
+            "--without-moved", action="store_true", help="leave out objects in storage classes"
+        )
         verify = actions.add_parser("verify", help="check a whole backup")
         restore = actions.add_parser("restore", help="restore this node from a backup")
         restore.add_argument("--replace", action="store_true", help="replace the data of this node")
@@ -49,12 +52,12 @@ class Command(ReportCommand):
         run[options["action"]](key, options)
 
     def _create(self, key: BackupKey, options: dict[str, Any]) -> None:
-        has_bodies = options["with_bodies"]
+        wanted = {"has_bodies": options["with_bodies"], "has_moved": not options["without_moved"]}
         if options["file"] == "-":
-            services.create(sys.stdout.buffer, key, has_bodies=has_bodies)
+            services.create(sys.stdout.buffer, key, **wanted)
             return
         target = Path(options["file"])
-        made, summary = services.create_file(target, key, has_bodies=has_bodies)
+        made, summary = services.create_file(target, key, **wanted)
         self._say(f"Created {made}", summary, options)
 
     def _verify(self, key: BackupKey, options: dict[str, Any]) -> None:

@@ -1,7 +1,7 @@
 """Read and write lifecycle rules: the XML of clients, and the JSON that is stored."""
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import pairwise
@@ -23,7 +23,6 @@ DAYS_MAX = 2**31 - 1
 COLDER = (
     "STANDARD_IA", "INTELLIGENT_TIERING", "ONEZONE_IA", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE",
 )  # fmt: skip
-STORAGE_CLASSES = frozenset(COLDER)
 _DATE = re.compile(r"\d{4}-\d{2}-\d{2}(T[0-9:.]{8,15}(Z|[+-]\d{2}:\d{2})?)?")
 _NEVER = datetime.min.replace(tzinfo=UTC)
 _NUMBER = re.compile(r"-?[0-9]{1,18}")
@@ -31,13 +30,23 @@ _REPEATED = frozenset({"Transition", "NoncurrentVersionTransition", "Tag"})
 SIZES = ("ObjectSizeGreaterThan", "ObjectSizeLessThan")
 
 
-def parse_lifecycle(body: bytes, *, new_id: Callable[[], str]) -> tuple[LifecycleRule, ...]:
-    """Return the rules of a LifecycleConfiguration; `new_id` names those without an ID."""
+def parse_lifecycle(
+    body: bytes, *, new_id: Callable[[], str], classes: Container[str] = ()
+) -> tuple[LifecycleRule, ...]:
+    """Return the rules of a LifecycleConfiguration; `new_id` names those without an ID.
+
+    Transitions may name S3's storage classes and `classes`.
+    """
     root = xml.parse(body)
     elements = rule_elements.rules(root)
     if root.tag != "LifecycleConfiguration" or len(elements) != len(root):
         raise xml.malformed()
     rules = tuple(_parse_rule(element, new_id) for element in elements)
+    if any(name not in COLDER and name not in classes for name in named_classes(rules)):
+        raise S3Error(
+            "MalformedXML",
+            f"StorageClass must be one of {', '.join(COLDER)}, or a class of this region.",
+        )
     rule_elements.check_unique(rule.rule_id for rule in rules)
     if len({rule.filter is None for rule in rules}) > 1:
         raise S3Error(
@@ -46,6 +55,15 @@ def parse_lifecycle(body: bytes, *, new_id: Callable[[], str]) -> tuple[Lifecycl
             "Filter.",
         )
     return rules
+
+
+def named_classes(rules: Iterable[LifecycleRule]) -> set[str]:
+    return {s.storage_class for r in rules for s in (*r.transitions, *r.noncurrent_transitions)}
+
+
+def is_warmer(name: str, *, than: str) -> bool:
+    """Return whether S3 forbids this transition; other classes than its own have no order."""
+    return than in COLDER and name in COLDER[: COLDER.index(than)]
 
 
 def _parse_rule(element: Element, new_id: Callable[[], str]) -> LifecycleRule:
@@ -204,7 +222,7 @@ def _abort_days(element: Element) -> int:
 
 def _class(element: Element) -> str:
     name = (element.findtext("StorageClass") or "").strip()
-    if name not in STORAGE_CLASSES:
+    if not name:
         raise xml.malformed()
     return name
 
@@ -292,7 +310,8 @@ def _too_early(element: str, later: str, earlier: str) -> S3Error:
 
 def _check_order(steps: tuple[Transition, ...]) -> None:
     """Refuse transitions to a warmer storage class."""
-    ordered = sorted(steps, key=lambda step: COLDER.index(step.storage_class))
+    known = [step for step in steps if step.storage_class in COLDER]
+    ordered = sorted(known, key=lambda step: COLDER.index(step.storage_class))
     for before, after in pairwise(ordered):
         is_later = (after.date or _NEVER, after.days or 0) > (
             before.date or _NEVER,

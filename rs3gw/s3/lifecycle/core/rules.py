@@ -4,8 +4,8 @@ Nothing here deletes: `lifecycle.run` carries the decisions out.
 """
 
 import math
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from email.utils import formatdate
 from enum import StrEnum
@@ -304,10 +304,7 @@ def storage_class(
     day_seconds: float,
     newer_noncurrent: int = 0,
 ) -> str:
-    """Return the class that transitions have given to a version; "" for none.
-
-    It is only a label: the bytes stay where they are.
-    """
+    """Return the class that transitions have given to a version; "" for none."""
     time = _Time(now.timestamp(), day_seconds)
     reached = []
     for rule in _fitting(_active(rules, key), facts):
@@ -322,3 +319,14 @@ def storage_class(
             if time.now >= due:
                 reached.append((due, step.days or 0, step.storage_class))
     return max(reached)[2] if reached and not facts.is_delete_marker else ""
+
+
+def moving_to(rules: Iterable[LifecycleRule], names: Container[str]) -> list[LifecycleRule]:
+    """Return the enabled rules with transitions to these classes, without their other ones."""
+    found = []
+    for rule in rules:
+        current = tuple(step for step in rule.transitions if step.storage_class in names)
+        older = tuple(step for step in rule.noncurrent_transitions if step.storage_class in names)
+        if rule.is_enabled and (current or older):
+            found.append(replace(rule, transitions=current, noncurrent_transitions=older))
+    return found

@@ -1,0 +1,54 @@
+"""What the log and healing need to know about bodies that were moved to a storage class."""
+
+from collections.abc import Callable, Iterator
+
+from rs3gw.storage import rows
+from rs3gw.storage.core.attributes import TIER, Mark
+from rs3gw.storage.models import VersionAttribute
+
+# `rs3gw.s3.tiers` registers its reader. Given hash, size, start and length, it yields that range,
+# or nothing if no endpoint has the body.
+readers: list[Callable[[str, int, int, int], Iterator[bytes]]] = []
+
+_VERSIONS = (
+    "SELECT actor, seq FROM storage_objectversion WHERE sha256 = %s AND sha256 <> '' UNION ALL "
+    "SELECT actor, seq FROM storage_objectversion v "
+    "JOIN storage_partreference p ON p.version_id = v.id WHERE p.sha256 = %s"
+)
+_MOVED = (
+    "EXISTS (SELECT 1 FROM storage_versionattribute a WHERE a.actor = n.actor AND a.seq = n.seq "
+    "AND a.name = 'tier' AND CAST(a.value AS TEXT) LIKE %s)"
+)
+_HAS_UID = '%"uid"%'
+_ON_DISKS = (
+    f"SELECT 1 FROM ({_VERSIONS}) n WHERE NOT {_MOVED} "  # noqa: S608  (our own text)
+    "UNION ALL SELECT 1 FROM storage_uploadpart WHERE sha256 = %s "
+    "UNION ALL SELECT 1 FROM storage_keptbody WHERE sha256 = %s LIMIT 1"
+)
+_ONE_MOVED = f"SELECT actor, seq FROM ({_VERSIONS}) n WHERE {_MOVED} LIMIT 1"  # noqa: S608
+
+
+def belongs_on_disks(sha256: str) -> bool:
+    """Return whether anything that was not moved needs a body: objects share equal bodies."""
+    return rows.fetch_one(_ON_DISKS, (sha256, sha256, _HAS_UID, sha256, sha256)) is not None
+
+
+def moved_version(sha256: str) -> tuple[int, int] | None:
+    """Return the dot of a moved version that has this body."""
+    found = rows.fetch_one(_ONE_MOVED, (sha256, sha256, _HAS_UID))
+    return None if found is None else (found[0], found[1])
+
+
+def mark_of(actor: int, seq: int) -> Mark:
+    found = VersionAttribute.objects.filter(actor=actor, seq=seq, name=TIER).first()
+    return Mark.from_json({} if found is None else found.value)
+
+
+def read(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
+    """Yield a checked range from an endpoint; nothing if none has the body.
+
+    Raises:
+        BodyMissing: The endpoint does not answer, or its copy is damaged.
+    """
+    for reader in readers:
+        yield from reader(sha256, size_bytes, start, length)

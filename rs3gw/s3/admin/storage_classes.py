@@ -1,0 +1,90 @@
+"""Storage classes and their cost in the admin."""
+
+from typing import Any
+
+from django import forms
+from django.contrib import admin
+from django.http import HttpRequest
+from django.urls import reverse
+from django.utils.html import format_html
+
+from replication.models import StorageClass
+from rs3gw.common.admin import ServiceModelAdmin, badge, long_text
+from rs3gw.common.units import format_bytes
+from rs3gw.s3.tiers import classes, job
+
+COST = ("stored", "moved", "read_back", "freed")
+
+
+def _cost(tier: Any) -> Any:
+    """Ask the other nodes once for a row."""
+    if not hasattr(tier, "cost"):
+        tier.cost = classes.cost(tier)
+    return tier.cost
+
+
+def _bytes(field: str, title: str) -> Any:
+    @admin.display(description=title)
+    def column(_: object, tier: StorageClass) -> str:
+        return format_bytes(getattr(_cost(tier), field))
+
+    return column
+
+
+class StorageClassForm(forms.ModelForm):  # type: ignore[type-arg]
+    is_confirmed = forms.BooleanField(
+        label="Confirm the restore",
+        required=False,
+        help_text="The original node is gone for good. This one may delete at the endpoint.",
+    )
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        if "endpoint" in self.fields:
+            regions = reverse("admin:replication_replicationregion_changelist")
+            self.fields["endpoint"] = forms.ChoiceField(
+                choices=classes.ENDPOINTS.values_list("name", "name"),
+                help_text=format_html(
+                    'Connect S3 endpoints under <a href="{}">Regions</a>.', regions
+                ),
+            )
+
+
+@admin.register(StorageClass)
+class StorageClassAdmin(ServiceModelAdmin):
+    form = StorageClassForm
+    list_display = ["name", "state", "endpoint", "bucket", *COST]
+    stored = _bytes("stored_bytes", "Stored there")
+    moved = _bytes("moved_bytes", "Moved")
+    read_back = _bytes("read_bytes", "Read back")
+    freed = _bytes("freed_bytes", "Freed on nodes")
+
+    def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
+        return ["state", "endpoint", "bucket", "folder", *COST] if obj else []
+
+    def get_fields(self, request: HttpRequest, obj: Any = None) -> list[Any]:
+        if obj is None:
+            return list(classes.PLACE)
+        asks = obj.problem == job.RESTORED and self.has_change_permission(request)
+        return [*self.get_readonly_fields(request, obj), "is_confirmed" if asks else "brings_back"]
+
+    def state(self, tier: StorageClass) -> str:
+        if problems := " ".join(_cost(tier).problems):
+            return format_html("{} {}", badge("Problem", "warn"), long_text(problems, 400))
+        if classes.ENDPOINTS.filter(name=tier.endpoint, is_enabled=False).exists():
+            return badge("Endpoint paused", "off")
+        return badge("Bringing back", "info") if tier.brings_back else badge("Active", "ok")
+
+    def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
+        author = request.user.get_username()
+        if not change:
+            values = {name: getattr(obj, name) for name in classes.PLACE}
+            self.adopt(obj, classes.create(values, author=author))
+        elif form.cleaned_data["is_confirmed"]:
+            classes.confirm_restore(obj)
+        else:
+            classes.change(obj, brings_back=obj.brings_back, author=author)
+
+    def delete_model(self, request: HttpRequest, obj: Any) -> None:
+        classes.remove(obj, author=request.user.get_username())
+        self.log_deleted(request, obj)

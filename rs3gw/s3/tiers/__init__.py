@@ -1,0 +1,1 @@
+"""Storage classes at S3 endpoints, to which lifecycle transitions move objects."""

@@ -1,0 +1,127 @@
+"""Creates, changes and removes storage classes for all nodes, and reports what they cost."""
+
+import secrets
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from replication.log import polling, registers
+from replication.log.errors import ControlError
+from replication.log.publishing import delete_register, put_register
+from replication.models import RegionKind, ReplicationRegion, StorageClass
+from rs3gw.common import cache, clock, identity, trail
+from rs3gw.s3.tiers import marks, members
+from rs3gw.s3.tiers.errors import EndpointFailed, NoSuchStorageClass
+
+if TYPE_CHECKING:
+    from rs3gw.s3.tiers.store import Store
+
+SCOPE = "storage_class"
+PLACE = ("name", "endpoint", "bucket", "prefix")
+FIELDS = (*PLACE, "brings_back")
+AGREE_SECONDS = 10.0
+# The other region can remove an endpoint that it shares.
+ENDPOINTS = ReplicationRegion.objects.filter(kind=RegionKind.S3, home="")
+
+
+def apply_register(name: str, value: registers.Value) -> None:
+    uid = name.rpartition("/")[2]
+    if value is None:
+        StorageClass.objects.filter(uid=uid).delete()
+    else:
+        fields = {field: value[field] for field in FIELDS}
+        first = {**fields, "actor": identity.load().actor}
+        StorageClass.objects.update_or_create(uid=uid, defaults=fields, create_defaults=first)
+    cache.invalidate()
+
+
+def open_store(tier: StorageClass) -> "Store":
+    # The client library takes seconds and 30 MiB: only nodes with a storage class load it.
+    from rs3gw.s3.tiers.store import Store
+
+    return Store(tier)
+
+
+def get(name: str) -> StorageClass:
+    found = StorageClass.objects.filter(name=name).first()
+    if found is None:
+        raise NoSuchStorageClass
+    return found
+
+
+def create(values: Mapping[str, Any], *, author: str) -> StorageClass:
+    """Try the endpoint, and save a class whose `values` the model has validated."""
+    tier = StorageClass(uid=secrets.token_hex(8), **values)
+    if StorageClass.objects.filter(name=tier.name).exists():
+        raise ControlError(f"There is a storage class {tier} already. Choose another name.")
+    if not ENDPOINTS.filter(name=tier.endpoint).exists():
+        raise ControlError(f"{tier.endpoint} is no S3 endpoint of this region. Connect it first.")
+    if why := members.ask(tier.uid).why_incomplete():
+        raise ControlError(f"Every node must be able to read moved objects, but {why}.")
+    try:
+        open_store(tier).prepare()
+    except EndpointFailed as error:
+        raise ControlError(f"The bucket {tier.bucket} cannot be used: {error.reason}") from None
+    return change(tier, brings_back=tier.brings_back, author=author)
+
+
+def change(tier: StorageClass, *, brings_back: bool, author: str) -> StorageClass:
+    value = {**{name: getattr(tier, name) for name in PLACE}, "brings_back": brings_back}
+    put_register(scope=SCOPE, name=f"{tier}/{tier.uid}", value=value, author=author)
+    return StorageClass.objects.get(uid=tier.uid)
+
+
+def confirm_restore(tier: StorageClass) -> None:
+    """Let a node that was restored from a backup write and delete at the endpoint."""
+    StorageClass.objects.filter(uid=tier.uid).update(actor=identity.load().actor, problem="")
+    trail.note("storage class", tier.name, {"is_confirmed": False}, {"is_confirmed": True})
+
+
+def remove(tier: StorageClass, *, author: str) -> None:
+    """Remove a class that holds nothing, after every node has stopped moving objects there."""
+    try:
+        is_used = marks.has_objects(tier) or any(open_store(tier).page())
+    except EndpointFailed as error:
+        raise ControlError(f"{tier} may still hold objects: {error.reason}") from None
+    if is_used:
+        raise ControlError(
+            f"{tier} still holds objects in {tier.bucket}/{tier.folder}. Bring them back, and "
+            "remove the class when nothing is stored there."
+        )
+    if why := members.ask(tier.uid).why_incomplete():
+        raise ControlError(f"Every node must agree to remove {tier}, but {why}.")
+    change(tier, brings_back=True, author=author)
+    deadline = clock.monotonic() + AGREE_SECONDS
+    while clock.monotonic() < deadline:
+        answers = members.ask(tier.uid, is_leaving=True)
+        is_empty = all(one.get("is_empty") for one in answers.by_node.values())
+        if is_empty and not answers.why_incomplete():
+            delete_register(scope=SCOPE, name=f"{tier}/{tier.uid}", author=author)
+            return
+        clock.sleep(0.2)
+    raise ControlError(f"{tier} takes no more objects, but a node may still use it. Try again.")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cost:
+    """The bytes of a storage class, for the whole region."""
+
+    stored_bytes: int
+    moved_bytes: int
+    read_bytes: int
+    freed_bytes: int
+    problems: list[str]
+
+
+def cost(tier: StorageClass) -> Cost:
+    answers = members.ask(tier.uid, seconds=polling.ASK_TIMEOUT_SECONDS)
+    known = [one for one in answers.by_node.values() if one]
+    counts = [(one["counted_ms"], one["stored_bytes"]) for one in known]
+    problems = sorted({one["problem"] for one in known} - {""})
+    if why := answers.why_incomplete():
+        problems.append(f"The numbers are incomplete: {why}.")
+    return Cost(
+        stored_bytes=max(counts, default=(0, 0))[1],
+        problems=problems,
+        **{name: sum(one[name] for one in known) for name in members.COUNTERS},
+    )

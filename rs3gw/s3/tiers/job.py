@@ -1,0 +1,245 @@
+"""The job that moves objects to their storage class, frees this node's disk, and deletes copies.
+
+One node moves and deletes: the one that carries out lifecycle rules. Every node frees its own disk,
+after it has seen the copy itself. Each step can be repeated, and nothing is queued: what an outage
+prevents, the next job finds again.
+"""
+
+import json
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from datetime import timedelta
+from functools import partial
+from typing import Any
+
+from django.conf import settings
+
+from replication.jobs.steering import forget_ended, start_here
+from replication.jobs.turns import Turn
+from replication.log import bodies, moved_bodies, progress
+from replication.log.core.body_placement import Verdict
+from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass, UnusedCopy
+from replication.repair.healing import peers, transfers, walk
+from rs3gw.common import clock
+from rs3gw.s3.lifecycle.core.documents import is_warmer
+from rs3gw.s3.lifecycle.core.rules import moving_to
+from rs3gw.s3.lifecycle.run import is_acting
+from rs3gw.s3.lifecycle.versions import classes_of, parts_of, rules_of
+from rs3gw.s3.tiers import marks, members
+from rs3gw.s3.tiers.classes import ENDPOINTS, open_store
+from rs3gw.s3.tiers.core.blocks import Damaged
+from rs3gw.s3.tiers.core.copies import Copy, Use, may_delete
+from rs3gw.s3.tiers.errors import EndpointFailed
+from rs3gw.storage import blobs, body_upkeep, collector, listing, selectors
+from rs3gw.storage.core.attributes import Mark
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.errors import StorageError
+
+RESTORED = (
+    "This node was restored from a backup, so it only reads from the endpoint. Confirm the restore "
+    "if the original node is gone for good."
+)
+
+
+def start() -> HealingJob | None:
+    """Return the open job or a new one; None without storage classes."""
+    if not StorageClass.objects.exists() or not progress.is_at_work():
+        return None
+    jobs = HealingJob.objects.filter(kind=JobKind.TIERS)
+    # These jobs are frequent, and would push all others out of the history.
+    forget_ended(jobs, 2)
+    return jobs.filter(state__in=OPEN_STATES).first() or start_here(
+        JobKind.TIERS, "lifecycle rules", fields=walk.totals(JobKind.TIERS)
+    )
+
+
+def work(turn: Turn[HealingJob]) -> None:
+    run = _Run(turn)
+    for phase in (run.move_all, run.free_all, run.sweep_all)[turn.job.phase :]:
+        if not phase():
+            return
+        turn.job.phase += 1
+        run.reach(None)
+    StorageClass.objects.exclude(uid__in=run.problems).update(problem="")
+    turn.finish(" ".join(run.problems.values()))
+
+
+class _Run:
+    """One turn. Each phase goes on from `position`, and returns whether it is done."""
+
+    def __init__(self, turn: Turn[HealingJob]) -> None:
+        self.turn, self.job = turn, turn.job
+        self.position: Any
+        self.problems: dict[str, str]
+        self.position, self.problems = json.loads(self.job.cursor or "[null, {}]")
+        self.paced = partial(peers.pace.paced, is_halted=turn.is_halted)
+        self.is_acting = is_acting()
+        self.tiers: dict[str, StorageClass] = {}
+        paused = ENDPOINTS.filter(is_enabled=False).values("name")
+        for tier in StorageClass.objects.exclude(endpoint__in=paused):
+            answers = members.ask(tier.uid, seconds=5.0)
+            if answers.old:
+                self._report(tier, f"Nothing is moved: {answers.why_incomplete()}.")
+            elif not any(one.get("is_original") for one in answers.by_node.values()):
+                self._report(tier, RESTORED)
+            elif progress.is_at_work():
+                self.tiers[tier.uid] = tier
+        # The classes whose endpoint has failed in this phase: a full one must still take deletes.
+        self.failed: set[str] = set()
+
+    def reach(self, position: object) -> None:
+        self.position = position
+        self.job.cursor = json.dumps([position, self.problems])
+
+    def _report(self, tier: StorageClass, problem: str) -> None:
+        self.problems[tier.uid] = problem
+        self.turn.say(problem)
+        StorageClass.objects.filter(uid=tier.uid).update(problem=problem)
+
+    @contextmanager
+    def _trying(self, tier: StorageClass, what: str) -> Iterator[None]:
+        try:
+            yield
+        except EndpointFailed as error:
+            self.failed.add(tier.uid)
+            self._report(tier, error.reason)
+        except (StorageError, Damaged) as error:
+            self._report(tier, f"{what}: {error}")
+
+    def move_all(self) -> bool:
+        taking = {t.name: t for t in reversed(self.tiers.values()) if not t.brings_back}
+        at_bucket, at_key = self.position or ("", "")
+        now = clock.utcnow()
+        for bucket in sorted(selectors.list_buckets(), key=lambda bucket: bucket.name):
+            rules = moving_to(rules_of(bucket), taking)
+            if not self.is_acting or not rules or bucket.name < at_bucket:
+                continue
+            prefix = os.path.commonprefix([rule.chosen_by().prefix or "" for rule in rules])
+            after = at_key if bucket.name == at_bucket else ""
+            for part in parts_of(listing.all_versions(bucket, prefix, after=after), now=now):
+                for entry, name in classes_of(rules, part, now):
+                    if name and _is_due(entry, taking[name]):
+                        with self._trying(taking[name], f"{bucket}/{entry.key}"):
+                            self._move(entry, taking[name])
+                    self.job.done_bodies += len(entry.bodies())
+                    self.job.done_bytes += entry.size_bytes
+                if part.is_last:
+                    self.reach([bucket.name, part.entries[0].key])
+                    if not self.turn.goes_on():
+                        return False
+        return True
+
+    def _move(self, entry: Entry, tier: StorageClass) -> None:
+        former = moved_bodies.mark_of(entry.actor, entry.seq)
+        if tier.uid in self.failed or not marks.is_live(entry.actor, entry.seq):
+            return
+        store, mark = open_store(tier), Mark(former.move + 1, tier.uid, tier.name)
+        for copy, size in marks.copies_of(entry, mark.move).items():
+            # An interrupted move has left some parts there.
+            if not (entry.parts and store.is_intact(copy, size, self.paced)):
+                store.put(copy, size, bodies.open_one(copy.sha256, size, 0, size), self.paced)
+                self.job.moved_bodies += 1
+                self.job.moved_bytes += size
+        if marks.write(entry, mark):
+            self._free(entry, mark, clock.now())
+
+    def free_all(self) -> bool:
+        """Delete the files of moved versions, and fetch those of versions that come back."""
+        self.failed.clear()
+        for position, entry, mark, moved_at in marks.marked(self.position or 0):
+            tier = self.tiers.get(mark.uid)
+            if tier is not None and not tier.brings_back:
+                with self._trying(tier, entry.key):
+                    self._free(entry, mark, moved_at)
+            elif not mark.uid or (
+                tier is not None and self.is_acting and marks.write(entry, Mark(mark.move + 1))
+            ):
+                lacking = [one for one in entry.bodies() if walk.verdict_of(*one) == Verdict.FETCH]
+                transfers.note_missing(lacking, is_urgent=False)
+            self.reach(position)
+            if not self.turn.goes_on():
+                return False
+        return True
+
+    def _free(self, entry: Entry, mark: Mark, moved_at: float) -> None:
+        tier, cutoff = self.tiers[mark.uid], clock.now() - settings.RS3GW_BLOB_GRACE_SECONDS
+        for copy, size in marks.copies_of(entry, mark.move).items():
+            sha256, arrived_at = copy.sha256, 0.0
+            if tier.uid in self.failed or bodies.is_inline(size) or not blobs.is_installed(sha256):
+                continue
+            with suppress(FileNotFoundError):
+                arrived_at = blobs.file_path(sha256).stat().st_mtime
+            if arrived_at >= cutoff or moved_bodies.belongs_on_disks(sha256):
+                continue
+            store = open_store(tier)
+            # A file that came after the move, from healing or a backup, may be the only good copy.
+            is_later = arrived_at > moved_at
+            if not (store.is_intact(copy, size, self.paced) if is_later else store.has(copy, size)):
+                store.put(copy, size, bodies.open_one(sha256, size, 0, size), self.paced)
+            with collector.unless_held() as may_drop:
+                is_spare = may_drop and not moved_bodies.belongs_on_disks(sha256)
+                if is_spare and body_upkeep.drop(sha256, older_than=cutoff):
+                    tier.add(freed_bytes=size)
+                    self.job.dropped_bodies += 1
+                    self.job.dropped_bytes += size
+
+    def sweep_all(self) -> bool:
+        """List the endpoints: delete what no node needs, and count the rest."""
+        at_uid, at_key, at_bytes = self.position or ("", "", 0)
+        for uid, tier in sorted(self.tiers.items()):
+            if not self.is_acting or uid < at_uid:
+                continue
+            after, stored_bytes = (at_key, at_bytes) if uid == at_uid else ("", 0)
+            with self._trying(tier, tier.name):
+                store = open_store(tier)
+                while True:
+                    page, after = store.page(after=after)
+                    for copy in self._unused(tier, page):
+                        if self.turn.is_halted():
+                            return False
+                        store.delete(copy)
+                        UnusedCopy.objects.filter(storage_class=tier, name=str(copy)).delete()
+                        del page[copy]
+                    stored_bytes += sum(page.values())
+                    if not after:
+                        break
+                    self.reach([uid, after, stored_bytes])
+                    if not self.turn.goes_on():
+                        return False
+                counted = {"stored_bytes": stored_bytes, "counted_ms": clock.now_ms()}
+                StorageClass.objects.filter(uid=uid).update(**counted)
+                store.abort_old_uploads()
+        return True
+
+    def _unused(self, tier: StorageClass, page: Mapping[Copy, int]) -> list[Copy]:
+        """Return the copies that no node needs now, and none needed a grace period ago.
+
+        That covers requests under way, such as a download of an object that is deleted meanwhile.
+        """
+        for copy in page if tier.brings_back else ():
+            marks.give_up(copy)
+        names = [str(copy) for copy, use in members.uses(tier, page).items() if use != Use.NEEDED]
+        if names:
+            answers = members.ask(tier.uid, copies=names)
+            if why := answers.why_incomplete():
+                self._report(tier, f"Deletes at the endpoint wait: {why}.")
+                return []
+            told = [one.get("uses", {}) for one in answers.by_node.values()]
+            names = [n for n in names if may_delete([uses.get(n, Use.NEEDED) for uses in told])]
+        now, rows = clock.utcnow(), UnusedCopy.objects.filter(storage_class=tier)
+        rows.filter(name__in=set(map(str, page)).difference(names)).delete()
+        since = dict(rows.filter(name__in=names).values_list("name", "since"))
+        UnusedCopy.objects.bulk_create(
+            UnusedCopy(storage_class=tier, name=n, since=now) for n in names if n not in since
+        )
+        cutoff = now - timedelta(seconds=settings.RS3GW_BLOB_GRACE_SECONDS)
+        return [copy for copy in page if since.get(str(copy), now) < cutoff]
+
+
+def _is_due(entry: Entry, tier: StorageClass) -> bool:
+    now_in = entry.headers.tier
+    # If the endpoint is this region itself, its copies must not move again.
+    if bodies.is_inline(entry.size_bytes) or entry.key.startswith(tier.folder):
+        return False
+    return now_in != tier.name and not is_warmer(tier.name, than=now_in)

@@ -1,0 +1,84 @@
+"""Marks: the attribute of a version that says where it was moved.
+
+Marks reach the other nodes as tags do, but never another region.
+"""
+
+from collections.abc import Iterator
+
+from django.conf import settings
+from django.db.models import Exists, OuterRef
+
+from replication.log import engine, outbox
+from replication.log.doorbell import doorbell
+from replication.log.entries import attribute_event
+from replication.log.moved_bodies import mark_of
+from replication.models import StorageClass
+from rs3gw.common import clock, hlc, identity
+from rs3gw.s3.tiers.core.copies import Copy
+from rs3gw.storage import attributes, clock_shards, commit, rows
+from rs3gw.storage.core.attributes import TIER, Attribute, Mark
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion, VersionAttribute
+
+PAGE_ROWS = 200
+_LIVE = ObjectVersion.objects.filter(state=ObjectState.LIVE)
+_ITS_VERSION = _LIVE.filter(actor=OuterRef("actor"), seq=OuterRef("seq"))
+_MARKS = VersionAttribute.objects.filter(Exists(_ITS_VERSION), name=TIER)
+
+
+def is_live(actor: int, seq: int) -> bool:
+    return _LIVE.filter(actor=actor, seq=seq).exists()
+
+
+def has_objects(tier: StorageClass) -> bool:
+    return _MARKS.filter(value__uid=tier.uid).exists()
+
+
+def copies_of(entry: Entry, move: int) -> dict[Copy, int]:
+    """Return the copies that a move of a version makes, with the sizes of their bodies."""
+    return {Copy(name, entry.actor, entry.seq, move): size for name, size in entry.bodies() if size}
+
+
+def marked(after: int = 0) -> Iterator[tuple[int, Entry, Mark, float]]:
+    """Yield every version that was ever moved: its position, entry, mark, and time of the move."""
+    found = _MARKS.annotate(row=_ITS_VERSION.values("pk")).order_by("pk")
+    while page := list(found.filter(pk__gt=after)[:PAGE_ROWS]):
+        for one in page:
+            for entry in rows.intact_entries(rows.read_rows([one.row])):
+                if (entry.actor, entry.seq) == (one.actor, one.seq):
+                    moved_at = hlc.physical_ms(one.set_hlc) / 1000
+                    yield one.pk, entry, Mark.from_json(one.value), moved_at
+        after = page[-1].pk
+
+
+def give_up(copy: Copy) -> None:
+    """If the move that made a copy was never finished, use its number up, so that it never is."""
+    if mark_of(copy.actor, copy.seq).move == copy.move - 1:
+        found = _LIVE.filter(actor=copy.actor, seq=copy.seq).values_list("pk", flat=True)
+        for entry in rows.intact_entries(rows.read_rows(list(found))):
+            write(entry, Mark(copy.move))
+
+
+def write(entry: Entry, mark: Mark) -> bool:
+    """Record a move for all nodes, unless the version or the class has changed meanwhile."""
+    engine.require_open()
+    bucket = Bucket.objects.get(pk=entry.bucket_id)
+    shard = clock_shards.shard_of(bucket.name, entry.key)
+    taking = StorageClass.objects.select_for_update().filter(uid=mark.uid, brings_back=False)
+
+    def change() -> bool:
+        rows.observe_clock(shard, 0)
+        is_next = mark_of(entry.actor, entry.seq).move == mark.move - 1
+        if not is_next or not is_live(entry.actor, entry.seq) or (mark.uid and not taking.exists()):
+            return False
+        stamp, position = rows.take_stamp(shard, clock.now_ms())
+        attribute = Attribute(TIER, mark.to_json(), stamp)
+        attributes.write(attributes.VersionDot(entry.actor, entry.seq), attribute)
+        node, region = identity.load().node_id, settings.RS3GW_REGION
+        event = attribute_event(entry, bucket, attribute, origin_node=node, origin_region=region)
+        outbox.append(event, shard=shard, position=position)
+        return True
+
+    is_written = commit.run(change)
+    doorbell.ring(shard)
+    return is_written

@@ -1,0 +1,122 @@
+"""Asks the nodes of the region about a storage class, and answers them."""
+
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any
+
+from django.http import HttpRequest, HttpResponse, JsonResponse
+
+from cluster import selectors as cluster
+from cluster.peer.auth import signed
+from cluster.transport import PeerClient, PeerRefused
+from replication.log import bodies, moved_bodies, polling, selectors
+from replication.log.peer_views import refuse
+from replication.log.placement import holder_ids
+from replication.models import AppliedActor, StorageClass
+from rs3gw.common import database, identity
+from rs3gw.s3.tiers import marks
+from rs3gw.s3.tiers.core import copies
+from rs3gw.s3.tiers.core.copies import Copy, Use
+from rs3gw.storage import blobs, rows
+
+PATH = "/_cluster/storage-class"
+ASK_SECONDS = 15.0
+COUNTERS = ("moved_bytes", "read_bytes", "freed_bytes")
+
+
+@dataclass(frozen=True, slots=True)
+class Answers:
+    """What the nodes said, this one included; `old` ones run a release without storage classes."""
+
+    by_node: Mapping[str, Mapping[str, Any]]
+    silent: list[str]
+    old: list[str]
+
+    def why_incomplete(self) -> str:
+        if self.old:
+            return f"{', '.join(self.old)} must be upgraded first"
+        if self.silent or not bodies.is_known_to_all(set(self.by_node)):
+            return f"{', '.join(self.silent) or 'a seed node'} does not answer"
+        return ""
+
+
+def ask(uid: str, *, seconds: float = ASK_SECONDS, **more: object) -> Answers:
+    """Ask all nodes; `more` is `copies` with names to judge, or `is_leaving` before a removal."""
+    question = {"uid": uid, **more}
+
+    def send(client: PeerClient) -> bytes:
+        try:
+            body = json.dumps(question).encode()
+            return client.request("POST", PATH, body=body, timeout_seconds=seconds).body
+        except PeerRefused as error:
+            if error.status != HTTPStatus.NOT_FOUND:
+                raise
+            return b""
+
+    peers = cluster.registered_peers()
+    heard = polling.ask(
+        peers,
+        send,
+        is_enough=lambda found: len(found) == len(peers),
+        timeout_seconds=seconds,
+        spares_failed=False,
+    )
+    by_node = {node: json.loads(text) for node, text in heard.items() if text}
+    return Answers(
+        by_node={**by_node, identity.load().node_id: _answer(question)},
+        silent=[node.node_id for node in peers if node.node_id not in heard],
+        old=sorted(heard.keys() - by_node.keys()),
+    )
+
+
+@signed(body="hash", scopes=("cluster",))
+def answer_peer(request: HttpRequest) -> HttpResponse:
+    try:
+        return JsonResponse(_answer(json.loads(request.peer_body)))  # type: ignore[attr-defined]
+    except (ValueError, KeyError, TypeError):
+        return refuse(400, "MalformedRequest", "Send {'uid': ..., 'copies': [name, ...]}.")
+
+
+def _answer(question: Mapping[str, Any]) -> dict[str, Any]:
+    tier = StorageClass.objects.filter(uid=str(question["uid"])).first()
+    if tier is None:
+        return {}
+    asked = list(filter(None, map(copies.parse, question.get("copies", []))))
+    is_leaving = bool(question.get("is_leaving"))
+    return {
+        **{name: getattr(tier, name) for name in (*COUNTERS, "stored_bytes", "counted_ms")},
+        "problem": tier.problem,
+        "is_original": tier.actor == identity.load().actor,
+        "is_empty": is_leaving and tier.brings_back and not marks.has_objects(tier),
+        "uses": {str(copy): use for copy, use in uses(tier, asked).items()} if asked else {},
+    }
+
+
+def uses(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, Use]:
+    """Return what this node says about copies. Those of versions that it never saw are needed."""
+    seen = selectors.highest_applied()
+    # The numbers of another region have gaps here.
+    remote = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
+    found = {}
+    for copy in asked:
+        is_seen = copy.actor in remote or copy.seq <= seen.get(copy.actor, 0)
+        found[copy] = _use(tier, copy) if is_seen else Use.NEEDED
+    # A loss of power must not bring back an object whose copy was deleted meanwhile.
+    database.wait_for_sync()
+    return found
+
+
+def _use(tier: StorageClass, copy: Copy) -> Use:
+    if marks.is_live(copy.actor, copy.seq):
+        mark = moved_bodies.mark_of(copy.actor, copy.seq)
+        is_under_way = mark.move < copy.move
+        if is_under_way or (mark.uid, mark.move) == (tier.uid, copy.move):
+            return Use.NEEDED
+    if not moved_bodies.belongs_on_disks(copy.sha256):
+        return Use.UNUSED
+    if blobs.is_installed(copy.sha256) or rows.read_inline(copy.sha256) is not None:
+        return Use.ON_MY_DISK
+    is_holder = identity.load().node_id in holder_ids(copy.sha256)
+    return Use.NEEDED if is_holder else Use.ON_OTHER_DISKS

@@ -1,0 +1,103 @@
+"""Reads moved bodies: for clients, other nodes and regions, the scrub and backups."""
+
+import logging
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from replication.jobs.turns import Turn
+from replication.log import bodies, moved_bodies
+from replication.log.placement import holder_ids
+from replication.models import HealingItem, HealingJob, ItemKind, StorageClass
+from replication.repair.healing.scrub import MOVED
+from rs3gw.common import identity
+from rs3gw.s3.tiers import marks
+from rs3gw.s3.tiers.classes import open_store
+from rs3gw.s3.tiers.core.blocks import Damaged
+from rs3gw.s3.tiers.core.copies import Copy
+from rs3gw.s3.tiers.errors import EndpointFailed
+from rs3gw.storage.errors import BodyLost
+
+if TYPE_CHECKING:
+    from rs3gw.s3.tiers.store import Store
+
+logger = logging.getLogger(__name__)
+
+
+def read(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
+    """Yield a checked range; nothing if there is no copy. If one fails, the next one goes on.
+
+    Raises:
+        EndpointFailed: An endpoint that may have the body does not answer.
+        BodyLost: All copies are missing or damaged.
+    """
+    dot = moved_bodies.moved_version(sha256) or (0, 0)
+    mark, failure, damage = moved_bodies.mark_of(*dot), None, ""
+    for tier in sorted(StorageClass.objects.all(), key=lambda tier: tier.uid != mark.uid):
+        known = [Copy(sha256, *dot, mark.move)] if tier.uid == mark.uid else []
+        try:
+            store = open_store(tier)
+            for copy in _copies(store, sha256, known):
+                try:
+                    for chunk in store.read(copy, size_bytes, start, length):
+                        start, length = start + len(chunk), length - len(chunk)
+                        yield chunk
+                except Damaged as error:
+                    damage = f"{tier.bucket}/{tier.folder}{copy} at {tier.endpoint}: {error}"
+                else:
+                    return
+        except EndpointFailed as error:
+            logger.warning("the storage class %s cannot be read: %s", tier, error.reason)
+            failure = error
+    if failure is not None:
+        raise failure
+    if damage:
+        if not HealingItem.objects.filter(sha256=sha256).exists():
+            bodies.suspect_damage(sha256, size_bytes, damage)
+        raise BodyLost("The bytes of this object are missing or damaged in its storage class.")
+
+
+def _copies(store: "Store", sha256: str, known: list[Copy]) -> Iterator[Copy]:
+    """Yield the known copy, then all others: this node may not have heard of the last move."""
+    yield from known
+    yield from (copy for copy in store.page(sha256=sha256)[0] if copy not in known)
+
+
+def scrub(turn: Turn[HealingJob]) -> bool:
+    """Check that this node's share of the copies exists; return whether all were checked."""
+    tiers, own = StorageClass.objects.in_bulk(), identity.load().node_id
+    for position, entry, mark, _ in marks.marked(int(turn.job.cursor.removeprefix(MOVED))):
+        if not turn.goes_on():
+            return False
+        try:
+            for copy, size_bytes in marks.copies_of(entry, mark.move).items():
+                if mark.uid not in tiers:
+                    break
+                is_ours = holder_ids(copy.sha256)[:1] == [own]
+                is_gone = is_ours and not open_store(tiers[mark.uid]).has(copy, size_bytes)
+                turn.job.damaged_bodies += is_gone
+                if is_gone or HealingItem.objects.filter(sha256=copy.sha256).exists():
+                    # Healing looks for another copy, and reports the object if there is none.
+                    why = f"{entry.key} is missing in {mark.name}"
+                    logger.error("the body %s needs repair: %s", copy.sha256, why)
+                    bodies.note_damage(ItemKind.FETCH, [(copy.sha256, size_bytes, 0)], why=why)
+        except EndpointFailed as error:
+            turn.say(f"{tiers.pop(mark.uid)} was not checked: {error.reason}")
+        turn.job.cursor = f"{MOVED}{position}"
+    return True
+
+
+def for_backup() -> Iterator[tuple[str, Iterator[bytes]]]:
+    """Yield the moved bodies that this node would have on its disk, with their bytes."""
+    own, seen = identity.load().node_id, set()
+    for _, entry, _, _ in marks.marked():
+        for sha256, size_bytes in entry.bodies():
+            if sha256 not in seen and own in holder_ids(sha256) and not bodies.has_body(sha256):
+                seen.add(sha256)
+                yield sha256, _unless_lost(sha256, size_bytes)
+
+
+def _unless_lost(sha256: str, size_bytes: int) -> Iterator[bytes]:
+    # The backup counts a body that ends early as damaged, and goes on.
+    with suppress(BodyLost):
+        yield from read(sha256, size_bytes, 0, size_bytes)

@@ -1,0 +1,203 @@
+"""The folder of a storage class at its endpoint. This imports boto3: use `classes.open_store`."""
+
+import base64
+import hashlib
+import secrets
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
+from typing import Any
+
+from botocore.exceptions import ClientError
+from django.db import DatabaseError
+
+from cluster.errors import PeerError
+from replication.log.errors import ControlError, EventRefused
+from replication.models import RegionKind, ReplicationRegion, StorageClass
+from replication.regions.s3_endpoints import buckets
+from replication.regions.s3_endpoints.errors import code_of, is_absent, is_unsupported, translated
+from replication.repair.healing.peers import Paced
+from rs3gw.common import clock
+from rs3gw.s3.tiers.core import blocks, copies
+from rs3gw.s3.tiers.core.copies import Copy
+from rs3gw.s3.tiers.errors import EndpointFailed
+from rs3gw.storage.core.checksums import multipart_etag
+from rs3gw.storage.s3_endpoint import PARTS_MAX, READ_BYTES, UPLOAD_SECONDS_MAX
+
+PART_BYTES = 16 * 2**20
+
+
+class Store:
+    """Every method raises `EndpointFailed` when the endpoint does not answer, or refuses."""
+
+    def __init__(self, tier: StorageClass) -> None:
+        self.tier = tier
+        region = ReplicationRegion.objects.filter(name=tier.endpoint, kind=RegionKind.S3).first()
+        if region is None:
+            raise EndpointFailed(f"The endpoint {tier.endpoint} is not connected. Connect it.")
+        with self._request():
+            self._place = buckets.connect(region, tier.bucket)
+        self._client = self._place.client
+
+    def prepare(self) -> None:
+        """Create the bucket if need be, and try to write, read, list and delete."""
+        name, data = self.tier.bucket, secrets.token_bytes(64)
+        with self._request():
+            if self._place.creates_buckets and not buckets.is_there(self._place, name):
+                buckets.make(self._place, name)
+            try:
+                versioning = self._client.get_bucket_versioning(Bucket=name).get("Status")
+            except ClientError as error:
+                if not is_unsupported(error):
+                    raise
+                versioning = None
+        if versioning == "Enabled":
+            raise ControlError(
+                f"{name} keeps versions, so deletes would free nothing. Use another."
+            )
+        copy = Copy(hashlib.sha256(data).hexdigest(), 0, 0, 0)
+        self.put(copy, len(data), [data])
+        is_working = self.is_intact(copy, len(data)) and copy in self.page()[0]
+        self.delete(copy)
+        if not is_working:
+            raise EndpointFailed(f"{self.tier.endpoint} does not return what was written.")
+
+    def put(self, copy: Copy, size_bytes: int, body: Iterable[bytes], paced: Paced = iter) -> None:
+        """Store a body, and check that the endpoint has it.
+
+        Raises:
+            Damaged: The bytes do not match their hash; nothing was stored.
+        """
+        stored_bytes = blocks.stored_size(size_bytes)
+        part_bytes = max(PART_BYTES, stored_bytes // PARTS_MAX)
+        parts = blocks.pieces(blocks.encode(paced(body), copy.sha256), part_bytes)
+        with self._request():
+            if stored_bytes <= part_bytes:
+                content, etag = _content(b"".join(parts))
+                self._client.put_object(**self._named(copy), **content)
+            else:
+                etag = self._put_parts(copy, parts)
+        # Entity tags are not MD5 everywhere.
+        is_proved = self._head(copy) == (stored_bytes, etag)
+        if not is_proved and not self.is_intact(copy, size_bytes, paced):
+            raise EndpointFailed(f"{self.tier.endpoint} does not return what was written.")
+        self.tier.add(moved_bytes=stored_bytes, stored_bytes=stored_bytes)
+
+    def _put_parts(self, copy: Copy, parts: Iterable[bytes]) -> str:
+        """Return the entity tag that the object should have."""
+        upload = self._named(copy)
+        upload["UploadId"] = self._client.create_multipart_upload(**upload)["UploadId"]
+        sent, md5s = [], []
+        try:
+            for number, part in enumerate(parts, start=1):
+                content, md5 = _content(part)
+                answer = self._client.upload_part(**upload, **content, PartNumber=number)
+                sent.append({"PartNumber": number, "ETag": answer["ETag"]})
+                md5s.append(md5)
+            self._client.complete_multipart_upload(**upload, MultipartUpload={"Parts": sent})
+        except Exception:
+            with suppress(EndpointFailed), self._request():
+                self._client.abort_multipart_upload(**upload)
+            raise
+        return multipart_etag(md5s)
+
+    def _head(self, copy: Copy) -> tuple[int, str]:
+        with self._request():
+            try:
+                found = self._client.head_object(**self._named(copy))
+            except ClientError as error:
+                if not is_absent(error):
+                    raise
+                return 0, ""
+        return found["ContentLength"], found.get("ETag", "").strip('"').lower()
+
+    def has(self, copy: Copy, size_bytes: int) -> bool:
+        """Return whether a copy is there with the right size."""
+        return self._head(copy)[0] == blocks.stored_size(size_bytes)
+
+    def is_intact(self, copy: Copy, size_bytes: int, paced: Paced = iter) -> bool:
+        """Read and check a whole copy."""
+        try:
+            return sum(map(len, paced(self.read(copy, size_bytes, 0, size_bytes)))) == size_bytes
+        except blocks.Damaged:
+            return False
+
+    def read(self, copy: Copy, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
+        """Yield a checked range; raise `Damaged` if the copy is missing or wrong."""
+        end = start + length
+        while start < end:
+            began = start
+            try:
+                for chunk in self._read_once(copy, size_bytes, start, end - start):
+                    start += len(chunk)
+                    yield chunk
+            except EndpointFailed:
+                # Endpoints close the connections of slow downloads, so go on after any progress.
+                if start == began:
+                    raise
+
+    def _read_once(self, copy: Copy, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
+        first, last = blocks.span(size_bytes, start, length)
+        with self._request():
+            try:
+                answer = self._client.get_object(**self._named(copy), Range=f"bytes={first}-{last}")
+            except ClientError as error:
+                if is_absent(error) or code_of(error) == "InvalidRange":
+                    raise blocks.Damaged("it is missing or too short") from None
+                raise
+            with closing(answer["Body"]) as body:
+                try:
+                    yield from blocks.decode(
+                        body.iter_chunks(READ_BYTES), copy.sha256, start, length
+                    )
+                finally:
+                    # Reads go on when the disk is full.
+                    with suppress(DatabaseError):
+                        self.tier.add(read_bytes=body.tell())
+
+    def page(self, *, after: str = "", sha256: str = "") -> tuple[dict[Copy, int], str]:
+        """Return some copies with their sizes, and `after` for the next page, or ""."""
+        folder = self.tier.folder
+        more = {"StartAfter": after} if after else {}
+        with self._request():
+            answer = self._client.list_objects_v2(
+                Bucket=self.tier.bucket, Prefix=f"{folder}{sha256}/" if sha256 else folder, **more
+            )
+        items = answer.get("Contents", [])
+        found = {
+            copy: item["Size"]
+            for item in items
+            if (copy := copies.parse(item["Key"].removeprefix(folder)))
+        }
+        return found, items[-1]["Key"] if items and answer.get("IsTruncated") else ""
+
+    def delete(self, copy: Copy) -> None:
+        with self._request():
+            self._client.delete_object(**self._named(copy))
+
+    def abort_old_uploads(self) -> None:
+        """Abort the uploads of nodes that were killed, because their parts take space."""
+        bucket = self.tier.bucket
+        with self._request():
+            found = self._client.list_multipart_uploads(Bucket=bucket, Prefix=self.tier.folder)
+            for upload in found.get("Uploads", []):
+                if clock.now() - upload["Initiated"].timestamp() > UPLOAD_SECONDS_MAX:
+                    self._client.abort_multipart_upload(
+                        Bucket=bucket, Key=upload["Key"], UploadId=upload["UploadId"]
+                    )
+
+    def _named(self, copy: Copy) -> dict[str, str]:
+        return {"Bucket": self.tier.bucket, "Key": f"{self.tier.folder}{copy}"}
+
+    @contextmanager
+    def _request(self) -> Iterator[None]:
+        try:
+            with translated(self.tier.endpoint):
+                yield
+        except (PeerError, EventRefused) as error:
+            raise EndpointFailed(error.message) from None
+
+
+def _content(data: bytes) -> tuple[dict[str, Any], str]:
+    """Return the arguments that send these bytes, and their MD5."""
+    md5 = hashlib.md5(data, usedforsecurity=False)
+    return {"Body": data, "ContentMD5": base64.b64encode(md5.digest()).decode()}, md5.hexdigest()

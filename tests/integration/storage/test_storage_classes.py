@@ -1,0 +1,290 @@
+"""One node moves objects to MinIO, step by step."""
+
+import io
+import secrets
+
+import pytest
+from django.contrib.auth import get_user_model
+
+from cluster.services import joining
+from replication.jobs import turns
+from replication.log import bodies, bucket_writes, object_writes
+from replication.log.doorbell import Doorbell
+from replication.log.errors import ControlError
+from replication.log.publishing import delete_register
+from replication.models import HealingItem, StorageClass
+from replication.regions import connecting
+from replication.regions.core.shared_settings import REGION_SCOPE
+from replication.regions.region_writes import S3Options, save_s3_region
+from replication.repair.healing import worker
+from rs3gw.alerts import measuring
+from rs3gw.backup import services as backup
+from rs3gw.backup.keys import BackupKey
+from rs3gw.common import identity
+from rs3gw.config import services as config
+from rs3gw.people.core.roles import Role, is_allowed, right_for
+from rs3gw.s3 import setting_documents
+from rs3gw.s3.admin.setting_forms import LifecycleForm
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.tiers import classes, job, marks
+from rs3gw.storage import blobs, clock_shards, selectors
+from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.errors import BodyLost
+from tests.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.integration.foreign.servers import MinioServer, client_of
+from tests.servers import free_port
+
+DATA = secrets.token_bytes(200_000)
+KEY = BackupKey("k" * 64, is_passphrase=False)
+
+
+@pytest.fixture(scope="module")
+def minio():
+    server = MinioServer()
+    server.s3 = client_of(server.url)
+    yield server
+    server.close()
+
+
+@pytest.fixture(autouse=True)
+def tier(transactional_db, settings, monkeypatch, minio):
+    settings.RS3GW_BIND_ADDR = f"127.0.0.1:{free_port()}"
+    settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+    settings.RS3GW_BLOB_GRACE_SECONDS = settings.RS3GW_SCRUB_TRANQUILITY = 0
+    settings.RS3GW_LIFECYCLE_DAY_SECONDS = 1
+    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    clock_shards.init_clock()
+    joining.start()
+    connect(minio.url)
+    bucket_writes.create_bucket(name="photos")
+    yield move_to("COLD")
+    identity.path().unlink(missing_ok=True)
+    identity.load.cache_clear()
+
+
+def connect(url):
+    options = S3Options(access_key=ACCESS_KEY, secret_key=SECRET_KEY)
+    return save_s3_region(name="far", endpoints=[url], options=options)
+
+
+def photos():
+    return selectors.get_bucket("photos")
+
+
+def move_to(name):
+    tier = classes.create({"name": name, "endpoint": "far", "bucket": "cold"}, author="")
+    rule = {
+        "rule_id": "old",
+        "start": "old/",
+        "is_enabled": True,
+        "move_to": name,
+        "move_days": "0",
+    }
+    form = LifecycleForm(rule, photos(), "lifecycle", 0)
+    assert form.is_valid(), form.errors
+    form.save("")
+    return tier
+
+
+def put(key, data=DATA):
+    body = blobs.stage([data])
+    return object_writes.put_object(bucket=photos(), key=key, body=body, headers=ObjectHeaders())
+
+
+def delete(key):
+    object_writes.delete_object(bucket=photos(), key=key)
+
+
+def read(key):
+    return b"".join(bodies.open_body(selectors.find_entry(photos(), key)))
+
+
+def run(times=1):
+    for _ in range(times):
+        started = job.start()
+        turns.work_on(started, 600)
+        assert started.state == "done", started.last_error
+
+
+def heal():
+    for _ in range(3):
+        worker.heal_round()
+
+
+def there(tier):
+    return [f"{tier.folder}{copy}" for copy in classes.open_store(tier).page()[0]]
+
+
+def test_a_shared_body_stays_until_all_its_objects_have_moved(tier):
+    name = put("old/a").sha256
+    put("old/b")
+    put("new")
+    run()
+    assert blobs.has_file(name)
+    delete("new")
+    delete("old/a")
+    run(2)
+    heal()
+    assert not blobs.has_file(name)
+    assert (len(there(tier)), read("old/b")) == (1, DATA)
+
+
+def test_a_copy_made_during_the_move_survives_its_source(tier):
+    before = put("old/a")
+    run()
+    object_writes.copy_object(bucket=photos(), key="new", source=before, headers=before.headers)
+    delete("old/a")
+    run(3)
+    assert read("new") == DATA
+    heal()
+    run(2)
+    assert (there(tier), read("new")) == ([], DATA)
+
+
+def test_a_job_goes_on_where_its_turn_ended(tier):
+    names = [put(f"old/{n}", DATA[n:]).sha256 for n in range(3)]
+    started = job.start()
+    for _ in range(10):
+        turns.work_on(started, 0)
+    assert (started.state, started.moved_bodies) == ("done", 3)
+    assert not any(map(blobs.has_file, names))
+
+
+def test_two_movers_make_one_copy_and_one_mark(tier, monkeypatch):
+    write, written = marks.write, []
+
+    def overtaken(entry, mark):
+        [copy] = marks.copies_of(entry, mark.move)
+        classes.open_store(tier).put(copy, len(DATA), [DATA])
+        written.extend([write(entry, mark), write(entry, mark)])
+        return written[-1]
+
+    monkeypatch.setattr(marks, "write", overtaken)
+    put("old/a")
+    run(3)
+    assert (written, len(there(tier)), read("old/a")) == ([True, False], 1, DATA)
+
+
+def test_an_unfinished_move_frees_nothing_and_is_cleaned_up(tier, monkeypatch):
+    name = put("old/a").sha256
+    with monkeypatch.context() as killed:
+        killed.setattr(marks, "write", lambda *_: False)
+        run(3)
+    assert blobs.has_file(name)
+    assert there(tier)
+    classes.change(tier, brings_back=True, author="")
+    run(2)
+    assert (there(tier), read("old/a")) == ([], DATA)
+
+
+def test_an_object_moves_on_to_a_colder_class_only(tier):
+    put("old/a")
+    run()
+    colder = move_to("GLACIER")
+    run(2)
+    warmer = move_to("STANDARD_IA")
+    run()
+    assert [len(there(one)) for one in (tier, colder, warmer)] == [0, 1, 0]
+    assert read("old/a") == DATA
+
+
+def test_a_damaged_file_is_not_moved(tier):
+    blobs.file_path(put("old/a").sha256).write_bytes(bytes(len(DATA)))
+    put("old/b", DATA[1:])
+    run()
+    assert len(there(tier)) == 1
+    assert "photos/old/a" in classes.cost(tier).problems[0]
+    assert ("class_fails", "COLD") in measuring.take()
+
+
+def test_a_damaged_copy_is_never_served_and_a_good_file_repairs_it(tier, minio):
+    name = put("old/a").sha256
+    run()
+    size = classes.cost(tier).stored_bytes
+    minio.s3.put_object(Bucket="cold", Key=there(tier)[0], Body=bytes(size))
+    with pytest.raises(BodyLost):
+        read("old/a")
+    assert HealingItem.objects.get().sha256 == name
+    blobs.stage([DATA]).install()
+    run()
+    assert (blobs.has_file(name), read("old/a")) == (False, DATA)
+
+
+def test_the_scrub_finds_a_missing_copy(tier, minio):
+    put("old/a")
+    put("old/b", DATA[1:])
+    run()
+    minio.s3.delete_object(Bucket="cold", Key=there(tier)[0])
+    scrub = worker.start_scrub("test")
+    turns.work_on(scrub, 600)
+    assert (scrub.state, scrub.damaged_bodies, HealingItem.objects.count()) == ("done", 1, 1)
+
+
+def test_a_backup_has_moved_objects_and_a_restored_node_deletes_nothing(tier):
+    name = put("old/a").sha256
+    run()
+    assert not backup.create(io.BytesIO(), KEY, has_bodies=True, has_moved=False).totals.bodies
+    backup.create(file := io.BytesIO(), KEY, has_bodies=True)
+    put("old/later", DATA[1:])
+    run()
+    backup.restore(io.BytesIO(file.getvalue()), KEY, is_replacing=True)
+    joining.start()
+    run()
+    assert blobs.file_path(name).read_bytes() == DATA
+    delete("old/a")
+    run(2)
+    assert (len(there(tier)), classes.cost(tier).problems) == (2, [job.RESTORED])
+    classes.confirm_restore(tier)
+    run(2)
+    assert [name in key for key in there(tier)] == [False]
+
+
+def test_class_and_endpoint_stay_until_the_objects_are_back(tier, minio):
+    region = connect(minio.url)
+    put("old/a")
+    run()
+    with pytest.raises(ControlError, match="keeps its objects"):
+        connecting.remove_region(region, author="")
+    classes.change(tier, brings_back=True, author="")
+    run(3)
+    with pytest.raises(ControlError, match="still holds"):
+        classes.remove(tier, author="")
+    heal()
+    run(2)
+    classes.remove(tier, author="")
+    connecting.remove_region(region, author="")
+    assert read("old/a") == DATA
+    document = setting_documents.read(photos(), "lifecycle")
+    setting_documents.write(photos(), "lifecycle", document, author="")
+    with pytest.raises(S3Error, match="StorageClass must be"):
+        setting_documents.write(photos(), "lifecycle", document.replace("COLD", "X"), author="")
+
+
+def test_objects_stay_readable_if_another_node_removed_the_endpoint_meanwhile():
+    put("old/a")
+    run()
+    delete_register(scope=REGION_SCOPE, name="far")
+    assert read("old/a") == DATA
+
+
+def test_admin_rest_and_configuration_file(client, minio):
+    client.force_login(get_user_model().objects.create_superuser("admin"))
+    page, place = "/admin/replication/storageclass/", {"endpoint": "far", "bucket": "cold"}
+    assert client.post(f"{page}add/", {"name": "A", **place}).status_code == 302
+    client.post(f"{page}{classes.get('A').pk}/change/", {"brings_back": "on"})
+    wanted = config.export()["storage_classes"]
+    assert wanted.pop("A") == {**place, "brings_back": True}
+    plan = config.plan({"storage_classes": {**wanted, "B": place}}, is_pruning=True)
+    config.apply(plan, secret_of=str, author="")
+    minio.s3.create_bucket(Bucket="kept", ObjectLockEnabledForBucket=True)
+    for wrong in (
+        *({"name": name} for name in ("STANDARD", "cold", "COLD")),
+        *({"endpoint": "none"}, {"prefix": "../x"}, {"bucket": "kept"}),
+    ):
+        body = {"name": "C", **place, **wrong}
+        assert client.post("/api/storage-classes/", body, "application/json").status_code == 400
+    assert [one.name for one in StorageClass.objects.all()] == ["B", "COLD"]
+    put("old/a")
+    run()
+    assert "195.3 KiB" in client.get(page).text
+    assert not is_allowed(Role.OPERATOR, right_for("storage-classes/", is_change=True))

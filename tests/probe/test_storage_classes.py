@@ -1,0 +1,186 @@
+"""Two nodes move objects to MinIO, while another region keeps its copies on its disk."""
+
+import secrets
+import shutil
+from pathlib import Path
+
+import pytest
+from botocore.exceptions import ClientError
+
+from tests.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.integration.foreign.servers import MinioServer, client_of
+from tests.probe.cluster import wait_until
+from tests.probe.test_remote import laptop  # noqa: F401
+
+QUICK = {
+    "RS3GW_LIFECYCLE_DAY_SECONDS": "6",
+    "RS3GW_BLOB_GRACE": "2s",
+    "RS3GW_HEAL_INTERVAL": "2s",
+    # Canaries leave files on the disks.
+    "RS3GW_CANARY_INTERVAL": "1h",
+}
+B = {"Bucket": "old-photos"}
+OWN_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
+RULE = {
+    "Status": "Enabled",
+    "Filter": {"Prefix": "old/"},
+    "Transitions": [{"Days": 0, "StorageClass": "STANDARD_IA"}],
+    "NoncurrentVersionTransitions": [{"NoncurrentDays": 0, "StorageClass": "STANDARD_IA"}],
+}
+
+
+class Site:
+    def __init__(self, cluster, minio):
+        self.cluster, self.minio, self.far = cluster, minio, client_of(minio.url)
+        self.nodes = cluster.in_region("us-east-1")
+        self.clients = [cluster.s3(node) for node in self.nodes]
+        cluster.wait_healthy()
+        keys = {"access_key": ACCESS_KEY, "secret_key": SECRET_KEY}
+        self.post("regions", name="far", kind="s3", endpoints=[minio.url], **keys)
+        self.post("storage-classes", name="STANDARD_IA", endpoint="far", bucket="cold", prefix="a")
+        self.clients[0].create_bucket(**B)
+
+    def post(self, path, **body):
+        return self.cluster.api(self.nodes[0], "POST", f"/api/{path}/", body)
+
+    def add_rule(self):
+        rules = {"Rules": [RULE]}
+        self.clients[0].put_bucket_lifecycle_configuration(**B, LifecycleConfiguration=rules)
+
+    def cost(self):
+        return self.cluster.api(self.nodes[0], "GET", "/api/storage-classes/STANDARD_IA/")["cost"]
+
+    def there(self):
+        return [one["Size"] for one in self.far.list_objects_v2(Bucket="cold").get("Contents", [])]
+
+    def files(self):
+        return [file for node in self.nodes for file in directory(node).glob("blobs/*/*")]
+
+
+def directory(node):
+    return Path(node["env"]["RS3GW_DATA_DIR"])
+
+
+def get(s3, key, **more):
+    return s3.get_object(**B, Key=key, **more)["Body"].read()
+
+
+def versions(s3):
+    names = [one["Name"] for one in s3.list_buckets()["Buckets"]]
+    return s3.list_object_versions(**B).get("Versions", []) if B["Bucket"] in names else []
+
+
+@pytest.fixture
+def minio():
+    server = MinioServer()
+    yield server
+    server.close()
+
+
+def test_objects_move_are_read_copied_and_deleted(clusters, minio):  # noqa: PLR0915
+    cluster = clusters.get(topology="us-east-1:2,eu-west-1:1", settings=QUICK)
+    site, west = Site(cluster, minio), cluster.s3(cluster.in_region("eu-west-1")[0])
+    s3, other = site.clients
+    data, large = secrets.token_bytes(300_000), secrets.token_bytes(17 * 2**20)
+    s3.put_bucket_versioning(**B, VersioningConfiguration={"Status": "Enabled"})
+    first = s3.put_object(**B, Key="old/plain", Body=data[1:])["VersionId"]
+    s3.put_object(**B, Key="old/plain", Body=data)
+    s3.put_object(**B, Key="old/sse", Body=data, ServerSideEncryption="AES256")
+    s3.put_object(**B, Key="old/sse-c", Body=data, **OWN_KEY)
+    upload = {**B, "Key": "old/parts"}
+    upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
+    parts = [
+        {"PartNumber": n, "ETag": s3.upload_part(**upload, PartNumber=n, Body=body)["ETag"]}
+        for n, body in enumerate([large, b"end"], 1)
+    ]
+    s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+    on_disks = sum(file.stat().st_size for file in site.files())
+    site.add_rule()
+    wait_until(lambda: site.cost()["freed_bytes"] == on_disks, 60, "the disks are freed")
+    assert not site.files()
+    wait_until(lambda: site.cost()["stored_bytes"] == sum(site.there()), 30, "it is counted")
+
+    s3.delete_bucket_lifecycle(**B)
+    for client in site.clients:
+        listed = versions(client) + client.list_objects_v2(**B)["Contents"]
+        listed.append(client.head_object(**B, Key="old/plain"))
+        assert {one["StorageClass"] for one in listed} == {"STANDARD_IA"}
+        assert get(client, "old/plain", VersionId=first) == data[1:]
+        assert get(client, "old/sse", Range="bytes=65000-140000") == data[65000:140001]
+        assert get(client, "old/sse-c", **OWN_KEY) == data
+        assert get(client, "old/parts", Range="bytes=-10") == large[-7:] + b"end"
+    assert get(other, "old/parts", PartNumber=1) == large
+    wait_until(lambda: site.cost()["read_bytes"] > len(large), 30, "reads are counted")
+
+    site.post("rules", name="west", bucket=B["Bucket"], region="eu-west-1")
+    wait_until(lambda: len(versions(west)) == 5, 90, "the other region has all versions")
+    site.add_rule()
+    s3.put_object(**B, Key="old/late", Body=data[2:])
+    wait_until(lambda: not site.files() and len(versions(west)) == 6, 60, "one more has moved")
+    name = site.post("jobs", kind="verify", region="eu-west-1", bucket=B["Bucket"])["name"]
+    compared = lambda: cluster.api(site.nodes[0], "GET", f"/api/jobs/{name}/")  # noqa: E731
+    wait_until(lambda: compared()["state"] == "done", 60, "the regions are compared")
+    assert compared()["differing"] == 0
+    other.copy_object(**B, Key="copy", CopySource={**B, "Key": "old/plain"})
+
+    minio.stop()
+    assert {one["StorageClass"] for one in versions(west)} == {"STANDARD"}
+    assert (get(west, "old/parts"), get(west, "old/sse")) == (large + b"end", data)
+    assert get(s3, "copy") == data
+    assert "StorageClass" not in other.head_object(**B, Key="copy")
+    with pytest.raises(ClientError, match="ServiceUnavailable"):
+        get(s3, "old/sse")
+    for one in versions(s3)[1:]:
+        s3.delete_object(**B, Key=one["Key"], VersionId=one["VersionId"])
+    wait_until(lambda: site.cost()["problems"], 60, "the outage is shown")
+    minio.start()
+    wait_until(lambda: not site.there() and not site.cost()["problems"], 60, "deletes follow")
+    assert get(other, "copy") == data
+
+
+@pytest.mark.slow
+def test_nodes_are_killed_and_replaced_and_objects_come_back(clusters, minio, laptop):  # noqa: F811
+    slowly = {**QUICK, "RS3GW_HEAL_BYTES_PER_SECOND": "1000000"}
+    cluster = clusters.get(topology="us-east-1:2", mode="async", settings=slowly)
+    site = Site(cluster, minio)
+    (s3, other), (first, second) = site.clients, (node["node_id"] for node in site.nodes)
+    objects = {f"old/{n}": secrets.token_bytes(600_000) for n in range(10)}
+    for key, data in objects.items():
+        s3.put_object(**B, Key=key, Body=data)
+    wait_until(lambda: len(site.files()) == 20, 60, "both nodes have all")
+    site.add_rule()
+    wait_until(lambda: len(site.there()) >= 3, 60, "the move has begun")
+    cluster.kill(first)
+    wait_until(lambda: len(site.there()) == 10, 120, "the other node takes over")
+    cluster.restart(first)
+    wait_until(lambda: not site.files(), 180, "the disks are freed")
+
+    cluster.kill(second)
+    s3.delete_object(**B, Key=objects.popitem()[0])
+    wait_until(lambda: "Deletes at" in str(site.cost()["problems"]), 60, "deletes wait")
+    assert len(site.there()) == 10
+    shutil.rmtree(directory(site.nodes[1]))
+    cluster.restart(second)
+    cluster.wait_healthy()
+    wait_until(lambda: len(site.there()) == 9, 120, "the delete follows")
+    assert {one["StorageClass"] for one in versions(other)} == {"STANDARD_IA"}
+    assert {key: get(other, key) for key in objects} == objects
+
+    login = {"username": cluster.report["admin_user"], "password": cluster.report["admin_password"]}
+    env = {
+        "RS3GW_URL": site.nodes[0]["s3_url"],
+        "RS3GW_TOKEN": site.post("token", **login)["token"],
+    }
+
+    def command(words):
+        done = laptop(f"rs3gw storage-classes {words}", **env)
+        return done.stdout + done.stderr
+
+    assert "still holds" in command("delete STANDARD_IA")
+    command("change STANDARD_IA --brings-back true")
+    wait_until(lambda: not site.there(), 180, "all objects are back")
+    assert len(site.files()) == 18
+    assert command("delete STANDARD_IA") == ""
+    command("create COLD far cold --prefix rs3gw/")
+    assert "COLD" in command("")
+    assert {key: get(other, key) for key in objects} == objects

@@ -1,0 +1,54 @@
+"""The format of moved bodies, and when their copies may be deleted."""
+
+import hashlib
+import random
+
+import pytest
+
+from rs3gw.s3.tiers.core import blocks
+from rs3gw.s3.tiers.core.blocks import BLOCK_BYTES, FRAME_BYTES
+from rs3gw.s3.tiers.core.copies import Use, may_delete
+from rs3gw.storage.core.attributes import TIER, Attribute, Mark, supersedes
+from rs3gw.storage.core.siblings import Stamp
+
+
+def encoded(size):
+    data = random.Random(size).randbytes(size)
+    name = hashlib.sha256(data).hexdigest()
+    return data, name, b"".join(blocks.encode([data], name))
+
+
+@pytest.mark.parametrize("size", [1, BLOCK_BYTES, BLOCK_BYTES + 1, 3 * BLOCK_BYTES])
+def test_every_range_comes_back(size):
+    data, name, stored = encoded(size)
+    assert len(stored) == blocks.stored_size(size)
+    edges = {0, 1, BLOCK_BYTES - 1, BLOCK_BYTES, BLOCK_BYTES + 1, size - 1, size}
+    for start, end in [(a, b) for a in edges for b in edges if a < b <= size]:
+        first, last = blocks.span(size, start, end - start)
+        found = blocks.decode([stored[first : last + 1]], name, start, end - start)
+        assert b"".join(found) == data[start:end]
+
+
+def test_changed_swapped_and_missing_blocks_are_found():
+    data, name, stored = encoded(2 * BLOCK_BYTES)
+    first, second = stored[:FRAME_BYTES], stored[FRAME_BYTES:]
+    for wrong in (b"xx" + stored[2:], second + first, first, b"", encoded(3 * BLOCK_BYTES)[2]):
+        with pytest.raises(blocks.Damaged):
+            list(blocks.decode([wrong], name, 0, len(data)))
+    with pytest.raises(blocks.Damaged):
+        list(blocks.encode([data[1:]], name))
+
+
+def test_a_copy_goes_only_if_it_is_unused_or_back_on_a_disk():
+    assert may_delete([Use.UNUSED, Use.UNUSED])
+    assert may_delete([Use.ON_MY_DISK, Use.ON_OTHER_DISKS])
+    assert not may_delete([Use.UNUSED, Use.ON_OTHER_DISKS])
+    assert not may_delete([Use.ON_MY_DISK, Use.NEEDED])
+    assert not may_delete(["an answer of a later release"])
+
+
+def test_the_later_move_wins_whatever_the_clocks_say():
+    first = Attribute(TIER, Mark(1, "a", "A").to_json(), Stamp(1, 1, 900))
+    second = Attribute(TIER, Mark(2).to_json(), Stamp(2, 1, 100))
+    assert supersedes(second, first)
+    assert not supersedes(first, second)
