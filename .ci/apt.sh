@@ -12,7 +12,7 @@ done
 command -v gcc >/dev/null || missing+=(gcc libc6-dev)
 compgen -G "/usr/lib/postgresql/*/bin/initdb" >/dev/null || missing+=(postgresql)
 
-declare -A package_of=([promtool]=prometheus [nginx]=nginx [haproxy]=haproxy [nats-server]=nats-server)
+declare -A package_of=([promtool]=prometheus [nginx]=nginx [haproxy]=haproxy [gdnsd]=gdnsd [nats-server]=nats-server)
 programs=()
 for program in "${!package_of[@]}"; do
     [[ -x .programs/bin/$program ]] || command -v "$program" >/dev/null || programs+=("$program")
@@ -41,7 +41,7 @@ for program in "${programs[@]}"; do
     package=${package_of[$program]}
     (cd "$folder" && apt-get download -qq -o APT::Sandbox::User="$(id -un)" "$package")
     archive=$(compgen -G "$folder/${package}_*.deb")
-    libraries=$(dpkg-deb --field "$archive" Depends | grep -oE '\blib(lua|opentracing)[^,]*' | paste -sd,) || true
+    libraries=$(dpkg-deb --field "$archive" Depends | grep -oE '\blib(lua|opentracing|ev4|maxminddb|sodium|unwind|urcu)[^,]*' | paste -sd,) || true
     if [[ $libraries ]]; then
         "${as_root[@]}" apt-get satisfy -y -qq --no-install-recommends "$libraries" >/dev/null
     fi

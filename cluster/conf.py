@@ -105,7 +105,9 @@ def metadata() -> Mapping[str, str]:
         labels[LABEL_PROTOCOL] = protocol.told()
     if commit():
         labels[LABEL_COMMIT] = commit()
-    labels[LABEL_FEATURES] = "failover history mail notifications people sts timed-pauses"
+    labels[LABEL_FEATURES] = (
+        "failover history mail notifications people read-through sts timed-pauses"
+    )
     labels[LABEL_SETTINGS] = to_label(shared_settings())
     return labels
 

@@ -5,6 +5,8 @@ from django.urls import path
 from replication.log import peer_views as log
 from replication.regions import peer_views as regions
 from replication.regions.failover import peer_views as failover
+from replication.regions.insight import freshness
+from replication.regions.serving import offers, source
 from replication.repair import peer_views as repair
 
 urlpatterns = [
@@ -25,6 +27,12 @@ urlpatterns = [
     path("space", regions.space),
     path("rules", regions.rules),
     path("links", regions.links),
+    path("lag", freshness.for_region),
+    path("lag/node", freshness.for_member),
+    path("read/offer", offers.from_region),
+    path("read/offered", offers.from_member),
+    path("read/entry", source.entry),
+    path("read/piece", source.piece),
     path("pair", regions.pair),
     path("pair/key", regions.next_key),
     path("pair/shares", regions.shares),

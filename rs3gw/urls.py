@@ -4,7 +4,7 @@ from django.contrib import admin
 from django.urls import include, path, re_path
 from django.views.generic import RedirectView
 
-from rs3gw.console import health
+from rs3gw.console import health, site_health
 
 admin.autodiscover()
 
@@ -29,4 +29,6 @@ urlpatterns = [
     re_path(r"^metrics/?$", health.MetricsView.as_view(), name="metrics"),
     re_path(r"^healthz/live/?$", health.live, name="live"),
     re_path(r"^healthz/ready/?$", health.ready, name="ready"),
+    re_path(r"^healthz/region/?$", site_health.check),
+    re_path(r"^healthz/buckets/(?P<name>[^/]+)/?$", site_health.check),
 ]

@@ -61,6 +61,7 @@ class RuleOptions(TypedDict, total=False):
     schedule: tuple[Mapping[str, Any], ...]
     priority_class: PriorityClass
     rpo_seconds: int
+    read_through: bool
 
 
 OPTION_NAMES = tuple(RuleOptions.__annotations__)
@@ -89,6 +90,7 @@ class Rule:
         schedule: Other limits at certain hours; each a JSON object.
         priority_class: Priority of its traffic on the link.
         rpo_seconds: Longest time that a change should wait; 0 for no target.
+        read_through: Whether that region reads objects from here that have not arrived yet.
         since_hlc: Only objects written from this time on are sent; 0 for all.
         revision: Grows with each change of the rule.
         selects_since_ms: When its selection last changed, in ms since 1970.
@@ -118,6 +120,7 @@ class Rule:
     schedule: tuple[Mapping[str, Any], ...] = ()
     priority_class: PriorityClass = PriorityClass.NORMAL
     rpo_seconds: int = 0
+    read_through: bool = False
     since_hlc: int = 0
     revision: int = 0
     selects_since_ms: int = 0

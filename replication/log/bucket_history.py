@@ -1,7 +1,7 @@
 """Sets how long a bucket keeps its history, and protects it from changes of other regions."""
 
 from cluster import selectors as cluster_selectors
-from replication.core.events import EventKind, ReplicationEvent
+from replication.core.events import PLACED, EventKind, ReplicationEvent
 from replication.core.failures import Cause, tell
 from replication.log import bucket_writes, entries
 from replication.log.core.envelope import ItemResult
@@ -11,7 +11,8 @@ from rs3gw.common.cache import cached
 from rs3gw.storage import history, rows, selectors, versions
 from rs3gw.storage.core.history import DAYS_MAX, History, needed_versions
 from rs3gw.storage.core.siblings import NULL_VERSION, Dot, join
-from rs3gw.storage.models import Bucket
+from rs3gw.storage.errors import HistoryKept
+from rs3gw.storage.models import Bucket, ObjectVersion
 
 SETTING = "history"
 _NEEDS_VERSIONING = (
@@ -57,12 +58,31 @@ def screen(events: list[ReplicationEvent]) -> tuple[list[ReplicationEvent], dict
         return events, {}
     passing, refused = [], {}
     for event in events:
-        if event.bucket in names and (why := _refusal(event)):
+        why = _refused_move(event) if PLACED in event.payload else None
+        if why or (event.bucket in names and (why := _refusal(event))):
             result = ItemResult(actor=event.actor, seq=event.seq, code=why[0], reason=why[1])
             refused[event.actor, event.seq] = result
         else:
             passing.append(event)
     return passing, refused
+
+
+def _refused_move(event: ReplicationEvent) -> tuple[str, str] | None:
+    """Refuse to move a protected copy: an edited rule takes it away from its former key."""
+    row = (
+        ObjectVersion.objects.filter(actor=event.actor, seq=event.seq)
+        .exclude(bucket__history="")
+        .first()
+    )
+    place = selectors.find_incarnation(event.bucket_incarnation), event.key
+    if row is None or (row.bucket, row.key) == place:
+        return None
+    try:
+        history.check_delete(row.bucket, row.key, row.version_id)
+    except HistoryKept:
+        why = f"the history of {row.bucket.name} there keeps this copy under its former name"
+        return "parked", tell(Cause.CANNOT_APPLY, why)
+    return None
 
 
 def _refusal(event: ReplicationEvent) -> tuple[str, str] | None:

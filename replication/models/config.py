@@ -82,6 +82,11 @@ class BucketReplicationConfig(models.Model):
         default=0,
         help_text="Seconds that a change may wait before it is a problem; 0 for no target.",
     )
+    read_through = models.BooleanField(
+        default=False,
+        db_default=False,
+        help_text="Clients of that region can read objects that have not arrived there yet.",
+    )
     home = models.CharField(
         "shared by",
         max_length=63,
@@ -127,6 +132,7 @@ class BucketReplicationConfig(models.Model):
             schedule=tuple(self.schedule),
             priority_class=PriorityClass(self.priority_class),
             rpo_seconds=self.rpo_seconds,
+            read_through=self.read_through,
             since_hlc=self.since_hlc,
             revision=self.revision,
             selects_since_ms=self.selects_since_ms,

@@ -65,6 +65,9 @@ class ReplicationRegion(models.Model):
     pause = models.JSONField(
         null=True, editable=False, help_text="While it is paused: author, since, until and reason."
     )
+    read_through_buckets = models.JSONField(
+        null=True, editable=False, help_text="Buckets here that its rules let read from there."
+    )
     home = models.CharField(
         "shared by",
         max_length=63,

@@ -40,6 +40,7 @@ from replication.regions.core.shared_settings import (
 from replication.regions.core.topology import lossy_ring
 from replication.regions.insight import preview, topology
 from replication.regions.region_rows import CREDENTIALS, credentials_of
+from replication.regions.serving import offers
 from rs3gw.common import clock, hlc, secretbox
 from rs3gw.storage.models import ClockShard
 
@@ -139,6 +140,8 @@ def rule_of(
         ControlError: The rule is invalid, or conflicts with another one.
     """
     rule = Rule(name=name, bucket=bucket, region=region.name, **options)
+    if rule.read_through and region.kind == RegionKind.S3:
+        raise ControlError(f"Turn read-through off: {region.name} is not a region of rs3gw.")
     others = BucketReplicationConfig.objects.filter(bucket=bucket, region=region)
     others = others.exclude(name=name).select_related("region")
     try:
@@ -184,6 +187,8 @@ def save_rule(
     )
     if body_steps(wanted):
         _refuse_lossy_ring(wanted, region)
+    if wanted.read_through and wanted.is_enabled:
+        offers.send(wanted)
     places_since_ms = _places_since_ms(wanted, former)
     removal = None if former is None else _removal(former, wanted, left, places_since_ms)
     value = {

@@ -36,12 +36,12 @@ def live(request: HttpRequest) -> HttpResponse:
 @require_safe
 def ready(request: HttpRequest) -> HttpResponse:
     """Return 200 while this node accepts clients, else 503 and the reason."""
-    reason = _why_not_ready()
+    reason = why_not_ready()
     status = 503 if reason else 200
     return HttpResponse(reason or "ok", status=status, content_type="text/plain")
 
 
-def _why_not_ready() -> str:
+def why_not_ready() -> str:
     if stopping.is_stopping():
         return "stopping"
     try:

@@ -90,12 +90,17 @@ OPERATIONS: Sequence[Operation] = (
         *("buckets restore", "POST", "/api/buckets/{name}/restore/", "Restore an earlier state."),
         takes="as_of since prefix delete_newer",
     ),
+    Operation(
+        *("buckets health", "GET", "/api/cluster/bucket-health", "Show what load balancers see."),
+        columns="bucket is_fresh is_writable reasons",
+        rows="buckets",
+    ),
     Operation("rules", "GET", "/api/rules/", "List replication rules.", columns=_RULE),
     Operation("rules show", "GET", "/api/rules/{name}/", "Show a rule."),
     Operation(
         *("rules create", "POST", "/api/rules/", "Copy a bucket to another region."),
         needs="name bucket region",
-        takes="destination_bucket priority",
+        takes="destination_bucket priority read_through",
     ),
     Operation("rules delete", "DELETE", "/api/rules/{name}/", "Delete a rule; copies stay."),
     *_steps("rules", "/api/rules/{name}/", _PAUSE),

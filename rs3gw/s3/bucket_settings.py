@@ -12,6 +12,7 @@ from typing import TypeVar, cast
 
 from replication.log import backlog, bucket_writes, selectors
 from replication.log.core.backpressure import BackpressureLimits, limits_from_json
+from replication.regions.serving import offers
 from rs3gw.s3.core.cors_rules import CorsRule
 from rs3gw.s3.core.cors_rules import from_json as cors_from_json
 from rs3gw.s3.core.errors import S3Error
@@ -46,6 +47,7 @@ class BucketSettings:
         acl: None when no list was put.
         backpressure: When writes are delayed or refused because other nodes lag behind.
         is_open: Whether the bucket's owner may do everything: no policy or empty list forbids it.
+        read_through_from: The regions to ask for an object that is not here.
     """
 
     texts: Mapping[str, str] = field(default_factory=dict)
@@ -58,6 +60,7 @@ class BucketSettings:
     _parsed: dict[str, object] = field(default_factory=dict)
     backpressure: BackpressureLimits = BackpressureLimits()
     is_open: bool = True
+    read_through_from: tuple[str, ...] = ()
 
     def parsed(self, name: str, parse: Callable[[str], T]) -> T:
         """Return an existing setting, parsed by `parse` the first time."""
@@ -167,4 +170,4 @@ def _compile(bucket_name: str, texts: Mapping[str, str]) -> BucketSettings:
         backpressure=_backpressure(texts.get("backpressure", "{}"), bucket_name),
     )
     is_open = config.policy is None and not is_closed(config.acl, config.ownership)
-    return replace(config, is_open=is_open)
+    return replace(config, is_open=is_open, read_through_from=offers.sources_of(bucket_name))

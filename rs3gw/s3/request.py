@@ -12,6 +12,7 @@ from django.http import HttpRequest
 from django.utils.functional import cached_property
 
 from replication.regions.importing import read_through
+from replication.regions.serving import remote_reads
 from replication.repair import reads
 from rs3gw.common import forwarded
 from rs3gw.common.cache import cached
@@ -93,6 +94,8 @@ class S3Request:
         lag_seconds: How far other nodes lag behind, when the client is told; else "".
         error_code: Of the answer; "" for a success.
         as_of: The past time at which the bucket is shown, if its name has one.
+        served_from: The other region that has the object, if it has not arrived here.
+        source_headers: Name that region in the answer, or one that did not answer.
         query: Parameters by name; of several with one name, the last.
         declared_sha256: The `x-amz-content-sha256` of the request; "" without one.
     """
@@ -108,6 +111,8 @@ class S3Request:
     lag_seconds: str = ""
     error_code: str = ""
     as_of: datetime | None = None
+    served_from: str = ""
+    source_headers: dict[str, str] = field(default_factory=dict)
     _versions: dict[tuple[int, str, str | None], Entry | None] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -208,6 +213,13 @@ class S3Request:
             entry = selectors.find_version(bucket, key, version_id)
         if entry is None and version_id is None:
             entry = read_through.seek(bucket, key, is_stored=self.method not in routes.READS)
+        is_missing = entry is None or (entry.is_delete_marker and version_id is None)
+        if is_missing and self.method in routes.READS and self.settings.read_through_from:
+            entry, self.served_from, silent = remote_reads.find(
+                self.settings.read_through_from, bucket, key, version_id
+            )
+            named = {"x-rs3gw-served-from": self.served_from, "x-rs3gw-unreachable": silent}
+            self.source_headers = {header: region for header, region in named.items() if region}
         self._versions[name] = entry
         return entry
 

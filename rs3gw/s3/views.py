@@ -78,6 +78,7 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
         headers[SESSION_HEADER] = ",".join(starmap("{}:{}".format, sorted(ids.written.items())))
     if s3_request.lag_seconds:
         headers[LAG_HEADER] = s3_request.lag_seconds
+    headers |= s3_request.source_headers if response.status_code != 403 else {}
     add_headers(response, headers)
     traffic.count(s3_request, operation, response, clock.monotonic() - started)
     _log_when_sent(s3_request, operation, response, started)

@@ -14,13 +14,13 @@ CHUNK_BYTES = 64 * 1024
 class Balancer:
     """Passes each connection on to the next ready node; what fails there fails for the client."""
 
-    def __init__(self, nodes):
+    def __init__(self, nodes, host="127.0.0.1", port=0):
         self._nodes = nodes
         self._ready = []
         self._turn = itertools.count()
         self._stopping = threading.Event()
-        self._listener = socket.create_server(("127.0.0.1", 0), backlog=128)
-        self.url = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
+        self._listener = socket.create_server((host, port), backlog=128)
+        self.url = f"http://{host}:{self._listener.getsockname()[1]}"
         self.served = {node["node_id"]: 0 for node in nodes}
 
     def __enter__(self):

@@ -2,6 +2,7 @@
 
 import itertools
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -26,6 +27,8 @@ ORDER = [
     "test_memory",
     "test_tls",
     "test_proxies",
+    "test_history",
+    "test_one_address",
     "test_installed",
     "test_image",
     "test_chart",
@@ -153,3 +156,13 @@ def bucket(cluster, east):
     name = f"probe-{next(_numbers)}"
     cluster.s3(east[0]).create_bucket(Bucket=name)
     return name
+
+
+@pytest.fixture(scope="module")
+def sites(clusters):
+    """One node in us-east-1 and two in eu-west-1, whose copies turn stale soon."""
+    settings = {"RS3GW_WEB_PROCESSES": "1", "RS3GW_LAG_TARGET": "8s"}
+    cluster = clusters.get(topology="us-east-1:1,eu-west-1:2", mode="async", settings=settings)
+    cluster.wait_healthy("eu-west-1")
+    us, eu, eu2 = cluster.nodes
+    return SimpleNamespace(cluster=cluster, api=cluster.api, s3=cluster.s3, us=us, eu=eu, eu2=eu2)

@@ -68,13 +68,17 @@ class Proxy:
         shutil.copy(made.key, self.folder / "privkey.pem")
         (self.folder / "all.pem").write_text(made.cert.read_text() + made.key.read_text())
 
+    def read(self, name):
+        return (FILES / name).read_text()
+
     def _copy(self, name):
         """Copy a file of the repository, changed as the page about proxies says."""
-        text = (FILES / name).read_text()
+        text = self.read(name)
         changes = {
             "s3.example.com": DOMAIN,
             r"s3\.example\.com": DOMAIN.replace(".", r"\."),
             "/etc/ssl/rs3gw": str(self.folder),
+            "/var/lib/nginx": str(self.folder),
             "/etc/traefik": str(self.folder),
             "listen 80;": f"listen 127.0.0.1:{self.http};",
             "listen 443 ": f"listen 127.0.0.1:{self.https} ",
@@ -85,8 +89,10 @@ class Proxy:
         }
         for number, node in enumerate(self._nodes, start=1):
             changes[f"10.0.0.{number}:9000"] = node["s3_url"].removeprefix("http://")
+            changes[f"10.0.{number}.1:9000"] = node["s3_url"].removeprefix("http://")
         for old, new in changes.items():
             text = text.replace(old, new)
+        assert "10.0." not in text, "the file names a node that the test does not have"
         (self.folder / name).write_text(text)
         return self.folder / name
 

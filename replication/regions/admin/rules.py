@@ -255,6 +255,7 @@ class BucketReplicationConfigAdmin(PreviewedRules, RevisedRules, ListedRules, Se
                     "bandwidth_bytes_per_second",
                     "schedule",
                     "rpo_seconds",
+                    "read_through",
                 ]
             },
         ),

@@ -111,6 +111,7 @@ class BucketReport:
     delete_markers: bool = True
     version_deletes: bool = True
     encryption: bool = False
+    read_through: bool = False
     rpo_seconds: int = 0
 
     @property

@@ -84,6 +84,8 @@ def check_rule(rule: Rule, others: Iterable[Rule]) -> None:
             f"{rule.target_bucket!r} is not a valid bucket name: {problem.rstrip('.')}"
         )
     check_steps(rule.transforms, rule.filter)
+    if rule.read_through and body_steps(rule):
+        raise ValueError("read-through cannot be combined with transforms that change the bytes")
     for other in others:
         if other.target_bucket != rule.target_bucket:
             # A dot identifies a change, so a region can store that change in only one bucket.
@@ -266,6 +268,14 @@ def new_key(key: str, rule: Rule) -> str:
         old = step.get("from", "")
         if step["kind"] == "prefix" and key and key.startswith(old):
             return str(step.get("to", "")) + key[len(old) :]
+    return key
+
+
+def old_key(key: str, rule: Rule) -> str:
+    """Return the key here of an object that has this key there; "" if a rule sends none."""
+    for step in rule.renames:
+        new = step.get("to", "")
+        return str(step.get("from", "")) + key[len(new) :] if key.startswith(new) else ""
     return key
 
 

@@ -80,6 +80,7 @@ def notes_of(rule: Rule) -> list[str]:
         "It copies only objects written after it was created.": bool(rule.since_hlc),
         "Deletes here leave the copy there.": not rule.delete_markers,
         "It also forwards objects that other regions wrote.": rule.forwards,
+        "Clients there can read objects before they have arrived.": rule.read_through,
         "An object that no longer matches is removed there.": rule.on_exit == OnExit.REMOVE,
         f"Copies get the storage class {rule.storage_class}.": bool(rule.storage_class),
         f"Changed on the way: {_steps(rule)}.": bool(rule.transforms),

@@ -25,6 +25,7 @@ from replication.regions import routing
 from replication.regions.core import topology as core
 from replication.regions.core.rewriting import body_steps
 from replication.regions.core.topology import Edge, Place, shared_with
+from replication.regions.serving import offers
 from rs3gw.common.database import release_connections
 
 T = TypeVar("T")
@@ -102,22 +103,31 @@ def links_answer(asking: str) -> dict[str, object]:
     nodes = cluster_selectors.members()
     up = sum(node.state != NodeState.FAILED for node in nodes)
     words = of_region([link_reports.own_links(), *members], may_know)
-    return {"links": [word.to_json() for word in words], "nodes": [up, len(nodes)]}
+    return {
+        "links": [word.to_json() for word in words],
+        "nodes": [up, len(nodes)],
+        "read_through": offers.made_to(asking),
+    }
 
 
 def ask_links() -> None:
     """Ask every paired region for its links, and store the answers."""
     for name, said in _ask_paired(_ask).items():
         if said is not None:
-            link_reports.save(DestinationKind.REGION, name, *said)
+            links, nodes, offered = said
+            link_reports.save(DestinationKind.REGION, name, links, nodes)
+            offers.save(name, offered)
 
 
-def _ask(region: transport.Destination) -> tuple[list[ReportedLink], tuple[int, int]] | None:
+def _ask(
+    region: transport.Destination,
+) -> tuple[list[ReportedLink], tuple[int, int], list[str]] | None:
     try:
         client = transport.reachable_client(region)
         found = json.loads(client.request("GET", LINKS_PATH, timeout_seconds=ASK_SECONDS).body)
         up, nodes = (min(10_000, max(0, int(count))) for count in found["nodes"])
-        return links_from_json(found["links"]), (up, nodes)
+        offered = [str(name) for name in found.get("read_through", [])[:EDGES_MAX]]
+        return links_from_json(found["links"]), (up, nodes), offered
     except (cluster_transport.PeerError, ValueError, KeyError, TypeError) as error:
         logger.info("%s does not report its links: %s", region.name, error)
         return None

@@ -3,6 +3,7 @@
 from rest_framework.routers import SimpleRouter
 
 from rs3gw.common.api_paths import api_path
+from rs3gw.console import site_health
 from rs3gw.console.api import buckets, cluster, description, history, settings, work
 
 router = SimpleRouter()
@@ -11,6 +12,7 @@ router.register("buckets", buckets.BucketViewSet, basename="bucket")
 urlpatterns = [
     api_path("cluster/status", cluster.StatusView.as_view(), name="cluster-status"),
     api_path("cluster/replication", cluster.ReplicationView.as_view(), name="cluster-replication"),
+    api_path("cluster/bucket-health", site_health.SiteHealthView.as_view(), name="bucket-health"),
     api_path("settings", settings.SettingsView.as_view(), name="settings"),
     api_path("cluster/history", history.HistoryView.as_view(), name="cluster-history"),
     api_path("work", work.WorkListView.as_view(), name="work"),

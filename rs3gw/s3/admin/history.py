@@ -27,7 +27,9 @@ from rs3gw.storage.models import Bucket
 
 
 class MomentForm(forms.Form):
-    at = MomentField(label="Show as it was at", help_text="A date and time, or such as 3 days ago.")
+    at = MomentField(
+        label="Show as it was at", help_text="Such as 2026-12-22 10:00, or 3 days ago."
+    )
 
 
 @page("buckets/history/", "bucket-history")

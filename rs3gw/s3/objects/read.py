@@ -9,6 +9,7 @@ from django.http.response import HttpResponseBase
 from replication.log import bodies
 from replication.regions import replication_status
 from replication.regions.importing import read_through
+from replication.regions.serving import remote_reads
 from rs3gw.s3 import encryption
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.conditions import READ_CONDITIONS, check_read, is_range_wanted
@@ -35,7 +36,7 @@ RENEWED_HEADERS = ("ETag", "Last-Modified", "Cache-Control", "Expires")
 
 def get_object(request: S3Request) -> HttpResponseBase:
     entry = request.get_entry()
-    if read_through.is_away(entry):
+    if read_through.is_away(entry) and not request.served_from:
         entry = read_through.fetch(request.bucket, entry)
     return _answer(request, entry, with_body=True)
 
@@ -115,6 +116,10 @@ def _with_bytes(
     request: S3Request, entry: Entry, span: tuple[int, int], key: bytes | None
 ) -> HttpResponseBase:
     """Return an answer with a range of an object; the kernel sends a range of one local file."""
+    if region := request.served_from:
+        return StreamingHttpResponse(
+            remote_reads.open_body(region, request.bucket, entry, span, key)
+        )
     if read_through.is_away(entry):
         return StreamingHttpResponse(read_through.open_away(request.bucket, entry, *span))
     slice_of = request.environ.get("rs3gw.file_slice")

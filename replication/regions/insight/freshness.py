@@ -1,0 +1,140 @@
+"""How far the copies in this region lag behind the regions that send them.
+
+Only the sender knows what waits, so it is asked, but only while somebody checks health here. The
+age of its last answer counts as lag: during a cut, nothing arrives and copies become stale.
+"""
+
+import json
+import logging
+import threading
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from django.conf import settings
+from django.db import connection
+from django.http import HttpRequest, HttpResponse, JsonResponse
+
+from cluster import selectors as cluster_selectors
+from cluster.errors import PeerError
+from cluster.peer.auth import signed
+from replication.log import polling
+from replication.models import BucketReplicationConfig, Lane, LaneState, ReplicationRegion
+from replication.regions.insight import rule_states
+from replication.regions.serving import questions
+from replication.regions.serving.source import is_being_copied
+from rs3gw.common import clock, shared
+
+logger = logging.getLogger(__name__)
+PATH = "/_cluster/lag"
+MEMBER_PATH = "/_cluster/lag/node"
+ASK_EVERY_SECONDS = 2.0
+WAIT_SECONDS = 0.5
+# Of a rule: its bucket at the destination, the lag in seconds or None if unknown, and its target.
+RuleLag = tuple[str, float | None, float]
+# Of a bucket: the monotonic time up to which all has arrived or None if unknown, and the target.
+Report = Mapping[str, tuple[float | None, float]]
+_reports: dict[str, Report] = shared.in_supervisor(__name__, {})
+_asked_at_ms = shared.numbers()
+
+
+@dataclass(frozen=True, slots=True)
+class SourceLag:
+    """How far the copy of a bucket lags behind a region that sends it."""
+
+    region: str
+    lag_seconds: float | None
+    target_seconds: float
+
+    @property
+    def is_fresh(self) -> bool:
+        return self.lag_seconds is not None and self.lag_seconds <= self.target_seconds
+
+
+def of_buckets(names: Iterable[str]) -> dict[str, list[SourceLag]]:
+    """Return the sources of each bucket. A region that has not answered yet may be one."""
+    regions = list(
+        ReplicationRegion.objects.exclude(sealed_pairing_key="").values_list("name", flat=True)
+    )
+    _refresh(regions)
+    reports, now = _reports.copy(), clock.monotonic()
+    found: dict[str, list[SourceLag]] = {name: [] for name in names}
+    for region in regions:
+        for name, sources in found.items():
+            if region not in reports:
+                sources.append(SourceLag(region, None, settings.RS3GW_LAG_TARGET_SECONDS))
+            elif name in reports[region]:
+                complete_at, target = reports[region][name]
+                lag = None if complete_at is None else round(now - complete_at, 1)
+                sources.append(SourceLag(region, lag, target))
+    return found
+
+
+def _refresh(regions: Iterable[str]) -> None:
+    now = clock.monotonic()
+    if now - _asked_at_ms[0] / 1000 < ASK_EVERY_SECONDS:
+        return
+    _asked_at_ms[0] = int(now * 1000)
+    threads = [threading.Thread(target=_ask, args=(name,), daemon=True) for name in regions]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join(max(0, now + WAIT_SECONDS - clock.monotonic()))
+
+
+def _ask(region: str) -> None:
+    asked_at = clock.monotonic()
+    try:
+        lags = json.loads(questions.ask(region, PATH, {}))
+        former, report = _reports.get(region, {}), {}
+        # Of several rules and nodes, the one that is furthest over its target comes last.
+        for name, lag, target in sorted(
+            lags, key=lambda one: (one[1] is None, (one[1] or 0) - one[2])
+        ):
+            known_at = former.get(name, (None,))[0]
+            report[name] = (known_at if lag is None else asked_at - lag, float(target))
+        _reports.update({region: report})
+    except (PeerError, ValueError, TypeError, LookupError) as error:
+        logger.debug("%s does not report its lag: %s", region, error)
+    finally:
+        connection.close()
+
+
+def _own_lags(region: str) -> list[RuleLag]:
+    """Return for each rule to a region how long its oldest change has waited on this node."""
+    rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
+    rules = rules.select_related("region")
+    if not rules:
+        return []
+    states = rule_states.states(rules)
+    lanes = Lane.objects.filter(destination_kind="region", destination=region)
+    lane_states = set(lanes.values_list("state", flat=True))
+    is_known = bool(lane_states) and LaneState.RESYNC not in lane_states
+    return [
+        (
+            row.destination_bucket or row.bucket,
+            states[row.pk].lag_seconds if is_known and not is_being_copied(row.to_rule()) else None,
+            row.rpo_seconds or settings.RS3GW_LAG_TARGET_SECONDS,
+        )
+        for row in rules
+    ]
+
+
+@signed()
+def for_member(request: HttpRequest) -> HttpResponse:
+    return JsonResponse(_own_lags(request.GET.get("region", "")), safe=False)
+
+
+@questions.answering
+def for_region(region: str, _: questions.Question) -> bytes:
+    lags, peers = _own_lags(region), cluster_selectors.registered_peers()
+    path = f"{MEMBER_PATH}?region={region}"
+    answers = polling.ask(
+        [node for node in peers if node.is_routable],
+        lambda client: client.request("GET", path).body,
+        is_enough=lambda found: len(found) == len(peers),
+    )
+    lags += [lag for answer in answers.values() for lag in json.loads(answer)]
+    if len(answers) < len(peers):
+        # A node that is down may have writes that it has not sent.
+        lags = [(name, None, target) for name, _lag, target in lags]
+    return json.dumps(lags).encode()

@@ -1,0 +1,1 @@
+"""Serves objects that have not arrived yet from the region that has them."""

@@ -1,0 +1,88 @@
+"""Tells a region which of its buckets may read through, because the rules are not stored there.
+
+A new offer is sent at once, and all offers come with the report of links every minute. An offer
+grants nothing: the source checks its rules at each read.
+"""
+
+import json
+from collections.abc import Iterable
+from http import HTTPStatus
+
+from django.db.models import F
+from django.http import HttpRequest, HttpResponse
+
+from cluster import selectors as cluster_selectors
+from cluster.errors import PeerError, PeerRefused
+from cluster.peer.auth import signed
+from replication.core.rules import Rule
+from replication.log import polling
+from replication.log.errors import ControlError
+from replication.log.peer_views import refuse
+from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.regions.serving import questions
+from rs3gw.storage import commit
+from rs3gw.storage.core.names import check_bucket_name
+from rs3gw.storage.models import Bucket
+
+PATH = "/_cluster/read/offer"
+MEMBER_PATH = "/_cluster/read/offered"
+
+
+def made_to(region: str) -> list[str]:
+    rules = BucketReplicationConfig.objects.filter(
+        region__name=region, is_enabled=True, read_through=True
+    )
+    return sorted({rule.destination_bucket or rule.bucket for rule in rules})
+
+
+def send(rule: Rule) -> None:
+    """Offer a rule that is about to be saved; refuse it if a release is too old for it."""
+    old = cluster_selectors.nodes_without("read-through")
+    try:
+        questions.ask(rule.region, PATH, {"buckets": [*made_to(rule.region), rule.target_bucket]})
+    except PeerError as error:
+        if isinstance(error, PeerRefused) and error.status == HTTPStatus.NOT_FOUND:
+            old.append(rule.region)
+    if old:
+        raise ControlError(f"Upgrade {', '.join(old)} first: older releases cannot read through.")
+
+
+def sources_of(bucket_name: str) -> tuple[str, ...]:
+    """Return the regions that a bucket here may read from, by priority."""
+    found = ReplicationRegion.objects.values_list("name", "read_through_buckets")
+    return tuple(region for region, buckets in found if bucket_name in (buckets or ()))
+
+
+def save(region: str, buckets: Iterable[str]) -> None:
+    row = ReplicationRegion.objects.filter(name=region)
+    names = {name for name in buckets if not check_bucket_name(name)}
+    changed = names ^ set(row.values_list("read_through_buckets", flat=True).first() or ())
+
+    def write() -> None:
+        row.update(read_through_buckets=sorted(names))
+        # S3 requests cache the sources with the settings of their bucket.
+        Bucket.objects.filter(name__in=changed).update(settings_revision=F("settings_revision") + 1)
+
+    if changed:
+        commit.run(write)
+
+
+@questions.answering
+def from_region(region: str, question: questions.Question) -> bytes:
+    save(region, question["buckets"])
+    body = json.dumps({"region": region, "buckets": question["buckets"]}).encode()
+    polling.tell(
+        cluster_selectors.registered_peers(),
+        lambda client: client.request("POST", MEMBER_PATH, body=body).body,
+    )
+    return b""
+
+
+@signed()
+def from_member(request: HttpRequest) -> HttpResponse:
+    try:
+        offer = json.loads(request.peer_body)  # type: ignore[attr-defined]
+        save(offer["region"], offer["buckets"])
+    except (ValueError, KeyError, TypeError):
+        return refuse(HTTPStatus.BAD_REQUEST, "MalformedRequest", "Send region and buckets.")
+    return HttpResponse()

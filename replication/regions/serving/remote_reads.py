@@ -1,0 +1,124 @@
+"""Reads an object that has not arrived yet from the region that has it. Nothing is stored here."""
+
+import json
+import threading
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from itertools import chain
+
+from prometheus_client import Counter
+
+from cluster.errors import PeerError
+from replication.core.events import ReplicationEvent
+from replication.log import entries
+from replication.log.errors import ReadRefused
+from replication.log.selectors import applied
+from replication.regions import pairing_keys
+from replication.regions.secrets_between_regions import from_region
+from replication.regions.serving import questions
+from replication.regions.serving.source import PIECE_BYTES
+from rs3gw.common import clock
+from rs3gw.storage import rows, selectors
+from rs3gw.storage.core.objects import NULL_VERSION, Entry
+from rs3gw.storage.models import Bucket
+
+ENTRY_PATH = "/_cluster/read/entry"
+PIECE_PATH = "/_cluster/read/piece"
+PIECE_SECONDS = 15.0
+# The other region needs most threads of its cluster port for its own nodes.
+_lookups = threading.BoundedSemaphore(6)
+_pieces = threading.BoundedSemaphore(3)
+_counted = Counter(
+    "rs3gw_read_through_total",
+    "Times that another region was asked for an object that is not here.",
+    ["region", "outcome"],
+)
+
+
+def find(
+    regions: Sequence[str], bucket: Bucket, key: str, version_id: str | None
+) -> tuple[Entry | None, str, str]:
+    """Return a version, the other region that has it, and a region that did not answer, or ""."""
+    silent = ""
+    question = {"bucket": bucket.name, "key": key, "version_id": version_id}
+    with _one_of(_lookups, questions.WAIT_SECONDS + 1):
+        deadline = clock.monotonic() + questions.WAIT_SECONDS
+        for region in regions:
+            try:
+                answer = questions.ask(region, ENTRY_PATH, question, deadline - clock.monotonic())
+            except PeerError:
+                _counted.labels(region, "unreachable").inc()
+                silent = region
+                continue
+            entry = _pending_entry(region, bucket, answer) if answer else None
+            if entry is not None and not _is_deleted_here(entry, is_current=version_id is None):
+                _counted.labels(region, "found").inc()
+                return entry, region, ""
+            _counted.labels(region, "missing").inc()
+    # It may have arrived meanwhile.
+    return selectors.find_version(bucket, key, version_id), "", silent
+
+
+def _pending_entry(region: str, bucket: Bucket, answer: bytes) -> Entry | None:
+    """Return the version in an answer, if replication has yet to bring it to this bucket."""
+    found = json.loads(answer)
+    event = ReplicationEvent.from_wire(found["event"])
+    # A bucket of the same name may belong to another account.
+    if selectors.find_incarnation(event.bucket_incarnation) != bucket:
+        return None
+    # What has arrived and is gone was deleted here, even if its tombstone is forgotten.
+    arrived = applied().get(event.actor)
+    if arrived is not None and arrived.contains(event.seq) and not found["is_being_copied"]:
+        return None
+    return entries.event_entry(from_region(event, pairing_keys.accepted_secrets(region)), bucket)
+
+
+def _is_deleted_here(entry: Entry, *, is_current: bool) -> bool:
+    """Return whether this region has a delete that the version's writer had not seen."""
+    return any(
+        one.is_delete() and not entry.context.covers(one.stamp.actor, one.stamp.seq)
+        for one in rows.read_siblings(entry.bucket_id, entry.key)
+        if one.version_id == entry.version_id
+        or (is_current and (one.is_marker or one.version_id == NULL_VERSION))
+    )
+
+
+def open_body(
+    region: str, bucket: Bucket, entry: Entry, span: tuple[int, int], data_key: bytes | None
+) -> Iterator[bytes]:
+    """Return a range of a version that `find` returned; its first bytes are here by then."""
+    end = sum(span)
+
+    def read(start: int) -> bytes:
+        question = {
+            "bucket": bucket.name,
+            "key": entry.key,
+            "version_id": entry.version_id,
+            "dot": [entry.actor, entry.seq],
+            "data_key": (data_key or b"").hex(),
+            "start": start,
+            "length": min(PIECE_BYTES, end - start),
+        }
+        try:
+            with _one_of(_pieces, PIECE_SECONDS):
+                data = questions.ask(region, PIECE_PATH, question, PIECE_SECONDS)
+        except PeerError:
+            raise ReadRefused(
+                f"The object is in {region}, which does not send it now. Retry."
+            ) from None
+        if len(data) != question["length"]:
+            raise ReadRefused(f"The object was changed in {region} while it was read. Retry.")
+        return data
+
+    pieces = map(read, range(span[0], end, PIECE_BYTES))
+    return chain([next(pieces)], pieces)
+
+
+@contextmanager
+def _one_of(places: threading.BoundedSemaphore, wait_seconds: float) -> Iterator[None]:
+    if not places.acquire(timeout=wait_seconds):
+        raise ReadRefused("Too many reads wait for another region. Retry.")
+    try:
+        yield
+    finally:
+        places.release()

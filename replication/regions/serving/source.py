@@ -1,0 +1,81 @@
+"""Answers the reads of another region: only with what a `read_through` rule would send there.
+
+The answer comes from this region's own index and no further region is asked, so reads cannot loop.
+"""
+
+import json
+from collections.abc import Iterator
+
+from django.conf import settings
+
+from replication.core.events import ReplicationEvent
+from replication.core.rules import Rule, by_rank, choose
+from replication.log import bodies, entries
+from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, CopyKind
+from replication.regions import pairing_keys
+from replication.regions.core import rewriting
+from replication.regions.secrets_between_regions import for_region
+from replication.regions.serving.questions import Question, answering
+from replication.repair import reads
+from rs3gw.storage import selectors
+from rs3gw.storage.core.objects import Entry
+
+# Bodies travel in pieces, so that a slow client does not occupy a thread of the cluster port.
+PIECE_BYTES = 4 * 2**20
+
+
+def is_being_copied(rule: Rule) -> bool:
+    """Return whether a job still has to send objects of a rule that the log no longer has."""
+    return CopyJob.objects.filter(
+        kind__in=(CopyKind.BACKFILL, CopyKind.RESYNC),
+        state__in=OPEN_STATES,
+        region=rule.region,
+        rule__in=("", rule.name),
+        bucket__in=("", rule.bucket),
+    ).exists()
+
+
+@answering
+def entry(region: str, question: Question) -> bytes:
+    found = max(
+        _offered(region, question, asks_members=True), key=lambda one: one[1].hlc, default=None
+    )
+    if found is None:
+        return b""
+    rule, _, event = found
+    event = for_region(event, pairing_keys.signing_secret(region))
+    return json.dumps({"event": event.to_wire(), "is_being_copied": is_being_copied(rule)}).encode()
+
+
+@answering
+def piece(region: str, question: Question) -> bytes:
+    start, length = int(question["start"]), int(question["length"])
+    if start < 0 or not 0 < length <= PIECE_BYTES:
+        raise ValueError("invalid range")
+    for _, found, _ in _offered(region, question, asks_members=False):
+        if [found.actor, found.seq] == question["dot"]:
+            key = bytes.fromhex(question["data_key"]) or None
+            return b"".join(bodies.open_body(found, start, length, key=key))
+    return b""
+
+
+def _offered(
+    region: str, question: Question, *, asks_members: bool
+) -> Iterator[tuple[Rule, Entry, ReplicationEvent]]:
+    """Yield the objects that would get the asked bucket and key there, each as it would arrive."""
+    rows = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
+    name, own = str(question["bucket"]), settings.RS3GW_REGION
+    rows = rows.filter(destination_bucket=name) | rows.filter(destination_bucket="", bucket=name)
+    ranked = by_rank(row.to_rule() for row in rows.select_related("region"))
+    for rule in ranked:
+        key = rewriting.old_key(str(question["key"]), rule)
+        bucket = selectors.find_bucket(rule.bucket)
+        if not rule.read_through or not key or bucket is None:
+            continue
+        reads.prepare_read(bucket, key, is_behind=asks_members)
+        found = selectors.find_entry(bucket, key, question["version_id"])
+        if found is None:
+            continue
+        event = entries.entry_event(found, bucket, origin_region=found.origin_region or own)
+        if choose(ranked, event, own_region=own) is rule:
+            yield rule, found, rewriting.reshape(event, rule, own_region=own)

@@ -1,0 +1,68 @@
+"""Health checks by bucket, and which rules may read through."""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+
+from replication.log import bucket_writes, entries, transport, write_holds
+from replication.log.errors import ControlError
+from replication.models import AppliedActor
+from replication.regions import region_writes
+from replication.regions.insight import topology
+from replication.regions.serving import offers, questions, remote_reads
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.models import Bucket
+
+
+def test_a_check_needs_no_login_and_gives_no_reasons(client, api, bucket):
+    def check(path):
+        answer = client.get(f"/healthz/{path}")
+        return answer.status_code, answer.text
+
+    write_holds.apply_hold(bucket_writes.create_bucket(name="rs3gw-drill-1").name, {"region": "x"})
+    assert check("region?require=writable") == (200, "ok")
+    assert check("buckets/photos?require=fresh,writable") == (200, "ok")
+    write_holds.apply_hold("photos", {"region": "eu-west-1"})
+    assert check("buckets/photos?require=fresh") == check("region") == (200, "ok")
+    for path in ("buckets/photos?require=writable", "region?require=writable", "buckets/other"):
+        assert check(path) == (503, "unavailable")
+    assert check("region?require=writeable")[0] == check("region?fresh=1")[0] == 400
+    assert "main site is eu-west-1" in api.get("/api/cluster/bucket-health").text
+    assert client.get("/api/cluster/bucket-health").status_code in (401, 403)
+
+
+def test_a_rule_that_changes_bytes_cannot_read_through(bucket, region):
+    steps = ({"kind": "recompress", "encoding": "zstd"},)
+    with pytest.raises(ControlError, match="read-through"):
+        region_writes.save_rule(
+            name="r", bucket="photos", region=region, transforms=steps, read_through=True
+        )
+
+
+def test_a_missed_offer_comes_with_the_report_of_links(bucket, region, monkeypatch):
+    region_writes.save_rule(name="r", bucket="photos", region=region, read_through=True)
+    report = topology.links_answer("eu-west-1")
+    peer = SimpleNamespace(request=lambda *_, **__: SimpleNamespace(body=json.dumps(report)))
+    monkeypatch.setattr(transport, "reachable_client", lambda _: peer)
+    topology.ask_links()
+    assert offers.sources_of("photos") == ("eu-west-1",)
+    del report["read_through"]
+    topology.ask_links()
+    assert offers.sources_of("photos") == ()
+
+
+def test_neither_a_forgotten_delete_nor_a_namesake_bucket_is_read_through(
+    bucket, region, monkeypatch
+):
+    def found_in(source):
+        entry = Entry(bucket_id=0, key="a", actor=7 << 20, seq=5, hlc=1)
+        event = entries.entry_event(entry, source, origin_region="eu-west-1")
+        answer = json.dumps({"event": event.to_wire(), "is_being_copied": False})
+        monkeypatch.setattr(questions, "ask", lambda *_: answer)
+        return remote_reads.find(["eu-west-1"], bucket, "a", None)[0] is not None
+
+    assert found_in(bucket)
+    assert not found_in(Bucket(name="photos", incarnation="11111111-1111-4111-8111-111111111111"))
+    AppliedActor.objects.create(actor=7 << 20, frontier=5, is_remote=True)
+    assert not found_in(bucket)
