@@ -4,7 +4,7 @@ from django.db import migrations, models
 class Migration(migrations.Migration):
 
     dependencies = [
-        ('replication', '0018_site_reports'),
+        ('replication', '0019_storage_classes'),
     ]
 
     operations = [
