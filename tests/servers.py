@@ -11,6 +11,8 @@ import tempfile
 import time
 from pathlib import Path
 
+import requests
+
 from tests.programs import INSTALLED, program
 
 START_SECONDS = 30
@@ -228,6 +230,21 @@ class SignOnServer(_Server):
         words = [part for claims in people for part in ("--user-claims", claims)]
         program = [sys.executable, "-m", "oidc_provider_mock", "--port", str(self.port)]
         self._launch([*ENDS_WITH_US, *program, *words])
+
+    def tokens(self, subject, client_id="rs3gw", **claims):
+        """Log a person in, and return the answer with `id_token` and `access_token`."""
+        requests.put(f"{self.url}/users/{subject}", json=claims, timeout=30).raise_for_status()
+        client = {"client_id": client_id, "redirect_uri": "http://127.0.0.1:9/"}
+        back = requests.post(
+            f"{self.url}/oauth2/authorize",
+            params={**client, "response_type": "code", "scope": "openid profile email"},
+            data={"sub": subject},
+            allow_redirects=False,
+            timeout=30,
+        )
+        code = back.headers["Location"].partition("code=")[2]
+        grant = {**client, "client_secret": "any", "grant_type": "authorization_code", "code": code}
+        return requests.post(f"{self.url}/oauth2/token", data=grant, timeout=30).json()
 
     @property
     def url(self):

@@ -27,7 +27,8 @@ _CONTROLS = re.compile(
 _PLAIN = re.compile(r"[\w./:,+@%-]+", re.ASCII)
 _SECRETS = re.compile(
     r"(?i)(authorization['\"]?\s*[:=]\s*['\"]?)[^\r\n'\"]+"
-    r"|((?:signature|security-token|password|secret|secret[-_]?(?:access[-_]?)?key)=)[^&\s'\",;]+"
+    r"|((?:signature|security-token|identity(?:access)?token|password"
+    r"|secret|secret[-_]?(?:access[-_]?)?key)=)[^&\s'\",;]+"
     r"|(://)[^/\s@'\"]+(?=@)"
 )
 # Neither form shows threads, and looking them up takes a third of what a line costs.

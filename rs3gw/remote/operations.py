@@ -237,6 +237,11 @@ OPERATIONS: Sequence[Operation] = (
     Operation("groups delete", "DELETE", _GROUP, "Delete a group without members."),
     Operation("groups add", "POST", f"{_GROUP}add/", "Add a user to a group.", needs="user"),
     Operation("groups remove", "POST", f"{_GROUP}remove/", "Remove a member.", needs="user"),
+    Operation("sessions", "GET", "/api/s3-sessions/", "List temporary credentials.", takes="find"),
+    Operation(
+        *("sessions end", "POST", "/api/s3-sessions/end/", "End one session, or all of a user."),
+        takes="access_key_id user",
+    ),
     Operation(
         *("tokens", "GET", "/api/tokens/", "List your tokens for this API."),
         columns="id name role created_at expires_at last_used_at",

@@ -25,13 +25,14 @@ class S3Config(AppConfig):
         from replication.regions.importing import storing
         from replication.regions.insight import draft
         from rs3gw.s3 import quotas
-        from rs3gw.s3.accounts import access_keys, last_use, policies
+        from rs3gw.s3.accounts import access_keys, last_use, policies, sessions
         from rs3gw.s3.objects import emptying, jobs, moving, restoring
         from rs3gw.storage import quota_usage
 
         access_keys.define_registers()
         _define_tiers()
         policies.define_registers()
+        sessions.define_registers()
         kinds[CopyKind.EMPTY] = jobs.kind(emptying.empty_bucket, "empty")
         kinds[CopyKind.RESTORE] = jobs.kind(restoring.restore_objects, "restore")
         kinds[CopyKind.MOVE] = jobs.kind(moving.move_objects, "move")

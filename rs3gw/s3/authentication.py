@@ -11,7 +11,7 @@ from django.conf import settings
 
 from rs3gw.common import clock, secretbox
 from rs3gw.s3 import hosts
-from rs3gw.s3.accounts import cache, last_use
+from rs3gw.s3.accounts import cache, last_use, sessions
 from rs3gw.s3.accounts.access_keys import PURPOSE
 from rs3gw.s3.core import chunked_bodies, routes, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
@@ -27,6 +27,7 @@ _SHA256 = re.compile(r"[0-9a-fA-F]{64}")
 # Many clients sign for us-east-1 whatever the endpoint is.
 CLASSIC_REGION = "us-east-1"
 _KEY_ID = re.compile(r"[!-~]{1,128}")
+TOKEN = "x-amz-security-token"  # noqa: S105  (the name of a header)
 _SIGNING_FIELDS = ("x-amz-signature", "x-amz-credential", "signature", "awsaccesskeyid")
 
 
@@ -35,9 +36,19 @@ URL_V2 = ANONYMOUS.claim._replace(expires_seconds=0)
 USE_V4 = "Please use AWS4-HMAC-SHA256 (signature_version='s3v4' in boto3)."
 
 
-def _usable_key(access_key_id: str) -> cache.KeyFacts:
+def token_of(request: S3Request) -> str:
+    """Return the session token in a request's header or URL; "" without one."""
+    query = request.query
+    return request.headers.get(TOKEN) or query.get("X-Amz-Security-Token") or query.get(TOKEN, "")
+
+
+def _usable_key(access_key_id: str, token: str) -> cache.KeyFacts:
     key = cache.key(access_key_id) if _KEY_ID.fullmatch(access_key_id) else None
-    if key is None or not key.is_enabled:
+    if key is None and sessions.KEY_ID.fullmatch(access_key_id):
+        if token:
+            return sessions.key_of(access_key_id, token)
+        problem = "Temporary credentials need their session token (X-Amz-Security-Token)."
+    elif key is None or not key.is_enabled:
         problem = "The access key does not exist on this node, or was revoked."
     elif key.ends_at is not None and key.ends_at <= clock.utcnow():
         problem = "This access key has expired."
@@ -48,39 +59,45 @@ def _usable_key(access_key_id: str) -> cache.KeyFacts:
     raise S3Error("InvalidAccessKeyId", problem)
 
 
-def authenticate(request: S3Request) -> Identity:
+def authenticate(request: S3Request, service: str = signature_v4.SERVICE) -> Identity:
     """Return who signed a request; `ANONYMOUS` for one without a signature.
+
+    For the service `sts`, `request.declared_sha256` must be the hash of the body that was read.
 
     Raises:
         S3Error: The signature is wrong or too old, or its access key is not accepted.
     """
-    query, declared = request.query, request.declared_sha256
+    headers, query, declared = request.headers, request.query, request.declared_sha256
     if query:
         _check_single(request)
         if signature_v2.KEY_PARAMETER in query:
             return _authenticate_url_v2(request)
-    claim = _claim(request)
+    is_in_header = headers.get("authorization", "").startswith("AWS4-")
+    claim = signature_v4.claim_from_headers(headers) if is_in_header else _claim_in_url(request)
     if declared not in _PAYLOAD_KINDS and not _SHA256.fullmatch(declared):
         raise _unknown_payload(declared)
     if claim is None:
         if declared.startswith(SIGNED_PREFIX):
             raise S3Error("AccessDenied", "The chunks are signed, but the request is not.")
         return ANONYMOUS
-    key = _usable_key(claim.access_key_id)
-    headers = request.headers
+    key = cache.key(claim.access_key_id) if _KEY_ID.fullmatch(claim.access_key_id) else None
+    if key is None or key.ends_at or not (key.is_enabled and key.is_user_enabled):
+        key = _usable_key(claim.access_key_id, token_of(request))
     if not "".join(headers.values()).isascii():
         headers = {name: wire_text(value) for name, value in headers.items()}
     signature_v4.check_time(claim, clock.now())
     is_presigned = claim.expires_seconds is not None
-    signing_key = _signing_key(key.sealed_secret, claim.scope, is_presigned=is_presigned)
+    signing_key = _signing_key(key.sealed_secret, claim.scope, service, is_presigned=is_presigned)
     signature_v4.check_headers(claim, headers)
+    if service == signature_v4.SERVICE and (query or not declared):
+        declared = _payload_hash(request, claim)
     canonical = signature_v4.canonical_request(
         method=request.method,
         path=request.raw_path,
         query=signature_v4.canonical_query(request.query_pairs) if query else "",
         headers=headers,
         signed_headers=claim.signed_headers,
-        payload_hash=declared if declared and not query else _payload_hash(request, claim),
+        payload_hash=declared,
     )
     text = signature_v4.string_to_sign(claim.amz_date, claim.scope, canonical)
     if not hmac.compare_digest(signature_v4.sign(signing_key, text), claim.signature):
@@ -88,7 +105,7 @@ def authenticate(request: S3Request) -> Identity:
             _what_was_signed(claim, canonical, text),
             _advice(request, claim, canonical, signing_key),
         )
-    last_use.note(claim.access_key_id)
+    last_use.note(key.access_key_id)
     return Identity(
         claim.access_key_id, key.user_id, key.account_id, signing_key, claim, key.rights
     )
@@ -112,11 +129,12 @@ def _authenticate_url_v2(request: S3Request) -> Identity:
     if not settings.RS3GW_SIGNATURE_V2_URLS:
         raise S3Error("InvalidRequest", f"Signature version 2 is switched off here. {USE_V4}")
     claim = signature_v2.claim_from_query(request.query)
-    key = _usable_key(claim.access_key_id)
+    token = token_of(request)
+    key = _usable_key(claim.access_key_id, token)
     signature_v2.check_time(claim, clock.now())
     _check_coverage_v2(request)
     own_bucket = hosts.bucket_in(request.headers.get("host", ""))
-    headers = {**request.headers_of_url, **request.headers}
+    headers = {**request.headers_of_url, **request.headers, **({TOKEN: token} if token else {})}
     texts = signature_v2.strings_to_sign(
         method=request.method,
         path=f"/{own_bucket}{request.raw_path}" if own_bucket else request.raw_path,
@@ -131,7 +149,7 @@ def _authenticate_url_v2(request: S3Request) -> Identity:
         details = {"AWSAccessKeyId": claim.access_key_id, "SignatureProvided": claim.signature}
         is_told = _CUSTOMER_KEY not in texts[0]
         raise _mismatch(details | {"StringToSign": texts[0]} if is_told else details)
-    last_use.note(claim.access_key_id)
+    last_use.note(key.access_key_id)
     return Identity(claim.access_key_id, key.user_id, key.account_id, b"", URL_V2, key.rights)
 
 
@@ -189,19 +207,18 @@ def authenticate_form(fields: Mapping[str, str]) -> Identity:
             "A form with a policy needs x-amz-credential, x-amz-algorithm, x-amz-date and "
             "x-amz-signature, or AWSAccessKeyId and signature.",
         )
-    key = _usable_key(fields["awsaccesskeyid"])
+    key_id = fields["awsaccesskeyid"]
+    key = _usable_key(key_id, fields.get(TOKEN, ""))
     secret = _secret(key.sealed_secret).encode()
     expected = hmac.new(secret, policy.encode("utf-8", "replace"), hashlib.sha1).digest()
     _check_signature(base64.b64encode(expected).decode(), fields["signature"].strip())
-    return Identity(
-        key.access_key_id, key.user_id, key.account_id, b"", ANONYMOUS.claim, key.rights
-    )
+    return Identity(key_id, key.user_id, key.account_id, b"", ANONYMOUS.claim, key.rights)
 
 
 def _authenticate_form_v4(policy: str, fields: Mapping[str, str]) -> Identity:
     claim = signature_v4.claim_from_form(fields)
-    key = _usable_key(claim.access_key_id)
-    signing_key = _signing_key(key.sealed_secret, claim.scope)
+    key = _usable_key(claim.access_key_id, fields.get(TOKEN, ""))
+    signing_key = _signing_key(key.sealed_secret, claim.scope, signature_v4.SERVICE)
     _check_signature(signature_v4.sign(signing_key, policy), claim.signature)
     return Identity(
         claim.access_key_id, key.user_id, key.account_id, signing_key, claim, key.rights
@@ -232,18 +249,17 @@ def _check_single(request: S3Request) -> None:
         )
 
 
-def _claim(request: S3Request) -> signature_v4.Claim | None:
+def _claim_in_url(request: S3Request) -> signature_v4.Claim | None:
+    """Return the claim of a presigned URL, None without one; refuse other kinds of signatures."""
     authorization = request.headers.get("authorization", "")
     if authorization.startswith("AWS "):
         message = f"Signature version 2 is accepted in presigned URLs only. {USE_V4}"
         raise S3Error("InvalidRequest", message)
     if not _URL_V4.isdisjoint(request.query):
         return signature_v4.claim_from_query(request.query_pairs)
-    if not authorization:
-        return None
-    if not authorization.startswith("AWS4-"):
+    if authorization:
         raise S3Error("InvalidArgument", "Unsupported Authorization Type")
-    return signature_v4.claim_from_headers(request.headers)
+    return None
 
 
 def _payload_hash(request: S3Request, claim: signature_v4.Claim) -> str:
@@ -260,10 +276,12 @@ def _payload_hash(request: S3Request, claim: signature_v4.Claim) -> str:
 
 
 @lru_cache(maxsize=CACHE_KEYS_MAX)
-def _signing_key(sealed_secret: str, scope: str, *, is_presigned: bool = False) -> bytes:
+def _signing_key(
+    sealed_secret: str, scope: str, service: str, *, is_presigned: bool = False
+) -> bytes:
     """Check a scope, and return its signing key."""
     regions = (settings.RS3GW_REGION, CLASSIC_REGION)
-    signature_v4.check_scope(scope, regions=regions, is_presigned=is_presigned)
+    signature_v4.check_scope(scope, regions=regions, service=service, is_presigned=is_presigned)
     return signature_v4.signing_key(_secret(sealed_secret), scope)
 
 

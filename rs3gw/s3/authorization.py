@@ -1,6 +1,7 @@
 """Whether the sender of a request may do what it asks for."""
 
 from collections.abc import Mapping
+from itertools import chain
 from typing import NamedTuple
 from urllib.parse import parse_qsl
 
@@ -14,7 +15,7 @@ from rs3gw.s3.core.policies.acl import allows, without_public
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers
 from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, actions_of
 from rs3gw.s3.core.policies.decision import Question, Rights, decide
-from rs3gw.s3.core.policies.model import Principal
+from rs3gw.s3.core.policies.model import Ask, Principal
 from rs3gw.s3.request import Identity, S3Request, wire_text
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchUpload
@@ -41,6 +42,7 @@ _EXTRAS = {
 # Extras that the WRITE permission of an access control list includes.
 _OF_WRITE_LIST = frozenset({"s3:PutObjectAcl", "s3:PutObjectTagging"})
 _WRITES = frozenset({"PutObject", "CopyObject", "CreateMultipartUpload"})
+_OF_KEY = frozenset({"PutObject", "DeleteObject", "UploadPart"})
 _BYPASS = "x-amz-bypass-governance-retention"
 DENIED = "Access Denied"
 
@@ -109,8 +111,12 @@ def check(request: S3Request, operation: str) -> None:
         return
     version_id = request.version_id
     target = Target(bucket, request.target.key, version_id)
-    for action in actions_of(operation, has_version=version_id is not None):
-        require(request, action, target)
+    caller = request.caller
+    is_owner = caller.rights is None and caller.user_id == caller.owner == bucket.owner
+    # The owner of a bucket without restrictions needs a check only for objects of other accounts.
+    if not (is_owner and request.settings.is_open and (not target.key or operation in _OF_KEY)):
+        for action in actions_of(operation, has_version=version_id is not None):
+            require(request, action, target)
     if operation in _WRITES and not _EXTRAS.keys().isdisjoint(headers):
         _check_extras(request, target)
     if _BYPASS in headers and headers[_BYPASS].lower() == "true":
@@ -227,6 +233,13 @@ def require_source(request: S3Request, target: Target, entry: Entry | None) -> N
     for action in actions:
         versioned = VERSION_ACTIONS[action] if target.version_id is not None else action
         require(request, versioned, target)
+
+
+def is_denied(request: S3Request, action: str, resource: str) -> bool:
+    """Return whether one of the caller's own policies denies an action explicitly."""
+    rights = request.caller.rights or _plain_rights(request.caller)
+    ask = Ask(rights.principal, action, resource, _context(request, None))
+    return any(policy.decide(ask) == "deny" for policy in chain(rights.policies, *rights.limits))
 
 
 def _plain_rights(caller: Identity) -> Rights:

@@ -97,3 +97,16 @@ class S3Group(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+class S3Session(models.Model):
+    """Temporary credentials that this node issued, for lists only; `content` has no secret."""
+
+    access_key_id = models.CharField(max_length=20)
+    user_id = models.CharField(max_length=255)
+    display_name = models.CharField(max_length=128, blank=True)
+    expires_at = models.DateTimeField(db_index=True)
+    content = models.JSONField()
+
+    def __str__(self) -> str:
+        return self.access_key_id

@@ -23,6 +23,7 @@ from rs3gw.s3.objects import past
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Answer, add_headers
+from rs3gw.s3.sts import actions as sts
 from rs3gw.storage.core.names import PAST_MARK
 from rs3gw.storage.errors import EntryDamaged
 
@@ -40,7 +41,7 @@ DELAYED = frozenset(
 WRITES = DELAYED | {"DeleteObject", "DeleteObjects", "UploadPart", "UploadPartCopy"}
 
 
-def endpoint(request: HttpRequest) -> HttpResponseBase:
+def endpoint(request: HttpRequest) -> HttpResponseBase:  # noqa: C901  (every request passes it)
     """Answer one S3 request; every failure becomes an S3 error."""
     started = clock.monotonic()
     ids = request_ids.begin(request.META.get(request_ids.ENVIRON_KEY, ""))
@@ -48,7 +49,9 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
     operation = UNKNOWN
     response: HttpResponseBase
     try:
-        if s3_request.method == "OPTIONS":
+        if s3_request.raw_path == "/" and not s3_request.target.bucket and sts.is_sts(s3_request):
+            operation, response = sts.answer(s3_request)
+        elif s3_request.method == "OPTIONS":
             operation = PREFLIGHT
             response = cors.preflight(s3_request)
         else:

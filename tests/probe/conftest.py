@@ -38,6 +38,7 @@ ORDER = [
     "test_both_sides",
     "test_catch_up",
     "test_celery",
+    "test_sts",
     "test_foreign",
     "test_throttle",
     "test_real_servers",

@@ -73,6 +73,7 @@ _CHANGES = tuple(
         (r"access-keys(/|$)", "s3.change_accesskey"),
         (r"s3-groups(/|$)", "s3.change_s3group"),
         (r"s3-policies(/|$)", "s3.change_s3policy"),
+        (r"s3-sessions(/|$)", "s3.change_accesskey"),
         (r"s3-users(/|$)", "s3.change_s3user"),
         (r"buckets/[^/]+/(object|presign)(/|$)", "storage.change_objectversion"),
         (r"buckets(/|$)", "storage.change_bucket"),

@@ -21,7 +21,7 @@ _FIND_KEY = (
     "LEFT JOIN s3_s3user a ON a.user_id = u.account_id WHERE k.access_key_id = %s"
 )
 _FIND = (
-    "SELECT u.user_id, u.account_id, u.display_name, u.email, u.is_enabled, u.policies, u.quota, "
+    "SELECT u.user_id, u.account_id, u.display_name, u.email, u.is_enabled, u.quota, "
     "a.is_enabled FROM s3_s3user u LEFT JOIN s3_s3user a ON a.user_id = u.account_id "
     "WHERE u.user_id = %s"
 )
@@ -41,7 +41,6 @@ class UserFacts:
     Attributes:
         account_id: The account that the user acts for; its own id when it is an account.
         is_enabled: Whether the user and its account are enabled.
-        policies: Name and text of its inline policies, sorted.
         quota: What its buckets may hold, as `rs3gw.storage.core.quotas` reads it.
     """
 
@@ -50,7 +49,6 @@ class UserFacts:
     display_name: str
     email: str
     is_enabled: bool
-    policies: tuple[tuple[str, str], ...]
     quota: str = ""
 
     def is_account(self) -> bool:
@@ -81,7 +79,7 @@ class KeyFacts:
 parsed = lru_cache(maxsize=1024)(parse_user_policy)
 # Stands in for a policy or group that this node does not have, because that one may have a Deny.
 _DENY_ALL = parsed('{"Statement": {"Effect": "Deny", "Action": "*", "Resource": "*"}}')
-_ROOT_FACTS = UserFacts(ROOT, ROOT, ROOT, "", is_enabled=True, policies=())
+_ROOT_FACTS = UserFacts(ROOT, ROOT, ROOT, "", is_enabled=True)
 
 
 def account_of(user_id: str) -> str:
@@ -121,7 +119,7 @@ def key(access_key_id: str) -> KeyFacts | None:
     account_id = user_id if is_account or is_missing_root else account_id or ""
     rights = None
     if account_id and (limit or account_id != user_id):
-        own = map(parsed, json.loads(inline or "{}").values())
+        own = map(parsed, {} if account_id == user_id else json.loads(inline).values())
         rights = Rights(
             # Policies name users by id: display names are not unique, and anyone may choose any.
             Principal(account_id, user_id, user_id),
@@ -170,7 +168,7 @@ def user(user_id: str) -> UserFacts | None:
     row = rows.fetch_one(_FIND, (user_id,))
     if row is None:
         return _ROOT_FACTS if user_id == ROOT else None
-    found_id, account_id, name, email, is_enabled, policies, quota, account_enabled = row
+    found_id, account_id, name, email, is_enabled, quota, account_enabled = row
     is_account = account_id in ("", found_id)
     return UserFacts(
         user_id=found_id,
@@ -178,6 +176,5 @@ def user(user_id: str) -> UserFacts | None:
         display_name=name,
         email=email,
         is_enabled=bool(is_enabled and (is_account or account_enabled)),
-        policies=tuple(sorted(json.loads(policies).items())),
         quota=quota,
     )

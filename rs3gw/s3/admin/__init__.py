@@ -8,6 +8,7 @@ from rs3gw.s3.admin import (
     history,
     objects,
     search,
+    sessions,
     settings,
 )
 from rs3gw.s3.admin.keys import AccessKeyAdmin
@@ -28,5 +29,6 @@ __all__ = [
     "history",
     "objects",
     "search",
+    "sessions",
     "settings",
 ]

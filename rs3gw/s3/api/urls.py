@@ -3,7 +3,7 @@
 from django.urls import re_path
 from rest_framework.routers import SimpleRouter
 
-from rs3gw.s3.api import history, objects, policies, settings
+from rs3gw.s3.api import history, objects, policies, sessions, settings
 from rs3gw.s3.api.access_keys import AccessKeyViewSet
 from rs3gw.s3.api.users import S3UserViewSet
 
@@ -16,6 +16,8 @@ router.register("s3-policies", policies.S3PolicyViewSet, basename="s3-policy")
 _BUCKET = r"^buckets/(?P<name>[^/]+)"
 urlpatterns = [
     *router.urls,
+    re_path(r"^s3-sessions/?$", sessions.SessionsView.as_view()),
+    re_path(r"^s3-sessions/end/?$", sessions.EndSessionsView.as_view()),
     re_path(rf"{_BUCKET}/empty/?$", objects.EmptyView.as_view()),
     re_path(rf"{_BUCKET}/history/?$", history.BucketHistoryView.as_view()),
     re_path(rf"{_BUCKET}/move/?$", objects.MoveView.as_view()),

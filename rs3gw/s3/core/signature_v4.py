@@ -220,12 +220,15 @@ def malformed(problem: str, *, is_presigned: bool, region: str = "") -> S3Error:
     return S3Error(code, message, details=details, headers=headers)
 
 
-def check_scope(scope: str, *, regions: Sequence[str], is_presigned: bool = False) -> None:
+def check_scope(
+    scope: str, *, regions: Sequence[str], service: str = SERVICE, is_presigned: bool = False
+) -> None:
     """Refuse a scope of another service or region. The error names the first of `regions`."""
     _, region, given_service, _ = scope.split("/")
-    if given_service != SERVICE:
-        raise malformed(f"the service must be {SERVICE}", is_presigned=is_presigned)
-    if region not in regions:
+    if given_service != service:
+        raise malformed(f"the service must be {service}", is_presigned=is_presigned)
+    # Clients sign for STS with any region, or with none.
+    if service == SERVICE and region not in regions:
         raise malformed(
             f"the region '{region}' is wrong; expecting '{regions[0]}'",
             is_presigned=is_presigned,

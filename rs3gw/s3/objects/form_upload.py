@@ -56,7 +56,7 @@ def post_object(request: S3Request) -> HttpResponse:
     """Store the file of a form. The form is signed, not the request."""
     bucket = request.bucket
     boundary = boundary_of(request.headers.get("content-type", ""))
-    with _a_place():
+    with unauthenticated_slot():
         form = read_form(request.environ["wsgi.input"].read, boundary)
     fields = with_filename(form.fields, form.filename)
     if not fields.get("key"):
@@ -101,7 +101,7 @@ def _places() -> threading.BoundedSemaphore:
 
 
 @contextmanager
-def _a_place() -> Iterator[None]:
+def unauthenticated_slot() -> Iterator[None]:
     """Limit how many forms are read at once.
 
     Other requests are authenticated before their body is read. The signature of a form is inside

@@ -6,7 +6,7 @@ import pytest
 
 from replication.models import Register
 from rs3gw.common.cache import forget
-from rs3gw.s3.accounts import access_keys, cache, users
+from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.models import AccessKey, S3User
 
 POLICY = '{ "Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}] }\n'
@@ -118,7 +118,7 @@ def test_policies_are_put_listed_and_deleted(api, alice):
     assert (put.status_code, put.json()) == (200, {"name": "read.only", "policy": POLICY})
     assert api.get(path).json() == [{"name": "read.only", "policy": POLICY}]
     assert api.get("/api/s3-users/alice").json()["policies"] == ["read.only"]
-    assert cache.user("alice").policies == (("read.only", POLICY),)
+    assert users.get_user("alice").policies == {"read.only": POLICY}
     assert api.delete(f"{path}/read.only/").status_code == 204
     assert api.delete(f"{path}/read.only").status_code == 404
     assert api.get(f"{path}/").json() == []
@@ -139,7 +139,7 @@ def test_a_policy_that_is_none_is_refused(api, alice, body, code):
     answer = send(api, "put", "/api/s3-users/alice/policies/p/", body)
 
     assert (answer.status_code, answer.json()["code"]) == (400, code)
-    assert cache.user("alice").policies == ()
+    assert users.get_user("alice").policies == {}
 
 
 def test_a_key_is_made_for_a_user_with_a_given_id_and_secret(api, alice):

@@ -60,7 +60,7 @@ def client_of_views():
 def client_with(key, secret, token=None, *, service="s3", **options):
     """Return such a client for credentials that exist."""
     config = Config(
-        signature_version="s3v4",
+        signature_version="s3v4" if service == "s3" else None,
         retries={"max_attempts": 1, "mode": "standard"},
         s3={"addressing_style": "path"},
         **options,

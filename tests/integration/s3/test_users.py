@@ -72,7 +72,7 @@ def test_the_account_root_is_always_there():
 def test_an_account_is_made_and_told_to_the_other_nodes(alice):
     assert alice.is_account()
     assert cache.user("alice") == cache.UserFacts(
-        "alice", "alice", "Alice A.", "alice@example.com", is_enabled=True, policies=()
+        "alice", "alice", "Alice A.", "alice@example.com", is_enabled=True
     )
     event = ReplicationEventRecord.objects.get(kind="put_register", key="s3_user/alice")
     assert event.payload["author"] == "olga"
@@ -189,12 +189,12 @@ def test_a_policy_is_kept_byte_for_byte_replaced_and_deleted(bob):
     users.put_user_policy(bob, "a", POLICY.replace("Allow", "Deny"))
     users.put_user_policy(bob, "b", POLICY + " ")
 
-    assert cache.user("bob").policies == (
-        ("a", POLICY.replace("Allow", "Deny")),
-        ("b", POLICY + " "),
-    )
+    assert users.get_user("bob").policies == {
+        "a": POLICY.replace("Allow", "Deny"),
+        "b": POLICY + " ",
+    }
     users.delete_user_policy(bob, "a")
-    assert [name for name, _ in cache.user("bob").policies] == ["b"]
+    assert sorted(users.get_user("bob").policies) == ["b"]
     with pytest.raises(users.NoSuchUserPolicy):
         users.delete_user_policy(bob, "a")
 
@@ -205,7 +205,7 @@ def test_a_policy_that_is_none_is_refused(bob, text):
         users.put_user_policy(bob, "p", text)
 
     assert refused.value.code == "MalformedPolicy"
-    assert cache.user("bob").policies == ()
+    assert users.get_user("bob").policies == {}
 
 
 @pytest.mark.parametrize("name", ["", "a/b", "..", "a" * 129])
@@ -228,7 +228,7 @@ def test_what_another_node_says_of_a_user_takes_effect(alice):
     arrive("alice", {**value, "display_name": "Elsewhere", "policies": {"p": POLICY}})
 
     assert cache.user("alice").display_name == "Elsewhere"
-    assert cache.user("alice").policies == (("p", POLICY),)
+    assert users.get_user("alice").policies == {"p": POLICY}
     arrive("alice", None, seq=2, later_ms=2)
     assert cache.user("alice") is None
 
@@ -373,7 +373,7 @@ def test_threads_that_change_one_user_lose_nothing():
     for thread in threads:
         thread.join()
 
-    assert [name for name, _ in cache.user("busy").policies] == [f"p{n}" for n in range(6)]
+    assert sorted(users.get_user("busy").policies) == [f"p{n}" for n in range(6)]
 
 
 def test_owners_from_before_there_were_users_are_accounts():

@@ -71,6 +71,7 @@ def test_a_field_for_people_cannot_pretend_to_be_another():
     [
         ("GET /b/k?X-Amz-Signature=0abc12&X-Amz-Date=1", "0abc12"),
         ("GET /b/k?AWSAccessKeyId=a&Signature=aB%2F3d%3D&Expires=1", "aB%2F3d"),
+        ("?WebIdentityToken=tok-en", "tok-en"),
         ("?X-Amz-Security-Token=tok-en", "tok-en"),
         ("{'Authorization': 'AWS4-HMAC-SHA256 Credential=a, Signature=0abc12'}", "0abc12"),
         ("authorization: Basic b2xnYTpvcGVu", "b2xnYTpvcGVu"),

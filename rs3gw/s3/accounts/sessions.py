@@ -1,0 +1,227 @@
+"""Temporary credentials: issue, check and end them.
+
+The session token holds the whole session, encrypted with the cluster secret, so every node accepts
+it at once. Only the early end of a session is replicated.
+"""
+
+import base64
+import hmac
+import json
+import re
+import zlib
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field, replace
+from functools import lru_cache
+
+from django.conf import settings
+
+from cluster import conf
+from cluster import selectors as cluster
+from replication.log import publishing, registers
+from rs3gw.common import clock, ids, secretbox
+from rs3gw.common.cache import cached, invalidate
+from rs3gw.common.errors import SealError
+from rs3gw.s3.accounts import access_keys, cache, users
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.core.policies.decision import Rights
+from rs3gw.s3.core.policies.model import Principal
+
+END_SCOPE = "session_end"
+KEY_ID = re.compile(r"ASIA[A-Z0-9]{16}")
+# No user id has a colon, so nobody at the provider can pass for a user.
+WEB_PREFIX = "oidc:"
+WEB_USER_ID = re.compile(rf"{WEB_PREFIX}[ -~]{{1,240}}")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Session:
+    """The content of a session token.
+
+    Attributes:
+        source_key_id: The access key whose permissions it has; "" for a web identity.
+        policies: Names of a web identity's policies.
+        groups: Names of a web identity's groups.
+        claims: Condition keys of a web identity, such as "jwt:sub".
+        limits: Each has names of policies and a document or "", and must allow a request too.
+        marks: See `_mark`; the session ends when one of them grows.
+        seed: Random, and never stored; the secret access key is derived from it.
+    """
+
+    user_id: str
+    account_id: str
+    source_key_id: str = ""
+    policies: Sequence[str] = ()
+    groups: Sequence[str] = ()
+    claims: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    limits: Sequence[tuple[Sequence[str], str]] = ()
+    marks: Mapping[str, int] = field(default_factory=dict)
+    access_key_id: str = ""
+    role: str = ""
+    name: str = ""
+    created_at_ms: int = 0
+    expires_at_ms: int = 0
+    seed: str = field(default="", repr=False)
+
+
+def issue(wanted: Session, *, duration_seconds: int) -> tuple[Session, str, str]:
+    """Return a new session with its secret access key and its token.
+
+    It does not outlast the access key or the session that asks for it.
+    """
+    key_id, now_ms = "ASIA" + ids.new_access_key_id()[-16:], clock.now_ms()
+    source = cache.key(wanted.source_key_id)
+    key_end_ms = clock.to_ms(source.ends_at) if source and source.ends_at else 0
+    ends_ms = (now_ms + 1000 * duration_seconds, wanted.expires_at_ms, key_end_ms)
+    watched = (
+        f"{END_SCOPE}/key/{key_id}",
+        f"{END_SCOPE}/user/{wanted.user_id}",
+        f"{users.USER_SCOPE}/{wanted.user_id}",
+        f"{users.USER_SCOPE}/{wanted.account_id}",
+        f"{users.KEY_SCOPE}/{wanted.source_key_id}",
+    )
+    session = replace(
+        wanted,
+        access_key_id=key_id,
+        created_at_ms=now_ms,
+        expires_at_ms=min(filter(None, ends_ms)),
+        marks={**{name: _mark(name) for name in watched}, **wanted.marks},
+        seed=ids.new_secret_key(),
+    )
+    packed = zlib.compress(json.dumps(asdict(session)).encode())
+    purpose = f"session/{settings.RS3GW_REGION}"
+    if session.source_key_id:
+        token = secretbox.seal_for_cluster(packed, purpose=purpose)
+    else:
+        token = secretbox.seal_with(_web_secrets()[0], packed, purpose=purpose)
+    return session, _secret(token, session.seed, source.sealed_secret if source else "")[0], token
+
+
+def _web_secrets() -> tuple[str, ...]:
+    """Return the secrets for tokens of web identities, the one for new tokens first.
+
+    They follow a rotation of the cluster secret, so that a stolen machine cannot issue any.
+    """
+    if not conf.is_enabled():
+        return tuple(secretbox.node_secrets())
+    cluster.snapshot()  # refreshes `conf.keys`
+    return (conf.keys.signing(), *conf.keys.accepted())
+
+
+def read_token(access_key_id: str, token: str) -> Session:
+    session = _decrypt(token, settings.RS3GW_REGION, _web_secrets())
+    if session.access_key_id != access_key_id:
+        raise S3Error("InvalidToken", "The session token belongs to another access key.")
+    return session
+
+
+@lru_cache(maxsize=1024)
+def _decrypt(token: str, region: str, web_secrets: tuple[str, ...]) -> Session:
+    for secret in filter(None, (*web_secrets, settings.RS3GW_CLUSTER_SECRET)):
+        with suppress(SealError):
+            packed = secretbox.unseal_with(secret, token, purpose=f"session/{region}")
+            session = Session(**json.loads(zlib.decompress(packed)))
+            if session.source_key_id or secret in web_secrets:
+                return session
+    raise S3Error("InvalidToken", f"The session token is not valid in {region}. Request a new one.")
+
+
+@lru_cache(maxsize=1024)
+def _secret(token: str, seed: str, sealed_source: str) -> tuple[str, str]:
+    """Return the secret access key of a session, plain and sealed.
+
+    It depends on the secret of the source key, so the cluster secret alone cannot forge it.
+    """
+    source = secretbox.unseal(sealed_source, purpose=access_keys.PURPOSE) if sealed_source else b""
+    digest = hmac.digest(seed.encode() + source, token.encode(), "sha256")
+    secret = base64.b32encode(digest)[:40]
+    return secret.decode(), secretbox.seal(secret, purpose=access_keys.PURPOSE)
+
+
+def key_of(access_key_id: str, token: str) -> cache.KeyFacts:
+    """Return temporary credentials as an access key; it has the id of their source key.
+
+    Raises:
+        S3Error: InvalidToken, or what `check` raises.
+    """
+    session = read_token(access_key_id, token)
+    source = check(session)
+    rights = (source and source.rights) or Rights(
+        Principal(session.account_id, session.user_id, session.user_id),
+        cache.policies_of(session.policies, session.groups),
+        context={name: tuple(values) for name, values in session.claims.items()},
+    )
+    limits = [
+        cache.policies_of(names) + ((cache.parsed(document),) if document else ())
+        for names, document in session.limits
+    ]
+    return cache.KeyFacts(
+        access_key_id=session.source_key_id,
+        sealed_secret=_secret(token, session.seed, source.sealed_secret if source else "")[1],
+        user_id=session.user_id,
+        account_id=session.account_id,
+        is_enabled=True,
+        is_user_enabled=True,
+        ends_at=None,
+        rights=replace(rights, limits=(*rights.limits, *limits)),
+    )
+
+
+def check(session: Session) -> cache.KeyFacts | None:
+    """Return the source key of a valid session; None for a web identity.
+
+    Raises:
+        S3Error: ExpiredToken; AccessDenied if it was ended; ServiceUnavailable if its source key
+            has not reached this node yet.
+    """
+    if session.expires_at_ms <= clock.now_ms():
+        raise S3Error("ExpiredToken", "The session has expired. Request new credentials.")
+    source = None
+    if not session.source_key_id:
+        account = cache.user(session.account_id)
+        is_valid = bool(account and account.is_enabled and session.user_id.startswith(WEB_PREFIX))
+        is_valid &= session.account_id == settings.RS3GW_STS_ACCOUNT
+    elif source := cache.key(session.source_key_id):
+        is_valid = source.is_enabled and source.is_user_enabled
+        is_valid &= (source.user_id, source.account_id) == (session.user_id, session.account_id)
+        is_valid &= source.ends_at is None or source.ends_at > clock.utcnow()
+    elif registers.hlc_of(users.KEY_SCOPE, session.source_key_id):
+        is_valid = False
+    else:
+        raise S3Error("ServiceUnavailable", "This node does not have the session's key yet. Retry.")
+    if not is_valid or any(_mark(name) > mark for name, mark in session.marks.items()):
+        raise S3Error(
+            "AccessDenied",
+            "An administrator ended this session, or disabled its user, access key or sign-on.",
+        )
+    return source
+
+
+@cached
+def _mark(register: str) -> int:
+    """Return a number that grows whenever the sessions that depend on a register must end.
+
+    Unlike a comparison of times, this needs no agreement between the clocks of the nodes.
+    """
+    scope, _, name = register.partition("/")
+    value = registers.read(scope, name) or {}
+    # A key that is deleted and created again has the same id and counts from 0.
+    created = users.number(value, "created_at_ms") if scope == users.KEY_SCOPE else 0
+    return created + users.number(value, "revoked")
+
+
+def end(*, access_key_id: str = "", user: str = "", author: str = "") -> None:
+    """End one session, or all current sessions of a user, on every node."""
+    if bool(access_key_id) == bool(user):
+        raise users.UserError("Name either the access key ID of a session or a user.")
+    if access_key_id and not KEY_ID.fullmatch(access_key_id):
+        raise users.UserError("The access key ID of a session is ASIA and 16 more characters.")
+    if user and not WEB_USER_ID.fullmatch(user) and not cache.is_known(user):
+        raise users.NoSuchUser(f"There is no user {user}. A web identity is {WEB_PREFIX}SUBJECT.")
+    name = f"user/{user}" if user else f"key/{access_key_id}"
+    value = {"revoked": max(_mark(f"{END_SCOPE}/{name}") + 1, clock.now_ms())}
+    publishing.put_register(scope=END_SCOPE, name=name, value=value, author=author)
+
+
+def define_registers() -> None:
+    registers.define(END_SCOPE, lambda name, value: invalidate(), keeps=users.revocation_stays)

@@ -1,0 +1,37 @@
+"""Sessions of temporary credentials by REST."""
+
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.views import APIView
+
+from rs3gw.common.api_operations import Data, operation, serializer_of
+from rs3gw.s3.accounts import sessions
+from rs3gw.s3.api.serializers import Serializer, author_of
+from rs3gw.s3.sts.history import SessionList, list_sessions
+
+
+class FindSessionsSerializer(Serializer):
+    """Which sessions to list."""
+
+    find = serializers.CharField(default="", help_text="A part of a user, or an access key ID.")
+
+
+class EndSessionsSerializer(Serializer):
+    """Either one session, or all current sessions of a user."""
+
+    access_key_id = serializers.CharField(required=False)
+    user = serializers.CharField(required=False, help_text="A user ID, or oidc:SUBJECT.")
+
+
+class SessionsView(APIView):
+    @operation("s3_sessions_list", query=FindSessionsSerializer, answer=serializer_of(SessionList))
+    def get(self, request: Request, data: Data) -> SessionList:
+        """List the 200 newest sessions that have not expired."""
+        return list_sessions(**data)
+
+
+class EndSessionsView(APIView):
+    @operation("s3_sessions_end", body=EndSessionsSerializer, status=204)
+    def post(self, request: Request, data: Data) -> None:
+        """End sessions on every node of the region."""
+        sessions.end(**data, author=author_of(request))

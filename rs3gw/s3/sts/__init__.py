@@ -1,0 +1,1 @@
+"""The Security Token Service: temporary credentials, on the S3 port."""

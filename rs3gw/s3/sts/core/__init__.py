@@ -1,0 +1,1 @@
+"""Requests, answers and claims of STS, without I/O."""

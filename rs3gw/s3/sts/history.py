@@ -1,0 +1,134 @@
+"""The list of sessions for administrators. Each node stores those that it issued.
+
+No request depends on this list: a session that is missing here works, and can be ended.
+"""
+
+import json
+import logging
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass, replace
+from datetime import datetime
+from functools import partial
+from typing import Any
+from urllib.parse import urlencode
+
+from django.db import DatabaseError, connections
+from django.db.models import Q
+from django.http import HttpRequest, JsonResponse
+
+from cluster import selectors as cluster
+from cluster import transport
+from cluster.core.node import NodeInfo
+from cluster.peer.auth import signed
+from rs3gw.common import clock, log_lines
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.s3.accounts import sessions
+from rs3gw.s3.accounts.sessions import Session
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.models import S3Session
+from rs3gw.storage import commit
+
+logger = logging.getLogger(__name__)
+STORED_MAX = 100_000
+SHOWN_MAX = 200
+ASK_SECONDS = 3.0
+
+
+@dataclass(frozen=True, slots=True)
+class ListedSession:
+    """Temporary credentials that have not expired, without their secrets."""
+
+    access_key_id: str
+    user: str
+    display_name: str
+    source_key_id: str
+    role: str
+    name: str
+    created_at: datetime
+    expires_at: datetime
+    is_ended: bool
+
+
+@dataclass(frozen=True, slots=True)
+class SessionList:
+    """The newest sessions of the region, except those that unreachable nodes issued."""
+
+    sessions: list[ListedSession]
+    has_more: bool
+    unreachable_nodes: list[str]
+
+
+def record(session: Session) -> None:
+    known = {"access_key": session.access_key_id, "user": session.user_id, "role": session.role}
+    logger.info("issued temporary credentials", extra=log_lines.fields(**known))
+    names = session.claims.get("jwt:preferred_username") or session.claims.get("jwt:email") or [""]
+
+    def store() -> None:
+        row = S3Session.objects.create(
+            access_key_id=session.access_key_id,
+            user_id=session.user_id,
+            display_name="".join(filter(str.isprintable, names[0][:128])),
+            expires_at=clock.from_ms(session.expires_at_ms),
+            content=asdict(replace(session, seed="", claims={}, limits=())),
+        )
+        is_old = Q(expires_at__lte=clock.utcnow()) | Q(pk__lte=row.pk - STORED_MAX)
+        S3Session.objects.filter(is_old).delete()
+
+    try:
+        commit.run(store)
+    except (DatabaseError, Rs3gwError):
+        # Clients must be able to read and delete while the disk is full.
+        logger.warning("the session %s could not be added to the list", session.access_key_id)
+
+
+def list_sessions(find: str = "") -> SessionList:
+    """Ask all nodes for their sessions; `find` is a part of a user, or an access key id."""
+    find = find.replace("\0", "").strip()[:255]
+    peers = cluster.registered_peers()
+    with ThreadPoolExecutor(16) as pool:
+        answers = list(pool.map(partial(_ask, find=find), peers))
+    rows = _stored(find) + [row for answer in answers for row in answer or ()]
+    rows.sort(key=lambda row: -row["content"]["created_at_ms"])
+    silent = [peer.node_id for peer, answer in zip(peers, answers, strict=True) if answer is None]
+    return SessionList([_listed(row) for row in rows[:SHOWN_MAX]], len(rows) > SHOWN_MAX, silent)
+
+
+def _stored(find: str) -> list[Any]:
+    matches = Q(user_id__icontains=find) | Q(display_name__icontains=find) | Q(access_key_id=find)
+    rows = S3Session.objects.filter(matches, expires_at__gt=clock.utcnow()).order_by("-pk")
+    return list(rows.values("display_name", "content")[: SHOWN_MAX + 1])
+
+
+@signed(body="hash", scopes=("cluster",))
+def answer_peer(request: HttpRequest) -> JsonResponse:
+    return JsonResponse({"rows": _stored(request.GET.get("find", ""))})
+
+
+def _ask(peer: NodeInfo, find: str) -> list[Any] | None:
+    path = f"/_cluster/sessions?{urlencode({'find': find})}"
+    try:
+        answer = transport.client(peer).request("GET", path, timeout_seconds=ASK_SECONDS)
+    except transport.PeerError:
+        return None
+    finally:
+        connections.close_all()
+    return list(json.loads(answer.body)["rows"])
+
+
+def _listed(row: dict[str, Any]) -> ListedSession:
+    session, is_ended = Session(**row["content"]), False
+    try:
+        sessions.check(session)
+    except S3Error as error:
+        is_ended = error.code != "ServiceUnavailable"
+    return ListedSession(
+        access_key_id=session.access_key_id,
+        user=session.user_id,
+        display_name=row["display_name"],
+        source_key_id=session.source_key_id,
+        role=session.role,
+        name=session.name,
+        created_at=clock.from_ms(session.created_at_ms),
+        expires_at=clock.from_ms(session.expires_at_ms),
+        is_ended=is_ended,
+    )

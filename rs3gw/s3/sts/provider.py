@@ -1,0 +1,166 @@
+"""Verifies tokens of the OpenID Connect provider with the keys that it publishes."""
+
+import json
+import logging
+import math
+import threading
+from functools import lru_cache
+from typing import Any
+from urllib.parse import urlsplit
+
+import jwt
+import requests
+from django.conf import settings
+from urllib3.exceptions import HTTPError
+
+from cluster.errors import PeerError
+from replication.regions import addresses
+from rs3gw.common import clock
+from rs3gw.s3.sts.core.claims import texts
+from rs3gw.s3.sts.core.protocol import StsError
+
+logger = logging.getLogger(__name__)
+# No HMAC: every application that has the client secret could sign such tokens.
+ALGORITHMS = (
+    "EdDSA",
+    *(f"{kind}{bits}" for kind in ("RS", "PS", "ES") for bits in (256, 384, 512)),
+)
+DISCOVERY = "/.well-known/openid-configuration"
+TIMEOUT_SECONDS = 5.0
+DOCUMENT_BYTES_MAX = 2**20
+SKEW_SECONDS = 60
+FRESH_SECONDS = 300
+RETRY_SECONDS = 10
+# How long known keys are used while the provider is down.
+STALE_SECONDS = 3600
+_FAILURES = (OSError, HTTPError, PeerError, ValueError, KeyError, TypeError)
+
+
+class _Provider:
+    """The provider's description and keys, as this process last read them."""
+
+    def __init__(self, url: str) -> None:
+        self.url = url.removesuffix(DISCOVERY).rstrip("/")
+        self.issuer = self.userinfo_url = ""
+        self._keys: list[dict[str, Any]] = []
+        self._tried_at = self._read_at = -math.inf
+        self._lock = threading.Lock()
+
+    def keys(self, key_id: str | None) -> list[dict[str, Any]]:
+        """Return the keys with an id, or all for None. An unknown id may be that of a new key."""
+        age_seconds = clock.monotonic() - self._read_at
+        is_known = age_seconds < STALE_SECONDS and bool(self._matching(key_id))
+        is_due = not is_known or age_seconds > FRESH_SECONDS
+        if is_due and self._lock.acquire(timeout=0 if is_known else TIMEOUT_SECONDS):
+            try:
+                if clock.monotonic() - self._tried_at >= RETRY_SECONDS:
+                    self._read()
+            finally:
+                self._lock.release()
+        if not is_known and clock.monotonic() - self._read_at > FRESH_SECONDS:
+            raise _unreachable()
+        return self._matching(key_id)
+
+    def _matching(self, key_id: str | None) -> list[dict[str, Any]]:
+        return [key for key in self._keys if key_id in (None, key.get("kid"))]
+
+    def _read(self) -> None:
+        try:
+            described = self.get(self.url + DISCOVERY)
+            keys = map(dict, self.get(str(described["jwks_uri"]))["keys"])
+            self.issuer = str(described["issuer"])
+            self.userinfo_url = str(described.get("userinfo_endpoint", ""))
+            self._keys = [key for key in keys if key.get("use", "sig") == "sig"]
+            self._read_at = clock.monotonic()
+        except _FAILURES as error:
+            logger.warning("the keys of the provider %s cannot be read: %r", self.url, error)
+        self._tried_at = clock.monotonic()
+
+    def get(self, url: str, bearer: str = "") -> dict[str, Any]:
+        own, asked = urlsplit(self.url), urlsplit(url)
+        if asked.scheme not in ("https", own.scheme):
+            raise ValueError(f"{url} is no https address")
+        # The node's operator chose the issuer's host; the provider chose any other.
+        if asked.hostname != own.hostname:
+            addresses.allowed(asked.hostname or "", 0, called=url)
+        headers = {"Authorization": f"Bearer {bearer}"} if bearer else {}
+        deadline, body = clock.monotonic() + TIMEOUT_SECONDS, b""
+        with requests.get(  # noqa: TID251  (the provider is no node)
+            url, headers=headers, timeout=TIMEOUT_SECONDS, allow_redirects=False, stream=True
+        ) as answer:
+            if bearer and 400 <= answer.status_code < 500:
+                raise _invalid("the provider refuses WebIdentityAccessToken")
+            if answer.status_code != 200:
+                raise ValueError(f"{url} answers with status {answer.status_code}")
+            while piece := answer.raw.read1(2**16, decode_content=True):
+                body += piece
+                if len(body) > DOCUMENT_BYTES_MAX or clock.monotonic() > deadline:
+                    raise ValueError(f"the answer of {url} is too long or too slow")
+        return dict(json.loads(body))
+
+
+_provider = lru_cache(maxsize=1)(_Provider)
+
+
+def verify(token: str, access_token: str = "") -> tuple[dict[str, Any], str]:
+    """Return the claims of a valid token, and the audience that it is accepted for.
+
+    Args:
+        access_token: Adds the claims that the provider's UserInfo endpoint returns for it.
+
+    Raises:
+        StsError: InvalidIdentityToken, ExpiredTokenException or IDPCommunicationError.
+    """
+    provider = _provider(settings.RS3GW_OIDC_ISSUER)
+    if not (token.isascii() and access_token.isascii() and access_token.isprintable()):
+        raise _invalid("it has characters that no token has")
+    try:
+        claims = _decode(token, provider)
+    except jwt.ExpiredSignatureError:
+        raise StsError("ExpiredTokenException", "The token has expired. Get a new one.") from None
+    except jwt.PyJWTError as error:
+        raise _invalid(str(error)[:200]) from None
+    accepted = {settings.RS3GW_OIDC_CLIENT_ID, *settings.RS3GW_STS_AUDIENCES}
+    # Keycloak's access tokens name their client only in azp.
+    audiences = accepted & {*texts(claims.get("aud")), *texts(claims.get("azp"))}
+    if not audiences:
+        raise _invalid("its audience is neither RS3GW_OIDC_CLIENT_ID nor in RS3GW_STS_AUDIENCES")
+    if access_token:
+        try:
+            more = provider.get(provider.userinfo_url, access_token)
+        except _FAILURES as error:
+            logger.warning("the UserInfo of %s cannot be read: %r", provider.url, error)
+            raise _unreachable() from None
+        if more.get("sub") != claims["sub"]:
+            raise _invalid("WebIdentityAccessToken belongs to another subject")
+        claims = more | claims
+    return claims, min(audiences)
+
+
+def _decode(token: str, provider: _Provider) -> dict[str, Any]:
+    header = jwt.get_unverified_header(token)
+    algorithm = header.get("alg", "")
+    if algorithm not in ALGORITHMS:
+        raise _invalid(f"it must be signed with one of {', '.join(ALGORITHMS)}")
+    for key in provider.keys(header.get("kid")):
+        try:
+            return jwt.decode(
+                token,
+                jwt.PyJWK(key, key.get("alg", algorithm)),
+                algorithms=[algorithm],
+                issuer=provider.issuer,
+                leeway=SKEW_SECONDS,
+                options={"require": ["exp", "iss", "sub"], "verify_aud": False},
+            )
+        except (jwt.InvalidSignatureError, jwt.InvalidKeyError, jwt.InvalidAlgorithmError):
+            continue
+    raise _invalid("no key of the provider has signed it")
+
+
+def _invalid(reason: str) -> StsError:
+    return StsError("InvalidIdentityToken", f"The token is not accepted: {reason}.")
+
+
+def _unreachable() -> StsError:
+    message = "The identity provider does not answer; the node's log says why. Retry later."
+    return StsError("IDPCommunicationError", message)
