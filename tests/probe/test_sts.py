@@ -111,6 +111,7 @@ def test_aws_cli_uses_a_token_file_and_profiles(region, token_file, tmp_path):
         "HOME": str(tmp_path),
         "AWS_CONFIG_FILE": str(tmp_path / "config"),
         "AWS_EC2_METADATA_DISABLED": "true",
+        "AWS_DEFAULT_REGION": "us-east-1",
         "AWS_ENDPOINT_URL": first["s3_url"],
         "AWS_ENDPOINT_URL_S3": second["s3_url"],
     }

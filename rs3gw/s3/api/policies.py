@@ -5,10 +5,11 @@ from functools import cached_property
 from rest_framework import mixins, serializers, viewsets
 from rest_framework.decorators import action
 from rest_framework.request import Request
+from rest_framework.response import Response
 
 from rs3gw.common.api_operations import Data, operation
 from rs3gw.s3.accounts import policies, users
-from rs3gw.s3.api.serializers import Serializer, author_of
+from rs3gw.s3.api.serializers import OptionalBooleanField, Serializer, author_of
 from rs3gw.s3.api.users import PolicyTextSerializer, names_field
 from rs3gw.s3.models import S3Group, S3Policy, S3User
 
@@ -37,7 +38,7 @@ class ChangeS3GroupSerializer(Serializer):
 
     attached_policies = names_field("Names of its policies.")
     members = names_field("IDs of its users.")
-    is_enabled = serializers.BooleanField(allow_null=True, default=None)
+    is_enabled = OptionalBooleanField(required=False)
 
 
 class S3GroupSerializer(Serializer):
@@ -80,17 +81,19 @@ class S3PolicyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3
 
     @operation(body=PolicyHolderSerializer, status=204)
     @action(detail=True, methods=["post"])
-    def attach(self, request: Request, data: Data, name: str) -> None:
+    def attach(self, request: Request, data: Data, name: str) -> Response:
         """Attach the policy to a user or group."""
         self.get_object()
         policies.set_attached(name, *data.values(), is_attached=True, author=author_of(request))
+        return Response(status=204)
 
     @operation(body=PolicyHolderSerializer, status=204)
     @action(detail=True, methods=["post"])
-    def detach(self, request: Request, data: Data, name: str) -> None:
+    def detach(self, request: Request, data: Data, name: str) -> Response:
         """Detach the policy from a user or group."""
         self.get_object()
         policies.set_attached(name, *data.values(), is_attached=False, author=author_of(request))
+        return Response(status=204)
 
 
 class S3GroupViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3Group]):
@@ -111,16 +114,16 @@ class S3GroupViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3G
 
     @operation(body=GroupMemberSerializer, answer=S3GroupSerializer)
     @action(detail=True, methods=["post"])
-    def add(self, request: Request, data: Data, name: str) -> S3Group:
+    def add(self, request: Request, data: Data, name: str) -> Response:
         """Add a user to the group."""
         group, user = self.get_object(), users.get_user(data["user"])
         policies.set_member(name, user, is_member=True, author=author_of(request))
-        return group
+        return Response(S3GroupSerializer(group).data)
 
     @operation(body=GroupMemberSerializer, answer=S3GroupSerializer)
     @action(detail=True, methods=["post"])
-    def remove(self, request: Request, data: Data, name: str) -> S3Group:
+    def remove(self, request: Request, data: Data, name: str) -> Response:
         """Remove a user from the group."""
         group, user = self.get_object(), users.get_user(data["user"])
         policies.set_member(name, user, is_member=False, author=author_of(request))
-        return group
+        return Response(S3GroupSerializer(group).data)

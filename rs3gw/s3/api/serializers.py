@@ -16,6 +16,12 @@ PAGE_MAX = 1000
 KEY_BYTES_MAX = 1024
 
 
+class OptionalBooleanField(serializers.BooleanField):
+    """A form that omits it changes nothing, unlike an unticked check box."""
+
+    default_empty_html: Any = serializers.empty
+
+
 def author_of(request: Request) -> str:
     """Return the name of who asks, for the audit log."""
     user: Any = request.user

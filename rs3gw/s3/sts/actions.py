@@ -121,8 +121,7 @@ def _web_identity(given: Mapping[str, str]) -> tuple[Session, str]:
     if not settings.RS3GW_STS_ACCOUNT:
         message = "Web identities are switched off. Set RS3GW_OIDC_ISSUER and RS3GW_STS_ACCOUNT."
         raise StsError("InvalidIdentityToken", message)
-    with unauthenticated_slot():
-        claims, audience = provider.verify(token, given.get("WebIdentityAccessToken", "").strip())
+    claims, audience = provider.verify(token, given.get("WebIdentityAccessToken", "").strip())
     user_id = sessions.WEB_PREFIX + claims["sub"]
     if not sessions.WEB_USER_ID.fullmatch(user_id):
         raise StsError("InvalidIdentityToken", "The subject must be 1 to 240 ASCII characters.")

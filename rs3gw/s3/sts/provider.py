@@ -44,6 +44,7 @@ class _Provider:
         self.issuer = self.userinfo_url = ""
         self._keys: list[dict[str, Any]] = []
         self._tried_at = self._read_at = -math.inf
+        self._is_down = False
         self._lock = threading.Lock()
 
     def keys(self, key_id: str | None) -> list[dict[str, Any]]:
@@ -51,7 +52,9 @@ class _Provider:
         age_seconds = clock.monotonic() - self._read_at
         is_known = age_seconds < STALE_SECONDS and bool(self._matching(key_id))
         is_due = not is_known or age_seconds > FRESH_SECONDS
-        if is_due and self._lock.acquire(timeout=0 if is_known else TIMEOUT_SECONDS):
+        # A provider that hangs must not occupy more than one thread.
+        wait_seconds = 0 if is_known or self._is_down else TIMEOUT_SECONDS
+        if is_due and self._lock.acquire(timeout=wait_seconds):
             try:
                 if clock.monotonic() - self._tried_at >= RETRY_SECONDS:
                     self._read()
@@ -71,8 +74,9 @@ class _Provider:
             self.issuer = str(described["issuer"])
             self.userinfo_url = str(described.get("userinfo_endpoint", ""))
             self._keys = [key for key in keys if key.get("use", "sig") == "sig"]
-            self._read_at = clock.monotonic()
+            self._read_at, self._is_down = clock.monotonic(), False
         except _FAILURES as error:
+            self._is_down = True
             logger.warning("the keys of the provider %s cannot be read: %r", self.url, error)
         self._tried_at = clock.monotonic()
 

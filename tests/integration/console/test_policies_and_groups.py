@@ -97,6 +97,17 @@ def test_a_refused_change_says_why_and_changes_nothing(api, method, path, body, 
     assert config.export() == before
 
 
+def test_a_form_leaves_omitted_fields_as_they_are(api):
+    policies.put_group("staff", attached_policies=["read"])
+    s3, form = client_of("shop", access_key_id="KEY"), "application/x-www-form-urlencoded"
+
+    api.patch("/api/s3-users/shop", "groups=staff", form)
+    api.patch("/api/access-keys/KEY", f"policy={READ}", form)
+    api.put("/api/s3-groups/staff", "members=shop", form)
+
+    assert allowed(s3) == {"read"}
+
+
 def test_a_policy_that_another_node_deleted_denies_everything(shop):
     users.put_user_policy(shop, "all", EVERYTHING)
     users.update_user(shop, attached_policies=["read"])

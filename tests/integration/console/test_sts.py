@@ -301,6 +301,7 @@ def test_claims_name_policies_and_groups(issuer, exchange, settings):
 def test_tokens_that_prove_nothing_are_refused(issuer, exchange):
     for token in [
         "no token",
+        "W1tb" * 5000 + ".e30.e30",
         issuer.token((ec.generate_private_key(ec.SECP256R1()), "ES256")),
         issuer.token((ec.generate_private_key(ec.SECP384R1()), "ES384")),
         issuer.token(("s" * 32, "HS256")),
@@ -316,6 +317,13 @@ def test_tokens_that_prove_nothing_are_refused(issuer, exchange):
     assert outcome(exchange, token=issuer.token(policy="unknown")) == "AccessDenied"
     many = [str(3**number) for number in range(300)]
     assert outcome(exchange, token=issuer.token(groups=many)) == "PackedPolicyTooLarge"
+
+
+def test_a_web_page_may_ask():
+    headers = {"Origin": "http://127.0.0.1:9", "Access-Control-Request-Method": "POST"}
+    answer = endpoint(RequestFactory().options("/", headers=headers))
+
+    assert (answer.status_code, answer["Access-Control-Allow-Origin"]) == (200, "*")
 
 
 def test_new_keys_are_fetched_and_known_ones_outlast_an_outage(issuer, exchange, monkeypatch):

@@ -105,7 +105,7 @@ def summarize(text: str) -> str:
             if value := statement.get(name):
                 words.append(lead + (value if isinstance(value, str) else ", ".join(value)))
         lines.append(" ".join(words) + (" under conditions" if statement.get("Condition") else ""))
-    return "; ".join(lines).replace(_ARN, "")
+    return "; ".join(lines).replace(_ARN, "").encode(errors="replace").decode()
 
 
 def _first_bucket(text: str) -> str:
