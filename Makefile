@@ -30,7 +30,7 @@ apt: ## install the Debian packages that the tests need, where they are missing
 	bash .ci/apt.sh
 
 programs: ## install the programs of conda-forge that the tests need into .programs
-	bash .ci/conda.sh caddy kubernetes-helm traefik python=3.14
+	bash .ci/conda.sh caddy kubernetes-helm minio-client minio-server traefik python=3.14
 
 .venv-3.14/.installed: requirements.txt requirements-dev.txt | programs
 	PYTHON=.programs/bin/python3.14 bash .ci/install.sh .venv-3.14 $^

@@ -41,7 +41,7 @@ DELAYED = frozenset(
 WRITES = DELAYED | {"DeleteObject", "DeleteObjects", "UploadPart", "UploadPartCopy"}
 
 
-def endpoint(request: HttpRequest) -> HttpResponseBase:  # noqa: C901  (every request passes it)
+def endpoint(request: HttpRequest) -> HttpResponseBase:  # noqa: C901, PLR0915  (every request passes it)
     """Answer one S3 request; every failure becomes an S3 error."""
     started = clock.monotonic()
     ids = request_ids.begin(request.META.get(request_ids.ENVIRON_KEY, ""))

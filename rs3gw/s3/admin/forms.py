@@ -54,6 +54,7 @@ def names_field(rows: QuerySet[Any], label: str) -> forms.MultipleChoiceField:
         required=False,
         choices=lambda: [(str(row), str(row)) for row in rows.all()],
         widget=forms.CheckboxSelectMultiple,
+        help_text=f"All {rows.model._meta.verbose_name_plural} that you create are offered here.",
     )
 
 
