@@ -99,7 +99,9 @@ def _now_and_then(
 
 def is_same(then: Entry, now: Entry) -> bool:
     """Compare stored bytes and metadata: a copy under another encryption key may keep its ETag."""
-    headers = replace(now.headers, lock=then.headers.lock, imported=then.headers.imported)
+    headers = replace(
+        now.headers, lock=then.headers.lock, imported=then.headers.imported, tier=then.headers.tier
+    )
     return not now.is_delete_marker and now.bodies() == then.bodies() and headers == then.headers
 
 
