@@ -1,4 +1,4 @@
-"""What the members lack of this node's log; every write asks for it.
+"""The members' replication backlog, which every write checks for backpressure.
 
 It is read at most once a second in each process, from cursors and positions. Of the log itself,
 only the age of one entry in each shard is read.
@@ -34,7 +34,7 @@ def default_limits() -> BackpressureLimits:
 
 
 def read() -> Backlog:
-    """Return what the member that is furthest behind lacks now."""
+    """Return the backlog of the member that is furthest behind."""
     positions = dict(ClockShard.objects.values_list("shard", "position"))
     lacking: dict[str, int] = {}
     oldest_cursors: dict[int, int] = {}

@@ -26,11 +26,9 @@ class NodeBandwidth:
     """What this node's lanes send, in all processes: the specification's tracker."""
 
     def current_rate(self) -> float:
-        """Return the current rate of all lanes in bytes per second."""
         return selectors.replication_stats().bandwidth_bytes_per_second
 
     def peak_rate(self) -> float:
-        """Return the highest rate that any lane has reached, in bytes per second."""
         return selectors.bandwidth_peak()
 
 

@@ -235,7 +235,7 @@ class BatchPipeline:
                     self._record_last()
                     batch = self._prepare(self._lane.cursor)
                 if batch is None:
-                    # Its answer to a probe may be all that was heard of the destination.
+                    # The probe may have been the only request, so record its success.
                     deliveries.note_success(self._leased.link)
                 else:
                     self._send(batch)
@@ -380,7 +380,6 @@ def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, stays: bool =
     """Send what a lane has, unless another worker does; return the number of delivered events.
 
     Args:
-        lane_id: Id of the lane's row.
         seconds_max: No new batch begins after this time.
         stays: Wait a moment for more once everything is sent.
     """
@@ -423,7 +422,7 @@ def _drain_leased(leased: LeasedLane, deadline: float, *, stays: bool) -> bool:
 
 
 def _connect(leased: LeasedLane) -> BatchPipeline | None:
-    """Return an open way to the lane's destination, None if nothing can be sent there now."""
+    """Connect to the lane's destination; return None if nothing can be sent there now."""
     lane = leased.lane
     route = route_of(lane)
     if route is None:
@@ -457,7 +456,7 @@ def _skip_confirmed(leased: LeasedLane, route: Route, sender: Sender) -> None:
 
 
 def _back_off(lane: Lane, error: cluster_transport.PeerError) -> None:
-    """Rest after a failure: until the link may be tried, or as long as a busy peer asks for."""
+    """Back off until the link may be tried again, or as long as a busy peer asks for."""
     link = links.of_lane(lane)
     asked_seconds = deliveries.note_failure(link, error)
     if asked_seconds is not None:

@@ -16,7 +16,7 @@ class WriteRefused(Rs3gwError):
 
 
 class WritesHeld(WriteRefused):
-    """Clients retry it, and so reach the main site when their address follows it."""
+    """Clients retry this error, and reach the main site once their address points there."""
 
     code = "ServiceUnavailable"
 

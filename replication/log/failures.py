@@ -201,7 +201,7 @@ def _links() -> list[Failure]:
 
 
 def cause_of_link(link: PeerLink | None) -> str:
-    """Return the cause of a link; one with only a few failures does not answer."""
+    """Return why a link fails; "unreachable" while its breaker is still closed."""
     if link is None or link.cause in ("", "ok"):
         return Cause.UNREACHABLE.value
     return link.cause
@@ -302,7 +302,7 @@ class ShutLink:
 
     Attributes:
         why: The cause in a few words.
-        blocked: The same with what helps if somebody must act; "" if it may pass by itself.
+        blocked: The cause with advice if an operator must act; "" if it may resolve itself.
     """
 
     why: str

@@ -1,4 +1,4 @@
-"""Lanes are rows: which exist, which have something to send, which worker has leased one."""
+"""Creates lanes, finds those with events to send, and leases them to workers."""
 
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime, timedelta

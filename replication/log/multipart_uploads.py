@@ -338,7 +338,7 @@ def hear_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> None:
     try:
         commit.run(lambda: uploads.end_upload(upload_id, UploadOutcome(outcome), result))
     except NoSuchUpload:
-        # It ended here in another way at the same time. Each client was told the truth of its node.
+        # It ended differently here at the same time; each node keeps its own outcome.
         return
 
 
@@ -417,7 +417,7 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
 
 
 def _completed(entry: Entry, bucket: Bucket, named: Sequence[tuple[int, str]]) -> dict[str, object]:
-    """Return what a client is answered that repeats its request."""
+    """Return the result to store for a client that repeats its request."""
     return {
         "bucket": bucket.name,
         "key": entry.key,

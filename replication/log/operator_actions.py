@@ -77,15 +77,7 @@ def skip_parked(deliveries: Iterable[Delivery], *, reason: str) -> int:
 
 
 def force_link(link: PeerLink, *, is_open: bool, seconds: float, author: str) -> None:
-    """Hold a link open (nothing is sent) or closed (everything is sent) for some time.
-
-    Args:
-        is_open: Whether to hold it open.
-        seconds: For how long; more than 0 and up to FORCE_SECONDS_MAX.
-
-    Raises:
-        ControlError: The time is invalid.
-    """
+    """Force a link open (nothing is sent) or closed (everything is sent) for some seconds."""
     if not 0 < seconds <= FORCE_SECONDS_MAX:
         raise ControlError("A link can be forced for more than 0 seconds and at most 7 days.")
     state = BreakerState.OPEN if is_open else BreakerState.CLOSED

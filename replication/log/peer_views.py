@@ -153,8 +153,8 @@ def blobs_wanted(request: HttpRequest) -> HttpResponse:
     ]
     for sha256 in set(hashes).difference(wanted):
         if _SHA256.match(sha256):
-            # Its upload may take hours. Until then no object names this body, and it must not be
-            # removed.
+            # The upload may take hours. No object refers to this body yet, so keep the collector
+            # away.
             blobs.renew(sha256)
     begun = {h: size for h in wanted if (size := blobs.received_bytes(h))}
     return JsonResponse({"wanted": wanted, "begun": begun})

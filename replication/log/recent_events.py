@@ -18,7 +18,6 @@ class Wanted:
     """A filter for changes; "" stands for all.
 
     Attributes:
-        bucket: Name of a bucket.
         key: A whole key, or the id of a request that made changes.
         kind: One of `EventKind`.
         before: Only changes with a smaller row number; 0 for the newest.

@@ -1,4 +1,4 @@
-"""What a lane and its destination have to do with each other, whatever the destination is.
+"""The interface between a lane and its destination.
 
 A sender returns a result for each event, so lanes treat members, other regions and S3 endpoints
 alike. An event without a result is sent again.

@@ -211,7 +211,7 @@ def peer_clients(destination: Destination) -> Iterable[cluster_transport.PeerCli
 
 
 def reachable_client(destination: Destination) -> cluster_transport.PeerClient:
-    """Return a client for the first address that answers; one address is not tried first.
+    """Return a client for the first address that answers; a single address is not pinged.
 
     Raises:
         PeerError: None answers; the error is that of the last one tried.

@@ -19,7 +19,7 @@ POLL_SECONDS = 0.1
 
 
 def wake(shard: int) -> None:
-    """Wake all that wait for a shard of the log; opening fails at once if nobody does."""
+    """Wake the workers that wait for a shard; opening fails at once if there are none."""
     with contextlib.suppress(OSError):
         os.close(os.open(f"{settings.RS3GW_DATA_DIR}/run/log-{shard}", os.O_WRONLY | os.O_NONBLOCK))
 

@@ -1,4 +1,4 @@
-"""What this node knows of regions that are S3 endpoints."""
+"""Connection tests, unconfirmed keys and unfinished uploads of S3 regions."""
 
 from django.db import models
 

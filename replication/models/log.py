@@ -156,7 +156,7 @@ class Delivery(models.Model):
 
     @property
     def why(self) -> str:
-        """Return for people why the event is not delivered."""
+        """Return a readable reason why the event is not delivered."""
         is_open = self.state in (DeliveryState.PARKED, DeliveryState.RETRY)
         return in_words(self.cause, self.reason) if is_open else str(self.reason)
 

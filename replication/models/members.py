@@ -1,4 +1,4 @@
-"""The progress of members, members that were evicted, and what they brought back."""
+"""The progress of members, evictions, and the objects quarantined when a node rejoins."""
 
 from django.db import models
 from django.db.models import Q

@@ -243,7 +243,7 @@ def copy_value(entry: Entry, *, bucket: Bucket, key: str) -> Entry:
 
 
 def _of_here(entry: Entry) -> Entry:
-    """Return an entry that is an object of this region, also if another one changed its bytes."""
+    """Return an entry without its description of a transformed source."""
     return replace(entry, headers=replace(entry.headers, source={}))
 
 

@@ -123,7 +123,7 @@ def _parked(hold: DeleteHold) -> QuerySet[Delivery]:
 
 
 def _settle_parked(hold: DeleteHold) -> None:
-    """Send the deletes that lanes have parked, or give them up: the objects are still there."""
+    """Send the parked deletes, or skip them so that the remote objects stay."""
     parked = _parked(hold)
     shards = set(parked.values_list("lane__shard", flat=True))
     now = clock.utcnow()
@@ -141,7 +141,7 @@ def _apply(hold: DeleteHold, events: Sequence[ReplicationEvent]) -> None:
         sender_node=hold.node_id,
         sender_region=hold.region,
         cluster_id=conf.cluster_id(),
-        # Their dots may count as applied by now, as nothing of their writer is left to be sent.
+        # Their dots may already count as applied, because their writer has sent everything.
         events=tuple(map(entries.as_copy, events)),
     )
     sender = applier.Sender(node_id=hold.node_id, region=hold.region)

@@ -112,7 +112,7 @@ def goes_to(event: ReplicationEvent, region_name: str, shared: Collection[Share]
 
 
 def refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:
-    """Return code and reason when another region may not change a register so; else two ""."""
+    """Return code and reason if another region may not make this change; else two ""."""
     own, (scope, name) = settings.RS3GW_REGION, _named(event)
     share = core.share_from(scope, name, own=own, sender=region_name)
     if share is None:

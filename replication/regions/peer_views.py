@@ -101,7 +101,7 @@ class BadCanary(Rs3gwError):
 
 @signed(scopes=("cluster", "pair"))
 def space(request: HttpRequest) -> HttpResponse:
-    """Answer how many bytes are free where this node keeps bodies; nothing when nobody knows."""
+    """Answer the free space for bodies in bytes; empty if they are at an S3 endpoint."""
     if settings.RS3GW_BODY_STORE == "s3":
         return HttpResponse("", content_type="text/plain")
     free_bytes = shutil.disk_usage(settings.RS3GW_DATA_DIR).free
@@ -158,7 +158,7 @@ def strategy(request: HttpRequest) -> HttpResponse:
 
 @signed(body="hash", scopes=("cluster", "pair"))
 def trace(request: HttpRequest) -> HttpResponse:
-    """Answer a member with all that is known here, and another region with what is served."""
+    """Give a member the full trace of a key, and another region only the served version."""
     try:
         asked = json.loads(request.peer_body)  # type: ignore[attr-defined]
         if not sender_of(request).is_member():

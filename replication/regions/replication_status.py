@@ -46,7 +46,7 @@ OWN_FRESH_SECONDS = 0.5
 STORE_INTERVAL_SECONDS = 5.0
 # A report lists this many retried or failed changes; all later changes count as pending.
 ASIDE_MAX = 1000
-# Where a region needs a new copy, the log no longer holds all that it lacks: nothing is certain.
+# Lanes that need a new copy are left out: the log no longer has all their changes.
 _LANES = (
     "SELECT l.destination, c.actor, c.seq, (SELECT e.seq FROM replication_replicationeventrecord e "
     "WHERE e.shard = l.shard AND e.position > l.cursor AND e.actor = c.actor "
@@ -280,7 +280,7 @@ def save_from_gossip(node_id: str, section: object) -> None:
     reached = regions_reached(_reports.of_disk(node.actor), report)
     _reports.note(node.actor, report)
     for region in reached:
-        # It answers a member, so it may answer this node too, which last tried minutes ago.
+        # A member has reached the region, so probe it now instead of after the backoff.
         links.region_heard(region)
 
 

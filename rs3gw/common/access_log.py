@@ -1,4 +1,4 @@
-"""One line for each request that is answered, as far as RS3GW_ACCESS_LOG asks for it."""
+"""Logs one line for each request that RS3GW_ACCESS_LOG selects."""
 
 import logging
 from typing import Any

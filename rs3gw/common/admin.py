@@ -35,12 +35,7 @@ else:
 
 
 def badge(text: object, tone: str) -> SafeString:
-    """Return a state as a chip: always with its words, the colour only underlines them.
-
-    Args:
-        text: What the state is called.
-        tone: `ok`, `warn`, `bad`, `info` or `off`.
-    """
+    """Return a state as a coloured chip with text; `tone` is one of `TONES`."""
     if tone not in TONES:
         raise ValueError(f"no such tone: {tone}")
     return format_html('<span class="chip chip-{}">{}</span>', tone, text)
@@ -91,8 +86,6 @@ def secret_page(
     """Return the page that shows a new secret the one time it can be seen.
 
     Args:
-        request: The request that made the secret.
-        site: The admin site.
         context: `title`, `intro`, `values` (pairs of label and text) and `continue_url`.
     """
     page = TemplateResponse(
@@ -150,7 +143,7 @@ class Rs3gwModelAdmin(_ModelAdmin):
     def get_action_choices(
         self, request: HttpRequest, default_choices: Any = None
     ) -> list[tuple[str, str]]:
-        """Say in words what the empty choice of actions is for."""
+        """Give the empty choice of actions a label."""
         return super().get_action_choices(request, [("", "With those that are chosen …")])
 
     def changelist_view(
@@ -205,8 +198,8 @@ class ReadOnlyModelAdmin(Rs3gwModelAdmin):
 class ServiceModelAdmin(Rs3gwModelAdmin):
     """Rows that are created, changed and deleted by services.
 
-    A subclass calls its service in `save_model` and `delete_model`; what the service refuses is
-    shown where the person is: on the form, or as a message.
+    A subclass calls its service in `save_model` and `delete_model`. The service's errors appear on
+    the form, or as a message.
     """
 
     def changeform_view(
@@ -268,7 +261,7 @@ class ServiceModelAdmin(Rs3gwModelAdmin):
         return actions
 
     def adopt(self, form_row: Model, saved: Model) -> None:
-        """Make the form's row the saved one, so that Django logs and links what exists."""
+        """Copy the saved row into the form's instance, which Django logs and links to."""
         for field in saved._meta.concrete_fields:
             setattr(form_row, field.attname, getattr(saved, field.attname))
         form_row._state.adding = False

@@ -46,7 +46,7 @@ def cached(read: Callable[[str], T]) -> Callable[[str], T]:
             database.wait_for_sync()
         if len(values) >= ENTRIES_MAX:
             values.clear()
-        # Strangers can ask for any name, so a long one must not take memory.
+        # Anonymous clients can ask for any name, so long ones are not cached.
         if len(name) <= 128:
             values[name] = (version, now, value)
         return value

@@ -1,9 +1,8 @@
 """The database connection of a thread, and hand-written statements on it.
 
-A cursor of Django's costs several times what SQLite needs for a small statement, and one request
-has a dozen of them. So on SQLite they go straight to the driver, through the same connection and
-thus in the same transaction. What the framework does beside running them is left to it: waiting
-for the write lock, counting queries in tests, PostgreSQL.
+Django's cursor costs several times as much as a small SQLite statement. So these statements go
+straight to the driver, on Django's connection and in its transaction. Django still runs them on
+PostgreSQL, when they need the writer lock, and when a test counts queries.
 """
 
 import sqlite3
@@ -17,9 +16,9 @@ from django.db import DEFAULT_DB_ALIAS, OperationalError, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 Row = tuple[Any, ...]
-# What SQLite's driver says of bytes that are no text.
+# The SQLite driver's error for invalid UTF-8.
 _NO_TEXT = "Could not decode to UTF-8"
-# Whatever is committed changes what a new transaction of PostgreSQL can see, and nothing else does.
+# PostgreSQL's snapshot changes with every commit.
 _SNAPSHOT = "SELECT CAST(txid_current_snapshot() AS text)"
 
 
@@ -66,12 +65,7 @@ def wait_for_sync() -> None:
 
 
 def fetch_all(statement: str, parameters: Sequence[Any]) -> list[Row]:
-    """Run a query and return its rows.
-
-    Args:
-        statement: SQL that both databases understand, with `%s` for each parameter.
-        parameters: Their values.
-    """
+    """Return the rows of a query that both databases understand; `%s` marks its parameters."""
     try:
         cursor = _run(statement, parameters)
         if cursor is not None:
@@ -84,16 +78,10 @@ def fetch_all(statement: str, parameters: Sequence[Any]) -> list[Row]:
 
 
 def fetch_in(statement: str, parameters: Sequence[Any], wanted: Sequence[Any]) -> list[Row]:
-    """Run a query that ends in `IN`, for at most a few hundred values, and return its rows.
-
-    Args:
-        statement: As for `fetch_all`.
-        parameters: Values of the marks in it.
-        wanted: What the last column may be.
-    """
+    """Return the rows of a query that ends in `IN`, for up to a few hundred `wanted` values."""
     if not wanted:
         return []
-    # Some are asked for twice, so that there are few statements to parse and to remember.
+    # Pad to a power of two, so that the driver caches only a few distinct statements.
     spare = (1 << (len(wanted) - 1).bit_length()) - len(wanted)
     marks = ", ".join(["%s"] * (len(wanted) + spare))
     return fetch_all(f"{statement} ({marks})", (*parameters, *wanted, *[wanted[0]] * spare))
@@ -112,7 +100,7 @@ def fetch_one(statement: str, parameters: Sequence[Any]) -> Row | None:
         cursor = _run(statement, parameters)
         if cursor is not None:
             row: Row | None = cursor.fetchone()
-            # Until it is closed, a query that has more rows keeps an old state of the database.
+            # An open cursor with more rows would keep an old snapshot of the database.
             cursor.close()
             return row
         with own_connection().cursor() as slow:
@@ -124,10 +112,9 @@ def fetch_one(statement: str, parameters: Sequence[Any]) -> Row | None:
 
 
 def _fetch_torn(statement: str, parameters: Sequence[Any], error: Exception) -> list[Row]:
-    """Read again what has bytes that are no text, with a surrogate for each of them.
+    """Repeat a query that failed on invalid UTF-8, with surrogates; raise any other error again.
 
-    So a reader who knows what the row should be can say which one is damaged. Any other error is
-    raised again.
+    The caller can then find the damaged row by its checksum.
     """
     if _NO_TEXT not in str(error) or not statement.startswith("SELECT"):
         raise error
@@ -166,7 +153,7 @@ def _run(
     parameters: Sequence[Any],
     run: Callable[..., sqlite3.Cursor] = sqlite3.Connection.execute,
 ) -> sqlite3.Cursor | None:
-    """Run a statement at once, or return None when that is for Django to do."""
+    """Run a statement on the SQLite driver; return None if Django must run it."""
     wrapper = _own.wrapper or own_connection()
     if (
         wrapper.vendor != "sqlite"
@@ -179,7 +166,7 @@ def _run(
         wrapper.ensure_connection()
     raw: sqlite3.Connection = wrapper.connection
     wrapper.has_read = True  # type: ignore[attr-defined]
-    # A write by itself has to wait for the lock of all writers.
+    # A write outside a transaction must first take the writer lock.
     if not raw.in_transaction and not statement.startswith("SELECT"):
         return None
     try:
@@ -196,7 +183,7 @@ def _marked(statement: str) -> str:
 
 
 class _Onlooker:
-    """A connection to SQLite that writes nothing, so it sees that any other one has committed."""
+    """A SQLite connection that never writes, so its `data_version` reflects every commit."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -219,10 +206,9 @@ _onlooker = _Onlooker()
 
 
 def mark() -> object | None:
-    """Return a mark of what is committed: while it is the same, every query finds the same.
+    """Return a value that changes with every commit; None inside a transaction.
 
-    Take it before the queries whose outcome is to be remembered. It is None, and says nothing,
-    within a transaction, for that sees what it has written itself.
+    Read it before the queries whose results you want to cache.
     """
     connection: Any = own_connection()
     if connection.in_atomic_block:

@@ -50,8 +50,8 @@ def database_of(
                 "min_size": 1,
                 "max_size": connections_max,
                 "timeout": 10,
-                # A pool doubles its pauses while the server is away, up to minutes. After this
-                # time it forgets them, and the next request makes it try at once.
+                # The pool's backoff grows to minutes while the server is down. This resets it, so
+                # the next request reconnects at once.
                 "reconnect_timeout": 5,
             },
             "connect_timeout": 5,

@@ -35,7 +35,6 @@ class Reading:
     """A variable as it was read last.
 
     Attributes:
-        name: Its name.
         kind: Which helper read it: `str`, `secret`, `bool`, `int`, `float`, `duration`, `size`,
             `list` or `choice`.
         value: The parsed value; for a secret only whether it is set.

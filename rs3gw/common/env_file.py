@@ -16,7 +16,7 @@ from rs3gw.common.text_files import text_of
 VARIABLE = "RS3GW_ENV_FILE"
 _LINE = re.compile(r"(?:export\s+)?([A-Za-z_]\w*)\s*=(.*)", re.ASCII)
 _QUOTES = ("'", '"')
-# A comment after the value, a command, a variable in braces, a sign behind a backslash.
+# Shell syntax: a trailing comment, command substitution, `${name}` or an escape.
 _OF_A_SHELL = re.compile(r"""\s#|\$\(|\$\{|`|\\[\\$"'`#&;()<>| ]""")
 
 

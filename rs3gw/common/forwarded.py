@@ -25,7 +25,7 @@ class Client:
 
     Attributes:
         address: Its address; "" when a proxy hides it.
-        scheme: `https` when it speaks TLS to whoever it is connected to.
+        scheme: `https` if it connected with TLS, to this node or to the first proxy.
         host: The Host header that it sent.
     """
 

@@ -22,13 +22,12 @@ class Grant:
     """All that a node needs to be a member of a region.
 
     Attributes:
-        region: Name of the region.
         cluster_id: Name of its cluster, which follows from region and secret.
         sealed_secret: The cluster secret, sealed with RS3GW_SECRET_KEY.
         seed_nodes: `host:port` of the nodes that were asked.
-        sealed_signing: What members signed with by then, sealed likewise; "" for the secret itself.
-        settings: Variables that all nodes of the region share, with its values. They hold where
-            this node's own environment says nothing.
+        sealed_signing: The members' signing secret at the time of the join, also sealed; "" if that
+            was the cluster secret.
+        settings: The region's shared settings; this node's own environment overrides them.
     """
 
     region: str
@@ -39,7 +38,7 @@ class Grant:
     settings: Mapping[str, str] = field(default_factory=dict)
 
     def signing_secret(self, *secret_keys: str) -> str:
-        """Return what members signed with when this node was let in, "" for the cluster secret.
+        """Return the signing secret from the time of the join; "" for the cluster secret.
 
         Raises:
             SealError: It was sealed with another RS3GW_SECRET_KEY.

@@ -1,7 +1,7 @@
-"""Handing a secret to a node that shares only a join token with this region.
+"""Encrypts a secret for a node that shares only a join token with this region.
 
-Both sides add a fresh X25519 key pair to the token's key, so neither who recorded the exchange and
-finds the token later, nor who has the token but not the node's private key, can read the secret.
+Both sides combine the token's key with a fresh X25519 key pair. So an attacker who has the token
+and a recording of the exchange still cannot read the secret.
 """
 
 from dataclasses import dataclass
@@ -17,12 +17,7 @@ KEY_HEX_CHARS = 64
 
 @dataclass(frozen=True, slots=True)
 class Sealed:
-    """A secret for one node.
-
-    Attributes:
-        public_key: Public key of who sealed it, in hexadecimal digits.
-        text: The sealed secret.
-    """
+    """A sealed secret, and its sender's public key in hexadecimal digits."""
 
     public_key: str
     text: str
@@ -43,7 +38,7 @@ def seal(plaintext: bytes, *, public_key: str, token_key: str) -> Sealed:
     """Seal a secret for the node that has the private half of `public_key`.
 
     Raises:
-        SealError: `public_key` is none.
+        SealError: `public_key` is invalid.
     """
     own = new_private_key()
     master = _master(own, public_key, token_key)

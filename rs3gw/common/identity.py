@@ -1,4 +1,4 @@
-"""Who this node is: a small file in the data directory, made once.
+"""The name and writer id of this node, stored in the data directory.
 
 The file and the database must agree on the writer id (`actor`). If they do not, a disk was copied
 or a database restored, and writing under the old id would make peers ignore new changes as old

@@ -30,7 +30,6 @@ def is_actor_of(shard_actor_id: int, actor: int) -> bool:
 
 
 def new_node_id() -> str:
-    """Return a random node name for a node that was given none."""
     return f"node-{secrets.token_hex(4)}"
 
 
@@ -50,7 +49,6 @@ def new_secret_key() -> str:
 
 
 def new_version_id() -> str:
-    """Return the id of an object version: 32 random hexadecimal digits."""
     return secrets.token_hex(16)
 
 

@@ -12,17 +12,7 @@ _PORTS = {"smtp": 25, "smtp+tls": 587, "smtps": 465}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MailServer:
-    """Address and login of an SMTP server.
-
-    Attributes:
-        sender: The address that mail comes from.
-        host: "" for none.
-        port: Its port.
-        user: Whom the password belongs to; "" for nobody.
-        password: "" for none.
-        is_secure: Whether it speaks TLS from the first byte.
-        becomes_secure: Whether it uses STARTTLS.
-    """
+    """Address and login of an SMTP server; `is_secure` is TLS, and `becomes_secure` STARTTLS."""
 
     sender: str
     host: str = ""

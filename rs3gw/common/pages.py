@@ -50,12 +50,10 @@ def respond(
     *,
     live: Sequence[str] = (),
 ) -> HttpResponse:
-    """Return a page, or only what changes on it when its script asks for that.
+    """Render a page, or only its `live` parts if its script asks for them.
 
     Args:
-        request: Whoever asks has been let into the admin.
         template: It extends `console/page.html`.
-        context: What the template shows.
         live: Names of parts: `lag` is the template `_lag.html` beside the page's own, and stands
             in the page in an element with `data-fragment="lag"`.
     """
@@ -80,12 +78,7 @@ def live_parts(
 
 
 def back(request: HttpRequest, otherwise: str = "admin:index") -> HttpResponseRedirect:
-    """Return to the page on which a button was pressed.
-
-    Args:
-        request: The post of that button.
-        otherwise: Name of the page to go to when the browser does not say where it was.
-    """
+    """Redirect to the referring page, or to `otherwise` if that is unknown or on another host."""
     came_from = request.headers.get("Referer", "")
     is_ours = url_has_allowed_host_and_scheme(
         came_from, allowed_hosts={request.get_host()}, require_https=request.is_secure()

@@ -1,4 +1,4 @@
-"""What management commands say: tables for people, JSON for programs."""
+"""Output of management commands, as tables or JSON."""
 
 import argparse
 import json
@@ -17,19 +17,11 @@ SECRET_BYTES_MAX = 4096
 
 
 def add_json(parser: argparse.ArgumentParser) -> None:
-    """Let a command, or one of its actions, answer to programs."""
     parser.add_argument("--json", action="store_true", help="print JSON")
 
 
 def secret_in(name: str) -> str:
-    """Return a secret from a file: what stands on a command line others can read.
-
-    Args:
-        name: The file; `-` is the standard input.
-
-    Raises:
-        CommandError: It cannot be read.
-    """
+    """Read a secret from a file, or from stdin for `-`; other users could read an argument."""
     try:
         with sys.stdin.buffer if name == "-" else Path(name).open("rb") as file:
             return text_of(file.read(SECRET_BYTES_MAX)).strip()
@@ -50,11 +42,11 @@ class ReportCommand(BaseCommand):
             raise CommandError(error.message) from None
 
     def write_json(self, value: object) -> None:
-        """Print a value for programs; times and other values without a form in JSON as text."""
+        """Print a value as JSON; dates and other such values become strings."""
         self.stdout.write(json.dumps(value, indent=2, default=str))
 
     def write_table(self, head: Sequence[str], lines: Iterable[Sequence[str]]) -> None:
-        """Print lines of cells below a head, as wide as the widest cell of each column."""
+        """Print a table with aligned columns."""
         rows = [head, *lines]
         widths = [max(len(cell) for cell in column) for column in zip(*rows, strict=True)]
         for row in rows:

@@ -13,10 +13,10 @@ TEXT_CHARS_MAX = 1100
 
 
 class Reader(Protocol):
-    """Who searches."""
+    """The user who searches."""
 
     def has_perm(self, perm: str, /) -> bool:
-        """Return whether they have a right."""
+        """Return whether the user has a permission."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,11 +24,8 @@ class Hit:
     """One search result.
 
     Attributes:
-        title: Its name, which may be anything.
-        url: Its page.
-        note: A short description.
         more: Another page about it, by label and address.
-        right: What a reader needs to open its page, "" when everybody may.
+        right: The permission needed to open it; "" for none.
     """
 
     title: str
@@ -43,15 +40,7 @@ Find = Callable[[str], Iterable[Hit]]
 
 @dataclass(frozen=True, slots=True)
 class Finder:
-    """Finds things of one kind.
-
-    Attributes:
-        title: What they are called.
-        icon: Their symbol.
-        right: Who may find them.
-        rank: Lower ones come first.
-        find: Returns them.
-    """
+    """A search function for users with the permission `right`; a lower `rank` is listed first."""
 
     title: str
     icon: str

@@ -48,7 +48,7 @@ def has_supervisor() -> bool:
 
 
 def in_supervisor(module: str, value: T) -> T:
-    """Return a stand-in whose methods run on the supervisor's copy of `value`, one at a time.
+    """Return a proxy whose methods run on the supervisor's copy of `value`, one at a time.
 
     Call it at the top level of `module`, once for each class. The methods must be quick and must
     not use the database; arguments and results are pickled.

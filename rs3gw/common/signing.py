@@ -101,7 +101,6 @@ def verify(
     """Return the proven request; the caller still compares the body's hash and the nonce.
 
     Args:
-        method: Method as received.
         target: Path and query as received.
         headers: The six headers by their names in `HEADERS`.
         secret: The secret shared with the claimed scope.
@@ -176,9 +175,8 @@ def _proof(request: PeerRequest, signature: str, secret: str) -> str:
 class NonceCache:
     """The nonces of the last window, so that a recorded request cannot be sent again.
 
-    Two generations replace each other: every `2 * WINDOW_SECONDS`, or early when one is full.
-    Forgetting early under a flood is safe because every node-to-node request is idempotent;
-    the cache is the second line, memory is bounded by the first.
+    The cache rotates two generations every `2 * WINDOW_SECONDS`, or earlier when one is full. That
+    bounds its memory, and is safe because every node-to-node request is idempotent.
     """
 
     def __init__(self) -> None:

@@ -4,8 +4,8 @@ import signal
 import threading
 from types import FrameType
 
-# A signal may come to any thread, and then it does not end the wait of the main one, which is the
-# only one that Python lets answer it.
+# Python runs signal handlers only in the main thread, which does not wake up if the kernel delivers
+# the signal to another one.
 LOOK_SECONDS = 1.0
 _asked = threading.Event()
 
@@ -20,24 +20,19 @@ def is_stopping() -> bool:
 
 
 def forget() -> None:
-    """Go on as if nobody had asked; for tests, which share one process."""
+    """Cancel the stop request; for tests, which share one process."""
     _asked.clear()
 
 
 class StopSignals:
-    """SIGTERM and SIGINT as two events: the first one asks, the second one insists.
-
-    Attributes:
-        asked: Set by the first signal.
-        insisted: Set by the second: what is under way is given up.
-    """
+    """The first SIGTERM or SIGINT sets `asked` for a graceful stop; the second sets `forced`."""
 
     def __init__(self) -> None:
         self.asked = threading.Event()
         self.insisted = threading.Event()
 
     def install(self) -> None:
-        """Take the signals from now on; call it in the main thread."""
+        """Install the signal handlers; call it in the main thread."""
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, self.receive)
 

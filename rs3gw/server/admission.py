@@ -1,8 +1,7 @@
-"""Which requests of a port run, which wait for their turn, and which are turned away.
+"""Admission control: limits how many requests of a port run at once.
 
-So many run at once; so many more wait, without a thread, in the order they came and not for long;
-the rest hear at once that they should come back later. What a client waits is bounded by that,
-however many there are, and the threads that are left over answer what is not limited.
+Further requests wait in a bounded queue, without a thread and with a timeout. The rest are rejected
+at once. This bounds the latency under overload, and leaves threads for exempt requests.
 """
 
 import enum
@@ -17,10 +16,7 @@ from rs3gw.server.protocol import Request, WsgiApp
 
 
 class Door(enum.Enum):
-    """What becomes of a request whose head has arrived.
-
-    FREE is not limited and takes no place; IN has a place, which it must give back.
-    """
+    """The decision about a request. RUN holds a slot until `release`; EXEMPT needs none."""
 
     FREE = enum.auto()
     IN = enum.auto()
@@ -29,12 +25,7 @@ class Door(enum.Enum):
 
 
 class Waiter(Protocol):
-    """A connection as it waits.
-
-    Attributes:
-        door: What was decided for its request while it waited; None when nothing was.
-        waits_since: Since when, in monotonic seconds.
-    """
+    """A queued connection; `outcome` is set when it leaves the queue."""
 
     door: Door | None
     waits_since: float
@@ -42,15 +33,15 @@ class Waiter(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AdmissionConfig:
-    """What a port takes on.
+    """The admission limits of a port.
 
     Attributes:
         running_max: Limited requests at once; below the port's threads, so that some are left.
-        waiting_max: Requests that wait for a place.
-        wait_seconds: A request that waited for longer is turned away.
-        is_limited: Tells whether a request needs a place.
-        shed_app: Answers those that are turned away.
-        on_shed: Called with `full` or `waited` for each of them.
+        waiting_max: Length of the queue.
+        wait_seconds: A request that waits longer is rejected.
+        is_limited: Returns whether a request needs a slot.
+        shed_app: Answers rejected requests.
+        on_shed: Called with `full` or `waited` for each rejected request.
     """
 
     running_max: int
@@ -62,7 +53,7 @@ class AdmissionConfig:
 
 
 class Admission:
-    """The places of one port."""
+    """The request slots and the queue of one port."""
 
     def __init__(self, config: AdmissionConfig) -> None:
         self.config = config
@@ -72,16 +63,14 @@ class Admission:
 
     @property
     def running_count(self) -> int:
-        """Return how many limited requests run."""
         return self._running
 
     @property
     def waiting_count(self) -> int:
-        """Return how many wait."""
         return len(self._waiting)
 
     def ask(self, waiter: Waiter, request: Request) -> Door:
-        """Return what becomes of a request; after WAIT, `queue` must follow."""
+        """Decide about a request; after WAIT, the caller must call `queue`."""
         if not self.config.is_limited(request):
             return Door.FREE
         with self._lock:
@@ -89,7 +78,7 @@ class Admission:
             return door or self._decide()
 
     def queue(self, waiter: Waiter) -> bool:
-        """Let a connection wait; return False when it is decided what becomes of it meanwhile."""
+        """Queue a connection; return False if a slot became free or the queue is full by now."""
         with self._lock:
             door = self._decide()
             if door is not Door.WAIT:
@@ -100,7 +89,7 @@ class Admission:
             return True
 
     def leave(self) -> Waiter | None:
-        """Give a place back; return the connection that has it now, to be served."""
+        """Release a slot; return the queued connection that gets it."""
         with self._lock:
             if not self._waiting:
                 self._running -= 1
@@ -110,7 +99,7 @@ class Admission:
             return waiter
 
     def take_overdue(self) -> list[Waiter]:
-        """Return the connections that waited for too long, to be served their refusal."""
+        """Remove and return the connections that timed out; the caller rejects them."""
         oldest = clock.monotonic() - self.config.wait_seconds
         overdue: list[Waiter] = []
         with self._lock:

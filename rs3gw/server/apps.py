@@ -7,14 +7,13 @@ from django.core.checks import Tags, register
 
 
 class ServerConfig(AppConfig):
-    """Web server, worker, embedded broker, development clusters."""
 
     name = "rs3gw.server"
     label = "server"
     verbose_name = "Server"
 
     def ready(self) -> None:
-        """Make the Celery application the one that tasks are sent with; add the checks."""
+        """Load the Celery application and register the system checks."""
         import rs3gw.celery
         from rs3gw.server import background, checks, resealing
 
@@ -22,6 +21,6 @@ class ServerConfig(AppConfig):
         background.follow_celery()
         register(resealing.check, Tags.database)
         register(checks.check_names, "server")
-        # This is the last app. What is loaded now stays, so no collection needs to walk it.
+        # This is the last app. The garbage collector need not scan what is loaded by now.
         gc.freeze()
         gc.enable()

@@ -1,4 +1,4 @@
-"""What a process needs before it takes up a node's background work, however it was started."""
+"""Prepares a process for background work, under `rs3gw worker` or under `celery`."""
 
 from functools import cache
 from typing import Any
@@ -13,7 +13,7 @@ from rs3gw.server.broker import EmbeddedBroker
 
 @cache
 def prepare() -> EmbeddedBroker | None:
-    """Wait until the node is let in and has its tables; return the broker, where it has its own.
+    """Wait until the node has joined and is migrated; start and return its embedded broker.
 
     Raises:
         Rs3gwError: The web process has not prepared the node in time, or cannot.
@@ -32,7 +32,7 @@ def prepare() -> EmbeddedBroker | None:
 
 
 def follow_celery() -> None:
-    """Prepare workers that `celery -A rs3gw worker` starts, and let their tasks end in time."""
+    """Hook into the start and shutdown of `celery -A rs3gw worker`."""
     worker_init.connect(_prepare_worker)
     worker_shutting_down.connect(_stop)
 

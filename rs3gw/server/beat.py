@@ -1,12 +1,11 @@
-"""The scheduled tasks of a node, which run without a broker.
+"""Runs the scheduled tasks of a node without a broker.
 
-They are Celery tasks on the schedule of the application. Celery would send each of them as a
-message. Here the process that begins them also runs them, in its own threads: so heartbeats go on
-while the broker is down, and an idle node costs half as much. `manage.py worker` has such a `Beat`,
-and `celery -A rs3gw beat` uses it as its scheduler. Their times follow a clock that nobody sets.
+Celery beat would send each task as a message. This scheduler runs them in its own threads, by the
+monotonic clock. So heartbeats continue while the broker is down, and an idle node uses half the
+processor time. `rs3gw worker` and `celery -A rs3gw beat` both use it.
 
-A task that returns True has found that there is nothing to do, and that time alone brings nothing.
-It rests until anything is committed to the database, though never for long.
+A task returns True if it has no work until the database changes. It is then skipped until the next
+commit, for at most `IDLE_SECONDS_MAX`.
 """
 
 import logging
@@ -43,10 +42,10 @@ class _Tick:
         self.due_at: float = clock.monotonic() + self._interval_seconds
 
     def begin(self, threads: ThreadPoolExecutor, now: float) -> None:
-        """Run the task as soon as there is a thread, unless its last run has not ended."""
+        """Submit the task to a thread, unless its last run has not ended."""
         self.due_at += self._interval_seconds
         if self.due_at <= now:
-            # The process stood still; what was missed is worth nothing.
+            # The process was suspended; skip the missed runs.
             self.due_at = now + self._interval_seconds
         if not self._is_begun.acquire(blocking=False):
             return
@@ -80,12 +79,10 @@ class _Tick:
 
 
 class Beat:
-    """Begins ticks when they are due.
+    """Starts scheduled tasks when they are due.
 
-    Args:
-        application: Has the schedule, and its tasks.
-        threads_max: Most threads for the ticks of a queue. Those of `pulse` have one each, for they
-            wait for nothing.
+    Each queue has up to `threads_max` threads. Tasks of `pulse` must never wait, so each has its
+    own.
     """
 
     def __init__(self, application: Celery, threads_max: int) -> None:
@@ -100,17 +97,16 @@ class Beat:
         self._stopping = threading.Event()
 
     def start(self) -> None:
-        """Begin ticks from a thread."""
         threading.Thread(target=self._run, name="beat", daemon=True).start()
 
     def stop(self) -> None:
-        """Begin no more; returns when those under way have ended."""
+        """Stop scheduling, and wait for the running tasks."""
         self._stopping.set()
         for threads in self._threads.values():
             threads.shutdown(cancel_futures=True)
 
     def turn(self) -> float:
-        """Begin what is due; return the seconds until something is due again."""
+        """Start the due tasks; return the seconds until the next one is due."""
         now = clock.monotonic()
         for tick in self._ticks:
             if tick.due_at <= now:
@@ -123,7 +119,7 @@ class Beat:
 
 
 class NodeScheduler(Scheduler):
-    """What `celery -A rs3gw beat` runs: the scheduled tasks of this node, in its threads."""
+    """The scheduler class of `celery -A rs3gw beat`."""
 
     def setup_schedule(self) -> None:
         """Wait until the node has its tables."""
@@ -131,10 +127,9 @@ class NodeScheduler(Scheduler):
         self._beat = Beat(self.app, settings.RS3GW_WORKER_THREADS)
 
     def tick(self, *_: Any, **__: Any) -> float:
-        """Begin what is due; return the seconds until something is due again."""
         return self._beat.turn()
 
     def close(self) -> None:
-        """Let what has begun come to its end."""
+        """Wait for the running tasks."""
         stopping.begin()
         self._beat.stop()

@@ -1,7 +1,7 @@
-"""The bytes of one client's connection: received, sent, and ended.
+"""Socket I/O of one client connection.
 
-The socket blocks, with the kernel's own time-outs (SO_RCVTIMEO, SO_SNDTIMEO): that is one system
-call for a read where Python's time-outs need two, and they bound pauses, not whole transfers.
+The socket blocks, with kernel timeouts (SO_RCVTIMEO, SO_SNDTIMEO). A read then takes one system
+call instead of two, and the timeouts limit pauses, not whole transfers.
 """
 
 import logging
@@ -19,18 +19,18 @@ from rs3gw.server.protocol import ClientGoneError
 
 logger = logging.getLogger(__name__)
 RECEIVE_BYTES_MAX = 256 * 1024
-# What decrypting a receipt may add to it: the rest of a record that came before.
+# Decryption may add the rest of an earlier TLS record to the received bytes.
 ROOM_BYTES = 32 * 1024
 DISCARD_BYTES = 64 * 1024
 SENDFILE_BYTES = 16 * 1024 * 1024
 
 
 class NothingYetError(BlockingIOError):
-    """Bytes have come that say nothing by themselves: a part of a handshake or of a record."""
+    """Only a part of a TLS handshake or record has arrived."""
 
 
 class HandshakeError(ConnectionError):
-    """The client cannot be talked to: it shares no protocol with us, or breaks the one it has."""
+    """The client has no TLS version in common with this server, or violates the protocol."""
 
 
 class Buffers(threading.local):
@@ -53,9 +53,9 @@ class Channel:
     """A connection without encryption.
 
     Attributes:
-        is_ready: Requests may come: there is no handshake, or it is over.
-        is_ended: The client has said that it sends nothing more.
-        facts: What requests are told of this connection, beside what all of the port have.
+        is_ready: The TLS handshake, if any, is complete.
+        is_ended: The client has closed its side of TLS.
+        facts: Additional WSGI variables for the requests of this connection.
     """
 
     is_ready = True
@@ -71,12 +71,7 @@ class Channel:
     def receive(
         self, timeout_seconds: float, size_bytes: int, *, is_hurried: bool = False
     ) -> memoryview:
-        """Return what has arrived, in this thread's buffer; empty when the client has closed.
-
-        Args:
-            timeout_seconds: How long to wait for the first byte; not at all when `is_hurried`.
-            size_bytes: Most that is taken from the socket; up to RECEIVE_BYTES_MAX.
-            is_hurried: Return at once.
+        """Receive up to `size_bytes` into this thread's buffer; empty if the client has closed.
 
         Raises:
             BlockingIOError: Nothing came in time.
@@ -89,31 +84,18 @@ class Channel:
         return view[: self.socket.recv_into(view, size_bytes, flags)]
 
     def send(self, data: bytes, *, more: bool = False) -> None:
-        """Send all of `data`; `more` says that something follows at once.
-
-        Raises:
-            ClientGoneError: The client does not take it.
-        """
+        """Send all of `data`, or raise `ClientGoneError`; `more` says that more data follows."""
         try:
             self.socket.sendall(data, socket.MSG_MORE if more else 0)
         except OSError as error:
             raise ClientGoneError("the client does not take its answer") from error
 
     def send_now(self, data: bytes) -> None:
-        """Send what goes without waiting: a last word to a client that may not be listening.
-
-        Raises:
-            OSError: The client does not take it.
-        """
+        """Send as much as the socket takes without blocking."""
         self.socket.send(data, socket.MSG_DONTWAIT)
 
     def send_file(self, part: FileSlice, length: int) -> None:
-        """Send the first `length` bytes of a part of a file.
-
-        Raises:
-            OSError: The client does not take it, or the file cannot be read.
-            EOFError: The file is shorter.
-        """
+        """Send the first `length` bytes of a slice; raise `EOFError` if the file is shorter."""
         source, position, end = part.file.fileno(), part.offset, part.offset + length
         while position < end:
             count = min(SENDFILE_BYTES, end - position)
@@ -123,7 +105,7 @@ class Channel:
             position += sent
 
     def begin_close(self) -> bool:
-        """Say that nothing more is sent; return False when there is nobody to say it to."""
+        """Shut down the sending side; return False if the client is gone."""
         try:
             self.socket.shutdown(socket.SHUT_WR)
         except OSError:
@@ -131,7 +113,7 @@ class Channel:
         return True
 
     def discard(self) -> bool:
-        """Throw away what a client still sends; return False when it has ended."""
+        """Discard incoming bytes; return False when the client has closed."""
         try:
             return bool(self.socket.recv_into(buffers.view, DISCARD_BYTES, socket.MSG_DONTWAIT))
         except BlockingIOError:
@@ -140,7 +122,6 @@ class Channel:
             return False
 
     def close(self) -> None:
-        """Close the connection."""
         try:
             self.socket.close()
         except OSError:

@@ -8,7 +8,7 @@ from rs3gw.common import env
 
 
 def check_names(app_configs: Any, **_: Any) -> list[CheckMessage]:
-    """Find variables that this release does not read, as after a slip of the pen."""
+    """Warn of RS3GW_* variables that this release does not read, such as misspelled ones."""
     return [
         Warning(
             f"{name} is no setting of this release, and has no effect.",

@@ -27,7 +27,11 @@ HEAD_RECEIVE_BYTES = 32 * 1024
 
 
 class Verdict(enum.Enum):
-    """What becomes of a connection after a turn."""
+    """What the listener does with a connection after a thread has served it.
+
+    PARK waits for input in the selector, AGAIN for a thread, and QUEUE for an admission slot.
+    LINGERING_CLOSE discards input for a moment, so that the client can still read the response.
+    """
 
     PARK = enum.auto()
     AGAIN = enum.auto()
@@ -37,10 +41,10 @@ class Verdict(enum.Enum):
 
 
 class Host:
-    """What the connections of one port have in common.
+    """The part of a listener that its connections use.
 
     Attributes:
-        admission: Which requests may run; None when all may.
+        admission: None if requests are not limited.
         ready: Connections that wait for a thread.
         is_closing: The server stops, so each connection ends with its next answer.
     """
@@ -55,9 +59,8 @@ class Connection:
     """A client's connection while it is open.
 
     Attributes:
-        waits_since: Since when (monotonic seconds) it waits for a request, for the rest of a
-            request's head, or for a place.
-        door: What was decided for its request while that waited for a place.
+        waits_since: When it began to wait for a request, its headers or a slot (monotonic seconds).
+        door: The admission decision that was made while its request was queued.
     """
 
     door: Door | None = None
@@ -79,27 +82,25 @@ class Connection:
 
     @property
     def is_overdue(self) -> bool:
-        """Whether it has waited for too long: for a request, or for the end of what has begun."""
+        """Whether the idle timeout or the header timeout has expired."""
         limits = self.limits
         is_inside = self._parser.is_inside_head or not self._channel.is_ready
         limit = limits.head_timeout_seconds if is_inside else limits.idle_timeout_seconds
         return clock.monotonic() - self.waits_since > limit
 
     def close(self) -> None:
-        """Close the connection."""
         self._channel.close()
 
     def abort(self) -> None:
-        """End the connection under the thread that serves it."""
+        """Shut the socket down while another thread is serving it."""
         try:
             self._channel.socket.shutdown(socket.SHUT_RDWR)
         except OSError:
             logger.debug("the connection has ended already", exc_info=True)
 
-    # --- a turn ------------------------------------------------------------------------------
 
     def serve(self, app: WsgiApp, host: Host) -> Verdict:
-        """Answer requests while they come quickly; return what is to become of the connection."""
+        """Answer requests for as long as they follow each other quickly."""
         turn_ends = clock.monotonic() + self.limits.turn_seconds
         try:
             while True:
@@ -119,7 +120,7 @@ class Connection:
             return Verdict.CLOSE
 
     def _rest(self) -> Verdict:
-        # No selector reports what was received already.
+        # The selector does not report data that was already read from the socket.
         parser = self._parser
         has_more = parser.requests or parser.failure or self._channel.is_ended
         return Verdict.AGAIN if has_more else Verdict.PARK
@@ -152,7 +153,7 @@ class Connection:
         return request
 
     def _admit_and_answer(self, app: WsgiApp, request: Request, host: Host) -> Verdict | None:
-        """Answer one request when it may run, or send it away; None when the next may follow."""
+        """Answer, queue or reject one request; return None if the next one may follow."""
         host.answered_count += 1
         admission = host.admission
         door = Door.FREE if admission is None else admission.ask(self, request)
@@ -178,7 +179,7 @@ class Connection:
         return None
 
     def _drain(self, request: Request) -> bool:
-        """Read what the application left of a small body; give up on a large one."""
+        """Discard the unread rest of a small body; return False for a large or slow one."""
         deadline = clock.monotonic() + self.limits.drain_timeout_seconds
         start_bytes = request.body_bytes
         while not request.is_complete:
@@ -200,14 +201,9 @@ class Connection:
             self._parser.feed(data)
         return True
 
-    # --- what an exchange uses -----------------------------------------------------------------
 
     def receive_body(self, request: Request) -> None:
-        """Wait for more of a request's body.
-
-        Raises:
-            BodyCutOffError: None will come.
-        """
+        """Wait for more of a request's body, or raise `BodyCutOffError`."""
         if self._parser.failure is not None:
             raise BodyCutOffError("the body is malformed")
         pause_seconds = self.limits.progress_timeout_seconds
@@ -230,27 +226,20 @@ class Connection:
             raise BodyCutOffError("the client closed before its body was complete")
 
     def _is_too_slow(self, request: Request) -> bool:
-        """Return whether a body drips only to keep a thread: each byte by itself comes in time."""
+        """Return whether a body arrives below the minimum rate, as in a Slowloris attack."""
         rate_min = self.limits.body_rate_min
         due_seconds = request.body_bytes / rate_min if rate_min else float("inf")
         return request.waited_seconds > self.limits.progress_timeout_seconds + due_seconds
 
     def send_file(self, part: FileSlice, length: int) -> None:
-        """Send the first `length` bytes of a part of a file.
-
-        Raises:
-            ClientGoneError: The client does not take it.
-            EOFError: The file is shorter.
-        """
         try:
             self._channel.send_file(part, length)
         except (BlockingIOError, ConnectionError) as error:
             raise ClientGoneError("the client does not take its answer") from error
 
-    # --- the end -------------------------------------------------------------------------------
 
     def refuse(self, status: int) -> Verdict:
-        """Answer that the request cannot be served, without the application."""
+        """Send an HTTP error without calling the application."""
         phrase = HTTPStatus(status).phrase
         body = f"{status} {phrase}\n".encode()
         head = (
@@ -260,11 +249,11 @@ class Connection:
         return self.say_last(head.encode() + body)
 
     def give_up(self) -> Verdict:
-        """End a connection that has waited for too long; one inside a request is told."""
+        """End a connection after a timeout; an incomplete request gets a 408."""
         return self.refuse(408) if self._parser.is_inside_head else Verdict.CLOSE
 
     def say_last(self, data: bytes) -> Verdict:
-        """Send a last short answer to a client that may not be listening; never waits."""
+        """Send a short final response without blocking."""
         try:
             self._channel.send_now(data)
         except OSError:
@@ -273,10 +262,8 @@ class Connection:
         return Verdict.CLOSE_GENTLY
 
     def begin_close(self) -> bool:
-        """Say that nothing more is sent; return False when there is nobody to say it to."""
         self.waits_since = clock.monotonic()
         return self._channel.begin_close()
 
     def discard_input(self) -> bool:
-        """Throw away what a closing client still sends; return False when it has ended."""
         return self._channel.discard()

@@ -1,7 +1,7 @@
-"""A process of a node that has a join token and no cluster yet: it gets in first.
+"""Starts a node that has a join token but has not joined its cluster yet.
 
-The settings are read once, and what the region gives changes them. So a process waits, and then
-starts itself again under the same number.
+Joining changes the settings, which are read only once. So each process waits for the join, and then
+restarts itself with the same process id.
 """
 
 import os
@@ -23,7 +23,6 @@ THREADS = 2
 
 
 class StillOutside(Rs3gwError):
-    """This node has not been let in."""
 
     code = "StillOutside"
     default_message = (
@@ -33,19 +32,19 @@ class StillOutside(Rs3gwError):
 
 
 def is_outside() -> bool:
-    """Return whether this node has to be let in before it can start."""
+    """Return whether this node must join with its token before it can start."""
     return bool(settings.RS3GW_JOIN_TOKEN and not settings.RS3GW_CLUSTER_SECRET)
 
 
 def enter(certificate: Certificate | None, report: Any) -> NoReturn:
-    """Get in with the token, answering health checks meanwhile, and start again.
+    """Join with the token, answer health checks meanwhile, and restart.
 
     Args:
         certificate: Of the S3 port; None without TLS.
-        report: Called with lines for people.
+        report: Called with progress messages.
 
     Raises:
-        Rs3gwError: The node is not let in; the message says what to do.
+        Rs3gwError: The cluster refuses this node; the message says what to do.
     """
     waiting = _Waiting()
 
@@ -76,11 +75,7 @@ def enter(certificate: Certificate | None, report: Any) -> NoReturn:
 
 
 def wait_for_entry() -> NoReturn:
-    """Wait until the web process has got in, and start again.
-
-    Raises:
-        StillOutside: It has not for `WORKER_WAIT_SECONDS_MAX`.
-    """
+    """Wait until the web process has joined, and restart; raise `NotJoined` after a timeout."""
     deadline = clock.monotonic() + WORKER_WAIT_SECONDS_MAX
     while not grant.is_kept(settings.RS3GW_DATA_DIR):
         if clock.monotonic() > deadline:
@@ -90,14 +85,14 @@ def wait_for_entry() -> NoReturn:
 
 
 def start_again() -> NoReturn:
-    """Replace this process by a fresh one with the same words and the same number."""
+    """Restart this process with the same arguments and process id."""
     sys.stdout.flush()
     sys.stderr.flush()
     os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])  # noqa: S606  (our own words)
 
 
 class _Waiting:
-    """What the S3 port answers meanwhile: alive, and not ready because of this."""
+    """The WSGI application during the join: live, but not ready."""
 
     reason = "waits to be let in"
 

@@ -23,7 +23,7 @@ COALESCE_BYTES_MAX = 64 * 1024
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 FAILURE = b"500 Internal Server Error\n"
 KNOWN_NAMES_MAX = 1000
-# Headers whose names hold an underscore, by lower-case name: they have no key of their own.
+# Headers with an underscore in their name; they get no `HTTP_*` variable.
 UNDERSCORED = "rs3gw.underscored_headers"
 # All other headers by lower-case name, so that the S3 endpoint need not collect them again.
 PLAIN_HEADERS = "rs3gw.headers"
@@ -283,10 +283,10 @@ class Exchange:
             lines.append("Transfer-Encoding: chunked")
 
     def _has_much_to_come(self) -> bool:
-        """Whether more of an unfinished body is to come than is read for the connection's sake."""
+        """Return whether the unread rest of the body is too large to drain."""
         request = self._request
         if self._awaits_continue:
-            # The client holds its body back; it must not take the next request for it.
+            # The client has not sent its body, so its next request would be read as the body.
             return True
         if request.content_length is None:
             return False

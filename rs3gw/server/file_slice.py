@@ -41,12 +41,11 @@ class FileSlice:
             yield data
 
     def close(self) -> None:
-        """Close the file."""
         self.file.close()
 
 
 class _Blocks:
-    """Anything with `read`, block by block."""
+    """Iterates over a file-like object in blocks."""
 
     def __init__(self, file: Any, block_bytes: int) -> None:
         self._file = file
@@ -57,7 +56,6 @@ class _Blocks:
             yield block
 
     def close(self) -> None:
-        """Close the file where it can be closed."""
         close = getattr(self._file, "close", None)
         if close is not None:
             close()

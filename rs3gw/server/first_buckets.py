@@ -1,4 +1,4 @@
-"""The buckets of `RS3GW_INIT_BUCKETS`: the web process makes those that the region lacks."""
+"""Creates the missing buckets of `RS3GW_INIT_BUCKETS`."""
 
 import logging
 import threading
@@ -22,18 +22,14 @@ _is_done = shared.numbers()
 
 
 def check() -> None:
-    """Refuse names that no bucket can have.
-
-    Raises:
-        SettingError: The message names one and says why.
-    """
+    """Raise `SettingError` for an invalid bucket name."""
     for name in settings.RS3GW_INIT_BUCKETS:
         if problem := check_new_bucket_name(name):
             raise SettingError("RS3GW_INIT_BUCKETS", name, problem)
 
 
 def make_in_region() -> None:
-    """Make the missing buckets in the background: a node of a region may not write at once."""
+    """Create the buckets in the background, because a cluster node cannot write at once."""
     if settings.RS3GW_INIT_BUCKETS and settings.RS3GW_CLUSTER_ENABLED and not _is_done[0]:
         threading.Thread(target=make, name="first-buckets", daemon=True).start()
 
@@ -55,7 +51,7 @@ def make() -> None:
 
 
 def _is_made(name: str) -> bool:
-    """Make a bucket where there is none; return False when the node may not write yet."""
+    """Create a bucket unless it exists; return False if the node cannot write yet."""
     try:
         bucket_writes.create_bucket(name=name)
     except WriteRefused:

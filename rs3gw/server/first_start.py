@@ -30,15 +30,13 @@ SETTINGS_ABOUT_OTHERS = ("RS3GW_CLUSTER_SEED_NODES", "RS3GW_CLUSTER_ADVERTISE_AD
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FirstStart:
-    """What was made, for the person who started the node.
+    """What the first start has created, to be shown to the operator.
 
     Attributes:
-        node_id: The node's name.
-        admin_user: Name of the admin that was made, "" when there was one or none was asked for.
-        admin_password: Its password, which is shown this once, when none was given.
-        access_key: Id of the access key that was made, "" when there was one.
-        secret_key: Its secret, which is shown this once.
-        keys_of_region: Which access keys count instead, where this node joins others; else "".
+        admin_user: "" if no admin was created.
+        admin_password: "" unless it was generated.
+        access_key: "" if no key was created.
+        keys_of_region: For a node that joins others: a message that names their access keys.
     """
 
     node_id: str
@@ -50,13 +48,12 @@ class FirstStart:
 
 
 def prepare() -> FirstStart:
-    """Make what this node lacks; leave alone what it has.
+    """Create what this node is missing, and change nothing that exists.
 
     Raises:
         IdentityError: Data directory, settings and database do not belong together.
         SettingError: The settings name other nodes, and leave open whether to join them.
-        StillOutside: The node has a join token and has not been let in: what it makes now would
-            be sealed with a key that the region does not have.
+        StillOutside: The node must join first, or it would seal secrets with the wrong key.
     """
     if entry.is_outside():
         raise entry.StillOutside
@@ -81,10 +78,10 @@ def prepare() -> FirstStart:
 
 
 def _refuse_to_forget_others() -> None:
-    """Refuse the first start of a server by itself whose settings are those of a region's node.
+    """Refuse to start an empty standalone node whose settings name a cluster.
 
-    What a join token brought lies in the data directory. On an empty disk, the node would otherwise
-    start as another, empty server under the address of the old one.
+    A node that joined by token keeps its membership in the data directory. After losing its disk,
+    it would otherwise start as an empty standalone server at the old address.
     """
     is_chosen = env.is_set("RS3GW_CLUSTER_ENABLED")
     if settings.RS3GW_CLUSTER_ENABLED or is_chosen or identity.path().exists():
@@ -108,7 +105,7 @@ def _ensure_admin() -> tuple[str, str]:
     name, password = settings.RS3GW_INIT_ADMIN_USER, settings.RS3GW_INIT_ADMIN_PASSWORD
     users = get_user_model().objects
     made = ""
-    # A node that has joined by a token gets the people of its region.
+    # A node that has joined by token gets the admin users of its region.
     has_people = users.exists() or grant.is_kept(settings.RS3GW_DATA_DIR)
     if not name and settings.RS3GW_HAS_OWN_KEY and not has_people:
         name, password = ADMIN_USER, (made := secrets.token_urlsafe(12))
@@ -123,7 +120,7 @@ def _ensure_admin() -> tuple[str, str]:
                 name,
             )
         return "", ""
-    # Nodes with the same settings make the same hash, by which they know that it is one person.
+    # The same settings give the same hash on all nodes, so they recognise the same user.
     secret = settings.RS3GW_CLUSTER_SECRET
     salt = secretbox.derive_key(secret, f"first-admin/{name}").hex()[:32] if secret else None
     hashed = make_password(password, salt)
@@ -138,7 +135,7 @@ def _has_access_key() -> bool:
 
 
 def _tell_of_another_secret() -> None:
-    """Say that a key keeps its secret when the settings have another one by now."""
+    """Warn if RS3GW_INIT_SECRET_KEY differs from the secret of the existing key."""
     name, secret = settings.RS3GW_INIT_ACCESS_KEY, settings.RS3GW_INIT_SECRET_KEY
     if not name or not secret:
         return
@@ -153,10 +150,10 @@ def _tell_of_another_secret() -> None:
 
 
 def _keys_of_region() -> str:
-    """Return which access keys count for a node that joins others, "" when it makes the first.
+    """Return a message about the region's access keys; "" if this node creates the first key.
 
-    Nodes of a new region that start together may each find no key. Then one that was chosen for all
-    is made by all, and a random one by the node whose address is the first.
+    Nodes of a new region that start together may all find no key. They all create a configured key,
+    but only the node with the lowest address creates a random one.
     """
     config = cluster_conf.cluster_config()
     seeds = config.other_seeds()
@@ -203,7 +200,7 @@ def check(*, has_tables: bool = False) -> None:
 
 
 def _check_body_endpoint() -> None:
-    """Refuse settings that the endpoint refuses; one that does not answer now may do so later."""
+    """Fail if the S3 endpoint rejects the settings; only warn if it is down."""
     place = settings.RS3GW_BODY_ENDPOINT
     if place is None:
         return
@@ -216,6 +213,6 @@ def _check_body_endpoint() -> None:
 
 
 def join_cluster() -> None:
-    """Begin this node's life in its region; the worker's ticks go on from there."""
+    """Start joining the region; the worker's scheduled tasks complete it."""
     joining.start()
     lanes.ensure_lanes()

@@ -46,10 +46,10 @@ class ListenerConfig:
     """One port: where it listens, what answers, and how many threads it has.
 
     Attributes:
-        certificate: What the port encrypts with; without one, it does not.
-        admission: Which requests may run at once; without one, all that find a thread.
+        certificate: None for plain HTTP.
+        admission: None if only the number of threads limits requests.
         processes: How many processes share the port; each has `threads`.
-        on_thread_end: Called in each thread when it ends, to give back what it holds.
+        on_thread_end: Called in each thread before it exits, to release its resources.
     """
 
     host: str
@@ -113,16 +113,11 @@ class Listener(Host):
         self._threads[-1].start()
 
     def retire(self) -> None:
-        """Serve on, but end each connection with its next answer, so that its client leaves."""
+        """Keep serving, but close each connection after its next response."""
         self.is_closing = True
 
     def stop(self, drain_seconds: float, hurried: threading.Event | None = None) -> None:
-        """Stop accepting, let running requests end for up to `drain_seconds`, and close.
-
-        Args:
-            drain_seconds: Longest time that running requests get.
-            hurried: When it is set, they get no more time.
-        """
+        """Stop accepting, wait for running requests until `drain_seconds` or `abort`, and close."""
         hurried = hurried or threading.Event()
         with self._lock:
             if self._stopping.is_set():
@@ -148,7 +143,7 @@ class Listener(Host):
         self._wake_out.close()
 
     def close(self) -> None:
-        """Let go of the port in a process that did not `start`."""
+        """Close the port in a process that did not call `start`."""
         self._socket.close()
 
     def _close_unserved(self) -> None:
@@ -162,7 +157,7 @@ class Listener(Host):
             connection.close()
 
     def open_count(self) -> int:
-        """Return how many connections this process has, and let the others know."""
+        """Return this process's number of connections, and publish it to the other processes."""
         with self._lock:
             count = len(self._parked) + len(self._busy) + self._served.qsize()
             self._open_counts[self._process] = count
@@ -260,7 +255,7 @@ class Listener(Host):
         except (BlockingIOError, InterruptedError, ConnectionAbortedError):
             return False
         except OSError:
-            # Out of descriptors, mostly; the next attempt may find one.
+            # Usually the process is out of file descriptors; retry in a moment.
             logger.exception("a connection cannot be accepted")
             clock.sleep(ACCEPT_REST_SECONDS)
             return False
@@ -297,7 +292,7 @@ class Listener(Host):
             connection.close()
 
     def _take_back(self, selector: selectors.BaseSelector) -> None:
-        """Take the connections that threads have done with."""
+        """Take back the connections that the threads have served."""
         self._wake_out.recv(4096)
         while not self._served.empty():
             connection, verdict = self._served.get()
@@ -307,7 +302,7 @@ class Listener(Host):
                 self._dismiss(selector, connection, verdict)
 
     def _sweep(self, selector: selectors.BaseSelector) -> None:
-        """Close what has waited for too long."""
+        """Reject or close the connections that have timed out."""
         for waiter in self.admission.take_overdue() if self.admission else []:
             self.ready.put(waiter)
         oldest = clock.monotonic() - self._config.limits.closing_seconds
@@ -366,12 +361,11 @@ class HttpServer:
             listener.close()
 
     def retire(self) -> None:
-        """Let clients leave: see `Listener.retire`."""
         for listener in self.listeners:
             listener.retire()
 
     def stop(self, drain_seconds: float, hurried: threading.Event | None = None) -> None:
-        """Drain and stop every listener; `hurried` cuts it short."""
+        """Drain and stop every listener; `abort` ends the wait."""
         threads = [
             threading.Thread(target=listener.stop, args=(drain_seconds, hurried))
             for listener in self.listeners

@@ -1,9 +1,9 @@
-"""Bytes in, requests out: `httptools` (llhttp) with what HTTP demands beyond its grammar.
+"""Parses HTTP requests with `httptools` (llhttp), and adds the checks that it leaves out.
 
-llhttp refuses what smuggles requests: two lengths, a length beside a transfer coding, folded
-headers, bare line feeds, control characters. Added here: size limits, exactly one Host, versions
-1.0 and 1.1 only, no coding but chunked, and an offer to upgrade is ignored instead of obeyed.
-Requests before a malformed one stay good: `failure` concerns what follows them.
+llhttp prevents request smuggling: it refuses two lengths, a length with a transfer coding, folded
+headers, bare line feeds and control characters. This module adds size limits, requires exactly one
+Host, allows only HTTP 1.0 and 1.1 and the chunked coding, and ignores Upgrade headers. Requests
+before a malformed one are still answered.
 """
 
 from collections import deque
@@ -13,8 +13,8 @@ import httptools
 
 from rs3gw.server.protocol import BadRequestError, Request, ServerLimits
 
-# A parser that met an offer to upgrade takes the body for the new protocol; another one that is
-# shown this head instead reads it as the body that it is.
+# After an Upgrade header, llhttp treats the body as another protocol. A new parser that is fed one
+# of these heads reads it as a body.
 _LENGTH_HEAD = b"PUT / HTTP/1.1\r\nContent-Length: %d\r\n\r\n"
 _CHUNKED_HEAD = b"PUT / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
 
@@ -45,7 +45,7 @@ class RequestParser:
         return bool(self.requests) and not self.requests[-1].is_head_complete
 
     def feed(self, data: bytes | memoryview) -> None:
-        """Parse what has arrived; what is wrong with it ends up in `failure`."""
+        """Parse received bytes; an error is stored in `failure`."""
         if self.failure is not None:
             return
         self._events.unheard_bytes += len(data)
@@ -58,7 +58,7 @@ class RequestParser:
             self.failure = cause if isinstance(cause, BadRequestError) else BadRequestError(400)
         except httptools.HttpParserError:
             self.failure = BadRequestError(400)
-        # Bounds what is kept of a head, a trailer or a chunk's header that never ends.
+        # Limits the memory for an endless head, trailer or chunk header.
         if self._events.unheard_bytes > self._limits.head_bytes_max:
             self.failure = self.failure or BadRequestError(431)
 
@@ -76,7 +76,7 @@ class RequestParser:
 
 
 class _Events:
-    """What llhttp calls. Requests queue up: a client may send several without waiting."""
+    """The callbacks of llhttp. Pipelined requests are queued."""
 
     def __init__(self, requests: deque[Request], limits: ServerLimits) -> None:
         self.parser: Any = None

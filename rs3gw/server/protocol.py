@@ -1,4 +1,4 @@
-"""What the parts of the HTTP server share: limits, failures, and a request while it is parsed."""
+"""Limits, errors and the request type of the HTTP server."""
 
 from collections import deque
 from collections.abc import Callable, Iterable
@@ -11,7 +11,7 @@ WsgiApp = Callable[[dict[str, Any], Callable[..., Any]], Iterable[bytes]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServerLimits:
-    """What one listener grants its clients.
+    """The limits and timeouts of a listener.
 
     Attributes:
         connections_max: Open connections; one more is answered 503.
@@ -19,16 +19,14 @@ class ServerLimits:
         target_bytes_max: Request target.
         head_timeout_seconds: From the first byte of a request to the end of its headers.
         progress_timeout_seconds: Longest pause while a body is received or an answer is sent.
-        body_rate_min: Bytes per second that a body has to bring on average, once it was waited for
-            as long as one such pause; 0 for any.
+        body_rate_min: Minimum average rate of a body in bytes per second, after a grace period of
+            `progress_timeout_seconds`; 0 for none.
         idle_timeout_seconds: How long an idle connection is kept.
         linger_seconds: How long a thread waits for the next request before it turns to others.
         turn_seconds: How long a thread stays with a busy connection while others wait for one.
-        drain_bytes_max: The rest of a body that is read for the connection's sake, not the
-            application's; with more than that to come, the connection is closed.
+        drain_bytes_max: Most unread body bytes that are discarded to keep the connection alive.
         drain_timeout_seconds: How long that may take.
-        closing_seconds: How long a client that still sends is heard out before its connection
-            goes, so that it can read the answer.
+        closing_seconds: Duration of a lingering close, which lets the client read the response.
     """
 
     connections_max: int = 1000
@@ -46,11 +44,11 @@ class ServerLimits:
 
 
 class ClientGoneError(ConnectionError):
-    """The client left, or takes nothing of its answer any more."""
+    """The client has disconnected, or stopped reading the response."""
 
 
 class BodyCutOffError(ClientGoneError):
-    """The client left, fell silent or sent nonsense before its body was complete."""
+    """The request body is incomplete, malformed or too slow."""
 
 
 class BadRequestError(Exception):
@@ -69,10 +67,9 @@ class Request:
         target: Request target, byte for byte.
         headers: Values by lower-case name, one character a byte; repeated ones are joined.
         underscored: Those with an underscore in their name, which WSGI would confuse with others.
-        keeps_alive: The client wants to go on after this request.
         body: Pieces that have arrived and were not yet read.
         body_bytes: How much of the body has arrived.
-        waited_seconds: How long it was waited for more of the body.
+        waited_seconds: Total time spent waiting for the body.
         content_length: Declared length of the body; None when it is chunked.
     """
 

@@ -1,4 +1,4 @@
-"""The services that run a node of this installation under systemd, and what they need."""
+"""Generates and installs the systemd services of a node."""
 
 import os
 import pwd
@@ -40,7 +40,7 @@ def unit(name: str) -> str:
 
 
 def install() -> None:
-    """Make user, folders, secrets, settings and services; what is there stays, but for services.
+    """Write the services, and create the user, folders, secrets and settings that are missing.
 
     Raises:
         CannotInstall: This is not root, or the services could not read this installation.
@@ -80,7 +80,7 @@ def _make_folder(folder: Path, mode: int, *, owner: str) -> None:
 
 
 def _write_once(file: Path, text: str) -> None:
-    """Write what the node may read and others may not, where there is nothing yet."""
+    """Create a file that only root and the node can read, unless it exists."""
     if file.exists() and file.stat().st_size:
         return
     file.touch(0o640)

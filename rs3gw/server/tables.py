@@ -1,4 +1,4 @@
-"""The tables of a node: its web process makes them, and its worker waits for them."""
+"""Database migrations at startup: the web process runs them, and the worker waits for it."""
 
 import logging
 
@@ -18,7 +18,6 @@ POLL_SECONDS = 0.5
 
 
 class TablesMissing(Rs3gwError):
-    """The database is not as this release needs it."""
 
     code = "TablesMissing"
     default_message = (
@@ -28,35 +27,25 @@ class TablesMissing(Rs3gwError):
 
 
 class TablesNewer(Rs3gwError):
-    """A newer release has changed the database."""
 
     code = "TablesNewer"
     default_message = "A newer release of rs3gw has changed this database."
 
 
 def ensure_tables() -> None:
-    """Make the tables of a new node, and what a new release changed of them.
-
-    Raises:
-        TablesNewer: This release is older than the tables.
-    """
+    """Run the pending migrations."""
     if _is_behind():
         call_command("migrate", verbosity=0, interactive=False)
 
 
 def check() -> None:
-    """Refuse to work with the tables of another release.
-
-    Raises:
-        TablesMissing: They are of an older one.
-        TablesNewer: They are of a newer one.
-    """
+    """Raise `TablesMissing` or `TablesNewer` unless the database matches this release."""
     if _is_behind():
         raise TablesMissing
 
 
 def wait_for_tables() -> None:
-    """Wait until the web process has made the tables, and what a new node writes into them first.
+    """Wait until the web process has migrated and initialised the database.
 
     Raises:
         TablesMissing: It has not for `WAIT_SECONDS_MAX`.
@@ -68,7 +57,7 @@ def wait_for_tables() -> None:
         "waits until the web process has prepared the database, %.0f minutes at most",
         WAIT_SECONDS_MAX / 60,
     )
-    # It would tell of each attempt to connect.
+    # The pool would log every failed connection attempt.
     pool_logger = logging.getLogger("psycopg.pool")
     pool_logger.disabled = True
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
@@ -91,7 +80,7 @@ def _are_there() -> bool:
 
 
 def pending() -> list[Migration]:
-    """Return what the first start of this release changes of the tables, in its order.
+    """Return the pending migrations in order.
 
     Raises:
         TablesNewer: This release is older than the tables.

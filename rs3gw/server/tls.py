@@ -1,8 +1,8 @@
 """TLS for a port: a certificate that can be renewed, and the channel that encrypts with it.
 
-OpenSSL works on memory here, never on the socket. So time-outs stay the kernel's, one system call
-receives many records, and whatever has arrived is decrypted at once: nothing waits inside, where
-no selector sees it.
+OpenSSL works on memory buffers here, never on the socket. So kernel timeouts still apply, and one
+system call receives many records. All input is decrypted at once, because the selector cannot see
+bytes that wait inside OpenSSL.
 """
 
 import contextlib
@@ -24,36 +24,27 @@ PROTOCOL = "http/1.1"
 CIPHERS = "ECDHE+AESGCM:ECDHE+CHACHA20"
 # OpenSSL keeps memory of this size, both ways, for as long as a connection is open.
 SEND_BYTES = RECEIVE_BYTES = 32 * 1024
-# In the environment of a request: what is known of its client's certificate, {} without one.
+# The WSGI variable with the client's certificate; {} if it sent none.
 PEER_CERTIFICATE = "rs3gw.peer_certificate"
 _HANDSHAKE_RECORD = 0x16
 
 
 class Encryption(Protocol):
-    """What makes the channels of a port that encrypts."""
+    """Creates the channels of a TLS port."""
 
     def channel(self, sock: socket.socket, send_timeout_seconds: float) -> Channel:
-        """Return the channel of a new connection."""
 
 
 class Certificate:
     """The certificate of a port, as two PEM files that are read again when they were renewed."""
 
     def __init__(self, cert_file: str, key_file: str) -> None:
-        """Read both files.
-
-        Raises:
-            SettingError: They are not readable, no PEM, or do not belong together.
-        """
+        """Read both files, or raise `SettingError`."""
         self._files = (cert_file, key_file)
         self._context = self._read()
 
     def reload(self) -> None:
-        """Use what is in the files now for new connections.
-
-        Raises:
-            SettingError: It cannot be used; what was read last stays in use.
-        """
+        """Read the files again for new connections; on a `SettingError` the old ones stay."""
         self._context = self._read()
 
     def channel(self, sock: socket.socket, send_timeout_seconds: float) -> "TlsChannel":
@@ -93,16 +84,15 @@ def _no_passphrase() -> str:
 
 
 def _read_into(tls: ssl.SSLObject, view: memoryview) -> int:
-    """Read into a buffer, where the stubs know bytes only."""
+    """Read into a buffer; the type stubs lack this overload."""
     read: Callable[[int, memoryview], int] = tls.read  # type: ignore[assignment]
     return read(len(view), view)
 
 
 class TlsChannel(Channel):
-    """An encrypted connection. The handshake is made of receipts like any other.
+    """A TLS connection; `receive` also performs the handshake.
 
-    A client that speaks something else is answered in the clear, since it understands nothing
-    else, and is closed; unless it `may_be_clear`.
+    A plaintext client gets a plaintext 400 and is disconnected, unless `allows_plaintext` is set.
     """
 
     is_ready = False
@@ -120,7 +110,7 @@ class TlsChannel(Channel):
         self._context = context
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
-        # Made with the client's first byte: a connection that says nothing costs nothing.
+        # Created at the client's first byte, so that a silent connection uses no memory.
         self._tls: ssl.SSLObject | None = None
         self._is_clear = False
         self._may_say_goodbye = False
@@ -180,11 +170,7 @@ class TlsChannel(Channel):
             self.facts = {"wsgi.url_scheme": "https", PEER_CERTIFICATE: tls.getpeercert() or {}}
 
     def _decrypt(self, tls: ssl.SSLObject) -> memoryview:
-        """Return everything that can be read; the buffer has room for more than can have come.
-
-        Raises:
-            ssl.SSLWantReadError: There is nothing to be read.
-        """
+        """Decrypt all complete records; raise `ssl.SSLWantReadError` if there are none."""
         view, filled = buffers.view, 0
         try:
             while size := _read_into(tls, view[filled:]):
@@ -200,27 +186,17 @@ class TlsChannel(Channel):
     # --- sending ---------------------------------------------------------------------------------
 
     def send(self, data: bytes, *, more: bool = False) -> None:
-        """Send all of `data`; `more` says that something follows at once.
-
-        Raises:
-            OSError: The client does not take it.
-        """
         if self._is_clear:
             super().send(data, more=more)
             return
         view = memoryview(data)
         for start in range(0, len(view), SEND_BYTES):
             self._encrypt(view[start : start + SEND_BYTES])
-            # With more to come, a part of it waits to leave in one piece with that.
+            # If more data follows, keep the bytes and send them together.
             if not more:
                 self._flush()
 
     def send_now(self, data: bytes) -> None:
-        """Send what goes without waiting.
-
-        Raises:
-            OSError: The client does not take it, or no handshake has made it able to.
-        """
         if not self._is_clear:
             if not self.is_ready:
                 raise HandshakeError("the TLS handshake is not complete")
@@ -229,12 +205,6 @@ class TlsChannel(Channel):
         super().send_now(data)
 
     def send_file(self, part: FileSlice, length: int) -> None:
-        """Send the first `length` bytes of a part of a file.
-
-        Raises:
-            OSError: The client does not take it, or the file cannot be read.
-            EOFError: The file is shorter.
-        """
         if self._is_clear:
             super().send_file(part, length)
             return
@@ -256,7 +226,7 @@ class TlsChannel(Channel):
         try:
             super().send(self._outgoing.read())
         except OSError:
-            # A record was cut; whatever followed it would be taken for its rest.
+            # A record was cut off, so the client would misread any further one.
             self._may_say_goodbye = False
             raise
 
@@ -267,12 +237,11 @@ class TlsChannel(Channel):
     # --- the end ---------------------------------------------------------------------------------
 
     def begin_close(self) -> bool:
-        """Say that nothing more is sent; return False when there is nobody to say it to."""
         self._say_goodbye()
         return super().begin_close()
 
     def close(self) -> None:
-        """Close the connection; the client is told, so that it can tell this from a lost one."""
+        """Send close_notify and close the connection."""
         self._say_goodbye()
         super().close()
 
@@ -280,7 +249,7 @@ class TlsChannel(Channel):
         if not self._may_say_goodbye or self._tls is None:
             return
         self._may_say_goodbye = False
-        # The client's own goodbye, which would be waited for, may come or not.
+        # Do not wait for the client's close_notify.
         with contextlib.suppress(ssl.SSLError):
             self._tls.unwrap()
         self._send_alert()

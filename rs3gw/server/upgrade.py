@@ -1,4 +1,4 @@
-"""What an upgrade to this release would do to a node, and whether now is a good moment for it.
+"""Checks what an upgrade to this release would change, and whether it is safe now.
 
 Nothing is changed. The node may run meanwhile, and its tables may be older than the models here.
 """
@@ -28,7 +28,7 @@ from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.server import tables
 from rs3gw.version import VERSION
 
-# SQLite writes a changed table anew: so many rows at least, and so many bytes for each at most.
+# SQLite rewrites a table that changes. These are pessimistic estimates.
 ROWS_PER_SECOND = 50_000
 ROW_BYTES = 4096
 FREE_BYTES_MIN = 256 * 2**20
@@ -37,7 +37,7 @@ BACKLOG_MIN = 1000
 
 
 def checks() -> list[Check]:
-    """Return what is to be known before this release is started on the data of this node."""
+    """Return the checks to read before starting this release on this node's data."""
     if _is_new():
         found = (
             f"{release(VERSION, commit())}; there is no data yet, the first start makes the tables"
@@ -47,7 +47,7 @@ def checks() -> list[Check]:
 
 
 def _is_new() -> bool:
-    """Return whether there are no tables; looking into a missing file would make one."""
+    """Return whether there are no tables, without creating a missing SQLite file."""
     file = Path(str(connection.settings_dict["NAME"]))
     if connection.vendor == "sqlite" and not file.exists():
         return True
@@ -90,7 +90,7 @@ def _release(found: str, verdict: Verdict = Verdict.OK, advice: str = "") -> Che
 
 
 def _releases(pending: list[Migration]) -> str:
-    """Tell of which release the data is; only members of a region write that down."""
+    """Describe which release wrote the data; only cluster members record it."""
     changed = MigrationRecorder.Migration.objects.latest("applied").applied
     before = f"the tables are of {changed:%Y-%m-%d}"
     for version, labels in Node.objects.filter(is_self=True).values_list("version", "metadata"):
@@ -100,7 +100,7 @@ def _releases(pending: list[Migration]) -> str:
 
 
 def _migration(migration: Migration, rows: int) -> Check:
-    """Say what a migration does, and how long the node is away for it."""
+    """Describe a migration and estimate its downtime."""
     words = "; ".join(map(_describe, migration.operations))
     time = f" ({rows} rows, at most {format_duration(rows / ROWS_PER_SECOND)})" if rows else ""
     title = f"Migration {migration.app_label}.{migration.name}"
@@ -114,7 +114,7 @@ def _describe(operation: Operation) -> str:
 
 
 def _rows(migration: Migration) -> int:
-    """Return how many rows a migration may write anew."""
+    """Return how many rows a migration may rewrite."""
     label = migration.app_label
     there = {
         name for name in connection.introspection.table_names() if name.startswith(f"{label}_")
@@ -146,7 +146,7 @@ def _disk(rows: int) -> Check:
 
 
 def _region() -> Iterator[Check]:
-    """Tell whether the others understand this release, and can do without this node now."""
+    """Check that the other nodes are compatible, and can work without this node now."""
     if not settings.RS3GW_CLUSTER_ENABLED:
         return
     try:
@@ -174,7 +174,7 @@ def _unknown(why: str) -> Check:
 
 
 def _understanding(peer: NodeInfo) -> Check:
-    """Tell whether this release and that of another node can talk to each other."""
+    """Check that this release and a peer's have a protocol version in common."""
     is_understood = bool(protocol.agreed(peer.protocol))
     first = peer.node_id if protocol.is_older(peer.protocol) else "this node"
     return Check(
@@ -188,7 +188,7 @@ def _understanding(peer: NodeInfo) -> Check:
 
 
 def _absence(peers: list[NodeInfo]) -> Check:
-    """Tell what the region lacks while this node starts again."""
+    """Check what would be unavailable while this node restarts."""
     title = "Without this node"
     away = [peer for peer in peers if not peer.is_routable]
     if away:

@@ -1,7 +1,7 @@
 """Where changes of the data path become durable.
 
 On SQLite, one thread of each process commits all waiting changes in one transaction, and a second
-thread syncs it while the next transaction runs. A change that fails takes no other one along.
+thread syncs it while the next transaction runs. A change that fails does not fail the others.
 PostgreSQL groups commits by itself; there each change runs in its caller's own transaction.
 """
 
@@ -31,7 +31,7 @@ _RETRYABLE_SQLSTATES = frozenset({"40001", "40P01"})
 
 
 class _Job:
-    """A change and what came of it. A `Future` would cost as much as a statement of SQL."""
+    """A change and its result. A `Future` would cost as much as an SQL statement."""
 
     __slots__ = ("change", "context", "done", "error", "result", "then")
 
@@ -76,7 +76,7 @@ def run(change: Callable[[], T], *, then: Then = None) -> T:
         raise NotSynced
     if job.error is not None:
         raise job.error
-    # Its sync was also for all earlier commits.
+    # This sync covered all earlier commits too.
     database.has_read = False
     result = job.result
     return result

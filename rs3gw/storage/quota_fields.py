@@ -62,14 +62,9 @@ class QuotaSerializer(_Serializer):
 
 
 def wanted_quota(row: HasQuota | None, fields: dict[str, Any]) -> Quota | None:
-    """Take the fields of a quota out of others; return the quota as it is to be.
+    """Pop the quota fields from validated data; return the new quota, None if there are none.
 
-    Args:
-        row: What has the quota now; None for something new.
-        fields: Of a `QuotaSerializer` and others; what is missing stays as it is.
-
-    Returns:
-        None when the fields name no quota.
+    A missing field keeps the value of `row`, which is None for a new row.
     """
     if not fields.keys() & {"quota_bytes", "quota_objects"}:
         return None

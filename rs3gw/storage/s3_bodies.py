@@ -82,7 +82,7 @@ def take(sha256: str, file: Path) -> bool:
     try:
         store.put(sha256, file)
     except BodyDiffers:
-        # It is safe here, and until the grace period is over nobody tries the endpoint again.
+        # Keep the local file; the endpoint is not tried again during the grace period.
         _delete(store, sha256)
         return False
     renew(sha256)

@@ -51,12 +51,7 @@ WRONG_HASH = frozenset({"BadDigest", "XAmzContentSHA256Mismatch", "XAmzContentCh
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """A body at the endpoint.
-
-    Attributes:
-        size_bytes: Its size.
-        age_seconds: How long ago it arrived, by the endpoint's own clock.
-    """
+    """A body at the endpoint; its age is measured by the endpoint's own clock."""
 
     size_bytes: int
     age_seconds: float
@@ -296,7 +291,6 @@ class S3Endpoint:
             stream.close()
 
     def delete(self, sha256: str) -> None:
-        """Delete a body; one that is not there is no error."""
         with self._asked():
             self._client.delete_object(**self._named(sha256))
 

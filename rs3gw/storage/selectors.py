@@ -65,8 +65,8 @@ def find_life(incarnation: str, *, only: bool = False) -> Bucket | None:
     """Return one incarnation of a bucket, even a deleted one; None if it is unknown.
 
     Args:
-        incarnation: Its UUID.
-        only: Return None as well when the bucket has other lives, or its creation was not heard of.
+        only: Also return None if the bucket has other incarnations, or its creation has not
+            arrived.
 
     Raises:
         ValueError: `incarnation` is no UUID.

@@ -177,8 +177,6 @@ def end_upload(
     """Delete an upload and its parts and record its outcome, in the caller's transaction.
 
     Args:
-        upload_id: The upload.
-        outcome: Completed or aborted.
         result: The answer for a client that repeats its request.
         is_confirmed: False while the object has yet to reach the nodes that it must.
         untold: Members that must still be notified.

@@ -56,17 +56,17 @@ class _Sums:
 
 
 class _Newest:
-    """The newest row of the index, now and a turn ago; 0 when that is not known."""
+    """The id of the newest index row in this run and in the last one; 0 if unknown."""
 
     def __init__(self) -> None:
         self.forget()
 
     def forget(self) -> None:
-        """Know nothing, as after a start; for tests."""
+        """For tests."""
         self.now = self.before = 0
 
     def look(self) -> None:
-        """Begin a turn."""
+        """Start a run."""
         row = rows.fetch_one(_NEWEST, ())
         assert row is not None
         self.before, self.now = self.now, int(row[0])
@@ -77,7 +77,7 @@ forget = _newest.forget
 
 
 def measure(*, seconds_max: float = TURN_SECONDS) -> int:
-    """Go on counting, buckets first that were counted longest ago; return how many are done."""
+    """Count buckets, the least recently counted first; return how many were finished."""
     started, done = clock.monotonic(), 0
     _newest.look()
     _note_changed()

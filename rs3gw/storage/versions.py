@@ -169,7 +169,6 @@ def is_replaced(bucket: Bucket, key: str, change: Sibling) -> bool:
 
 
 def sibling_of(entry: Entry) -> Sibling:
-    """Return an entry as one of the values of its key."""
     return Sibling(
         Stamp(entry.actor, entry.seq, entry.hlc),
         entry.context,

@@ -37,7 +37,6 @@ class BackpressureAdmin:
 
     @admin.display(description="Backpressure")
     def backpressure(self, bucket: Bucket) -> str:
-        """Return the bucket's own setting."""
         own = bucket_writes.get_backpressure(bucket)
         return json.dumps(own) if own else "the cluster's default"
 
@@ -54,7 +53,6 @@ class BackpressureAdmin:
         messages.success(request, f"{len(queryset)} changed.")
 
     def has_backpressure_permission(self, request: HttpRequest) -> bool:
-        """Return whether a person may change buckets."""
         return request.user.has_perm("storage.change_bucket")
 
 

@@ -35,7 +35,6 @@ class NamedViewSet(ModelViewSet):
     lookup_value_regex = "[^/]+"
 
     def author(self) -> str:
-        """Return the name of the requesting user."""
         return str(self.request.user.get_username())
 
     def refuse_other_name(self, name: str, wanted: str) -> None:

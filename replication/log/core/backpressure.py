@@ -20,7 +20,7 @@ class BackpressurePolicy(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backlog:
-    """What the member that is furthest behind lacks.
+    """The backlog of the member that is furthest behind.
 
     Attributes:
         age_seconds: Age of the oldest missing change; 0 if none is missing.

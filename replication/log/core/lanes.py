@@ -123,7 +123,7 @@ def settle(
 
 
 def lane_back_off(attempt: int, rng: random.Random) -> float:
-    """Return how long a lane rests after its destination failed `attempt` times in a row.
+    """Return the backoff of a lane whose destination has failed `attempt` times in a row.
 
     The time is short: if failures go on, the link's circuit breaker opens and decides how long.
     """
@@ -131,6 +131,6 @@ def lane_back_off(attempt: int, rng: random.Random) -> float:
 
 
 def busy_rest(asked_seconds: float, rng: random.Random) -> float:
-    """Return how long a lane rests if its destination is busy: a bit longer than it asks for."""
+    """Return the wait for a busy destination: a bit longer than it asks for."""
     asked = min(BUSY_SECONDS_MAX, max(BUSY_SECONDS_MIN, asked_seconds))
     return asked * (1 + rng.random() / 2)

@@ -23,7 +23,7 @@ class PeerHealth:
     failed_at: float = 0.0
 
     def after_answer(self, latency_seconds: float) -> "PeerHealth":
-        """Also call this if the answer was that the member does not have the body."""
+        """Record an answer, even one that says that the member does not have the body."""
         old = self.latency_seconds or latency_seconds
         smoothed = (1 - NEW_SHARE) * old + NEW_SHARE * latency_seconds
         return replace(self, latency_seconds=smoothed, failures=0)

@@ -59,7 +59,7 @@ FACTS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fact:
-    """Something about a write, and whether the others differ in it."""
+    """A property of a write, and whether the other writes differ in it."""
 
     label: str
     text: str
@@ -73,7 +73,6 @@ class Side:
     Attributes:
         write: Its name in the conflict.
         label: Its region; its node where both were written in one region.
-        facts: What is compared.
     """
 
     write: str
@@ -172,7 +171,7 @@ def places(record: ConflictRecord) -> list[dict[str, str]]:
 
 
 class KeepForm(forms.Form):
-    """What is decided: `write` stays, and with `similar` others below `scope` are decided alike."""
+    """Keeps `write`; with `similar`, other conflicts below `scope` are decided the same way."""
 
     standing = forms.CharField(max_length=5, required=False)
     write = forms.CharField(max_length=64)
@@ -262,7 +261,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         return get_object_or_404(rows, pk=parse_count(str(pk)) or 0)
 
     def served(self, request: HttpRequest, pk: int) -> HttpResponse:
-        """Show what every node and region serves now; the page asks for it once it stands."""
+        """Show what every node and region serves now; the page loads this part afterwards."""
         record = self._record(request, pk)
         context = {"places": places(record), "record": record}
         return respond(request, "replication/served.html", context)
@@ -272,7 +271,6 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         return self._act(request, pk, self._keep)
 
     def undo(self, request: HttpRequest, pk: int) -> HttpResponse:
-        """Bring back what readers saw before the decision."""
         return self._act(request, pk, self._undo)
 
     def _act(self, request: HttpRequest, pk: int, do: Any) -> HttpResponse:

@@ -1,4 +1,4 @@
-"""Connecting a region: one page that tries it out first and saves it when its reader says so."""
+"""The page that tests a new region, and saves it when the user confirms."""
 
 from dataclasses import replace
 from typing import Any
@@ -22,7 +22,7 @@ from rs3gw.common.pages import page, respond
 from rs3gw.common.undo import Undo, say_done
 
 ADD = "replication.add_replicationregion"
-# Below the list of regions, so that the left column shows where one is.
+# Below the list of regions, so that the navigation highlights that entry.
 _PATH = "replication/replicationregion"
 VERDICTS = {
     Verdict.OK: ("Works", "ok"),
@@ -32,10 +32,9 @@ VERDICTS = {
 
 
 class SecretText(forms.Textarea):
-    """Lines that are taken and never shown again."""
+    """A text area that never shows the submitted value."""
 
     def format_value(self, value: Any) -> str:
-        """Return nothing, whatever was given."""
         return ""
 
 
@@ -145,7 +144,7 @@ def connect(request: HttpRequest) -> HttpResponse:
 def _saved(request: HttpRequest, wish: connecting.RegionDraft) -> HttpResponse:
     region = connecting.add_region(wish, author=request.user.get_username())
     if region.kind == RegionKind.RS3GW:
-        # Only now both regions have a key to try.
+        # The pairing key can be tested only now that both regions have it.
         run_region_test(region, author=request.user.get_username())
     messages.success(request, f"Connected {region.name}. Rules can now copy there.")
     url = reverse("admin:replication_replicationregion_change", args=[region.pk])
@@ -166,7 +165,7 @@ def _outcome(wish: connecting.RegionDraft, checks: list[Check]) -> dict[str, Any
 @page(f"{_PATH}/invite/", "invite")
 @require_POST
 def invite(request: HttpRequest) -> HttpResponse:
-    """Make a pairing token for another region, and show it the one time that it can be seen."""
+    """Create a pairing token for another region, and show it once."""
     if not request.user.has_perm(ADD):
         raise PermissionDenied
     token = pairing.invite_region(author=request.user.get_username())
@@ -183,7 +182,7 @@ def invite(request: HttpRequest) -> HttpResponse:
 @page(f"{_PATH}/steer/<str:name>/<str:action>/", "region_steer")
 @require_POST
 def steer(request: HttpRequest, name: str, action: str) -> HttpResponse:
-    """Pause what is sent to a region, resume it, or change the key that both hold."""
+    """Pause or resume replication to a region, or rotate its pairing key."""
     right = "change_replicationregion" if action == "rotate" else "change_lane"
     if not request.user.has_perm(f"replication.{right}"):
         raise PermissionDenied

@@ -1,7 +1,7 @@
 """The form field in which a rule's filter is written: as a list of conditions, or as JSON.
 
-Both forms stand in the page and a switch says which of them counts, so the page works without
-scripts. Scripts add lines and keep the other form in step.
+The page contains both editors and a switch that selects one, so it works without scripts. Scripts
+add lines and keep the editors in sync.
 """
 
 import json
@@ -37,7 +37,7 @@ class FilterWidget(forms.Widget):
     def value_from_datadict(
         self, data: Mapping[str, Any], files: Any, name: str
     ) -> dict[str, Any] | str | None:
-        """Return the JSON text, or the posted lines when these count."""
+        """Return the JSON text or the posted lines, whichever editor is selected."""
         if data.get(f"{name}-form") != "lines" or not isinstance(data, MultiValueDict):
             return data.get(name)
         columns = (data.getlist(f"{name}-{part}") for part in ("subject", "is", "text"))
@@ -47,7 +47,6 @@ class FilterWidget(forms.Widget):
         }
 
     def value_omitted_from_data(self, data: Mapping[str, Any], files: Any, name: str) -> bool:
-        """Return whether a request says nothing of the filter."""
         return name not in data and f"{name}-form" not in data
 
     def id_for_label(self, id_: str | None) -> str:
@@ -63,11 +62,7 @@ class FilterWidget(forms.Widget):
 
 
 def shown(value: Any) -> dict[str, Any]:
-    """Return what both forms of a filter show, and which of them counts.
-
-    Args:
-        value: Lines or a text that were posted, or the JSON object that a rule keeps.
-    """
+    """Return the context of both editors for posted lines, posted text or a stored filter."""
     if isinstance(value, dict) and "lines" in value:
         lines = [_line(*line) for line in value["lines"]]
         return _page(lines, is_any=value["is_any"], text=_as_text(value), is_listed=True)
@@ -148,7 +143,6 @@ class FilterField(forms.Field):
             raise ValidationError(f"This filter cannot be: {error}.") from None
 
     def has_changed(self, initial: Any, data: Any) -> bool:
-        """Compare filters, not how they are written."""
         try:
             return self.clean(data) != self.clean(initial)
         except ValidationError:

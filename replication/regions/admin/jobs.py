@@ -100,7 +100,7 @@ class DeleteHoldAdmin(ReadOnlyModelAdmin):
     ]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[DeleteHold]:
-        """Leave out what merely counts."""
+        """Hide the rows that only count deletes."""
         return super().get_queryset(request).exclude(state=HoldState.COUNTING)
 
     def has_operate_permission(self, request: HttpRequest) -> bool:

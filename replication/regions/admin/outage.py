@@ -24,7 +24,7 @@ LASTS_DEFAULT = 3600
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """What it comes to, in one sentence."""
+    """The result of a simulation in one sentence."""
 
     tone: str
     headline: str
@@ -54,7 +54,7 @@ def judge(found: Outage, regions: Sequence[RegionOutage]) -> Verdict:
 
 @page("outage/", "outage")
 def simulator(request: HttpRequest) -> HttpResponse:
-    """Show what can be thought away, and what that would mean."""
+    """Let the user choose nodes and regions, and show the effects of their outage."""
     if not request.user.has_perm("cluster.view_node"):
         raise PermissionDenied
     nodes, regions = request.GET.getlist("node"), request.GET.getlist("region")

@@ -1,4 +1,4 @@
-"""Remote regions in the admin: other rs3gw regions, and S3 endpoints of any make."""
+"""Remote regions in the admin: other rs3gw regions, and S3 endpoints of any provider."""
 
 from typing import TYPE_CHECKING, Any
 
@@ -68,7 +68,7 @@ class RemovedWithRules(_ModelAdmin):
     def delete_view(
         self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        """Name the rules that lead to the region, with what waits for each."""
+        """List the region's rules and their backlogs on the confirmation page."""
         region_id = int(object_id) if object_id.isdecimal() else 0
         found = BucketReplicationConfig.objects.filter(region_id=region_id)
         rules = list(found.select_related("region"))
@@ -78,7 +78,7 @@ class RemovedWithRules(_ModelAdmin):
 
 
 def confirmed_rules(request: HttpRequest, region: ReplicationRegion) -> list[str]:
-    """Return the rules that whoever removes a region has agreed to lose.
+    """Return the rules that the user has agreed to delete with a region.
 
     Raises:
         ControlError: The region's name was not typed as it is.
@@ -95,20 +95,16 @@ class EndpointsField(forms.CharField):
     widget = forms.Textarea(attrs={"rows": 4, "spellcheck": "false"})
 
     def prepare_value(self, value: Any) -> Any:
-        """Return the stored list as lines."""
         return "\n".join(value) if isinstance(value, list) else value
 
     def has_changed(self, initial: Any, data: Any) -> bool:
-        """Compare lines with lines."""
         return super().has_changed(self.prepare_value(initial), data)
 
     def clean(self, value: Any) -> Any:
-        """Return the lines as a list."""
         return str(super().clean(value)).split()
 
 
 class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
-    """A remote region."""
 
     endpoints = EndpointsField(
         help_text=(
@@ -177,7 +173,7 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
             self.initial["shares"] = sharing_service.sharing_with(self.instance.name).shares
 
     def clean_shares(self) -> list[str]:
-        """Check that what is shared can be shared by itself."""
+        """Check that the chosen settings include those that they depend on."""
         shares: list[str] = self.cleaned_data["shares"]
         try:
             check_shares(shares)
@@ -199,7 +195,7 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
 
 
 def shared_badge(row: ReplicationRegion | BucketReplicationConfig) -> SafeString:
-    """Return whether a region or rule is on, and which other region it belongs to as well."""
+    """Return whether a region or rule is enabled, and which region has shared it."""
     state = badge("Enabled", "ok") if row.is_enabled else badge("Off", "off")
     return format_html("{} shared by {}", state, row.home) if row.home else state
 
@@ -212,7 +208,7 @@ class HistoryInRegisters:
     def history_view(
         self, request: HttpRequest, object_id: str, extra_context: Any = None
     ) -> HttpResponse:
-        """Go to the change history of this row."""
+        """Redirect to the register's history, which has the changes of all nodes."""
         row = self.get_object(request, object_id)  # type: ignore[attr-defined]
         url = reverse("admin:replication_registerrevision_changelist")
         scope = SHARED_SCOPE if getattr(row, "home", "") else self.register_scope
@@ -321,7 +317,7 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
         return [*shown, *(["name", "kind", "home"] if obj else [])]
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
-        """Leave out what is not of the region's kind, and what a new region cannot have."""
+        """Show only the fields for this kind of region."""
         first, pairing, s3, sharing, test = self.fieldsets
         if obj is None:
             return [first, pairing, s3]
@@ -330,7 +326,6 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
         return [(None, {"fields": [*first[1]["fields"], "home"]}) if obj.home else first, s3, test]
 
     def get_urls(self) -> list[URLPattern]:
-        """Add the connection test."""
         view = self.admin_site.admin_view(require_POST(self.test_view))
         name = "replication_replicationregion_test"
         return [path("<int:region_id>/test/", view, name=name), *super().get_urls()]

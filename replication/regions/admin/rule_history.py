@@ -1,4 +1,4 @@
-"""Former states of a rule in the admin, and edits that would overwrite another's unseen."""
+"""The revisions of a rule in the admin, and conflicts between concurrent edits."""
 
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
@@ -29,7 +29,6 @@ class RevisedRules(_ModelAdmin):
     """Adds the history of a rule, and the comparison of both sides when two people edit it."""
 
     def get_urls(self) -> list[URLPattern]:
-        """Add the address that brings a former state back."""
         view: Callable[..., HttpResponse] = require_POST(self.restore_view)
         wrapped = self.admin_site.admin_view(view)
         return [
@@ -58,7 +57,6 @@ class RevisedRules(_ModelAdmin):
         return respond(request, "replication/rule_history.html", context)
 
     def restore_view(self, request: HttpRequest, rule_id: int) -> HttpResponse:
-        """Make a rule what it was."""
         rule = self.get_object(request, str(rule_id))
         if rule is None or not self.has_change_permission(request, rule):
             raise PermissionDenied
@@ -93,7 +91,7 @@ class RevisedRules(_ModelAdmin):
     def render_change_form(
         self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any
     ) -> HttpResponse:
-        """Say in the form what its reader has seen: what is stored, once both sides are shown."""
+        """Put the hash of the revision that the user sees into the form."""
         both_sides = getattr(request, "both_sides", None)
         row = context.get("original")
         seen = "" if both_sides else request.POST.get("seen", "")

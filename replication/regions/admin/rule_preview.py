@@ -26,7 +26,7 @@ from replication.regions.insight.draft import look_at, parse_tags
 from rs3gw.common import clock, hlc
 from rs3gw.common.pages import respond
 
-# A preview is asked for with every pause in typing, so it counts for less long than one by REST.
+# The form asks at every pause in typing, so the limit is lower than for REST.
 SECONDS_MAX = 0.7
 KEY_CHARS_MAX = 1024
 NEW_NAME = "new-rule"
@@ -41,7 +41,6 @@ class PreviewedRules(_ModelAdmin):
     """Adds the preview to the admin of rules."""
 
     def get_urls(self) -> list[URLPattern]:
-        """Add the preview's address."""
         view: Callable[..., HttpResponse] = require_POST(self.preview_view)
         name = "replication_bucketreplicationconfig_preview"
         return [path("preview/", self.admin_site.admin_view(view), name=name), *super().get_urls()]
@@ -70,7 +69,7 @@ class PreviewedRules(_ModelAdmin):
     def _look(self, request: HttpRequest, stored: BucketReplicationConfig | None) -> dict[str, Any]:
         try:
             if stored is not None and not self.has_change_permission(request, stored):
-                # Whoever may only look has no form to fill.
+                # A read-only user has no form.
                 rule = stored.to_rule()
             else:
                 rule = self._asked(request, stored)
@@ -91,15 +90,15 @@ class PreviewedRules(_ModelAdmin):
         """Return the rule that the form asks for.
 
         Raises:
-            _Unfinished: A field lacks, or cannot be read.
+            _Unfinished: A field is missing or invalid.
             ControlError: The rule cannot work.
         """
         data = request.POST.copy()
         data["name"] = data.get("name") or NEW_NAME
-        # The preview tells itself of copies that would be left; nobody has to decide here.
+        # The preview lists the copies that would no longer match; it needs no decision.
         data["left"] = data.get("left") or Left.KEEP.value
         form = self.get_form(request, stored, change=stored is not None)(data, instance=stored)
-        # The name counts when the rule is saved.
+        # The name is validated when the rule is saved.
         errors = {name: found for name, found in form.errors.items() if name != "name"}
         if errors:
             raise _Unfinished([(_label(form, name), found) for name, found in errors.items()])
@@ -145,7 +144,7 @@ def _rule_of(form: Any) -> Rule:
 
 
 def _other_form(request: HttpRequest) -> str:
-    """Return the form of the filter that is not written in now, in step with the one that is."""
+    """Render the filter's inactive editor with the value of the active one."""
     widget = FilterWidget()
     if widget.value_omitted_from_data(request.POST, request.FILES, "filter"):
         return ""

@@ -11,7 +11,6 @@ from rs3gw.common.search import HITS_MAX, Hit, finder
 
 @finder("Regions", icon="region", right="replication.view_replicationregion", rank=40)
 def regions(text: str) -> Iterator[Hit]:
-    """Find regions by name or label."""
     found = ReplicationRegion.objects.filter(Q(name__icontains=text) | Q(label__icontains=text))
     for region in found[:HITS_MAX]:
         url = reverse("admin:replication_replicationregion_change", args=[region.pk])
@@ -20,7 +19,6 @@ def regions(text: str) -> Iterator[Hit]:
 
 @finder("Rules", icon="rule", right="replication.view_bucketreplicationconfig", rank=50)
 def rules(text: str) -> Iterator[Hit]:
-    """Find rules by name or bucket."""
     matching = Q(name__icontains=text) | Q(bucket__icontains=text)
     found = BucketReplicationConfig.objects.filter(matching).select_related("region")
     for rule in found[:HITS_MAX]:

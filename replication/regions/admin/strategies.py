@@ -14,7 +14,7 @@ STRATEGY_FIELDS = ["conflict_resolution", "conflict_resolver"]
 
 
 class StrategyForm(forms.ModelForm):  # type: ignore[type-arg]
-    """Which of concurrent writes readers of a bucket see."""
+    """The fields of a bucket's conflict strategy."""
 
     conflict_resolution = forms.ChoiceField(
         label="If two sites change the same object",
@@ -48,7 +48,7 @@ class StrategyForm(forms.ModelForm):  # type: ignore[type-arg]
         try:
             known = conflicts.get_strategy(self.instance)
         except Rs3gwError:
-            # Set on a node of a later version: the form shows nothing that it would overwrite.
+            # A newer release has set the strategy; empty fields leave it unchanged.
             return
         self.initial.setdefault("conflict_resolution", str(known.kind))
         self.initial.setdefault("conflict_resolver", known.resolver)
@@ -66,7 +66,7 @@ class StrategyForm(forms.ModelForm):  # type: ignore[type-arg]
         return cleaned
 
     def save_strategy(self, author: str) -> None:
-        """Carry out what was asked, if it was changed."""
+        """Save the strategy if the user has changed it."""
         if self._is_asked():
             conflicts.save_strategy(
                 bucket=self.instance,

@@ -1,4 +1,4 @@
-"""The page that says where one key is, why it is not somewhere, and lets that be mended."""
+"""The trace page: where a key is, why a copy is missing, and buttons to repair that."""
 
 from typing import Any
 
@@ -28,7 +28,6 @@ PARTS = ("trace",)
 
 
 class TraceForm(forms.Form):
-    """Which key."""
 
     bucket = forms.CharField(max_length=63)
     key = forms.CharField(max_length=1024, strip=False)
@@ -36,7 +35,7 @@ class TraceForm(forms.Form):
 
 
 class ActForm(TraceForm):
-    """What is to be done about a key: one of the last three."""
+    """An action on a key; one of these fields is set."""
 
     copy = forms.CharField(max_length=63, required=False)
     hurry = forms.CharField(max_length=63, required=False)
@@ -61,7 +60,7 @@ def trace_page(request: HttpRequest) -> HttpResponse:
             is_moving = "story" in found and found["story"].is_moving
         else:
             context["problem"] = "Give a bucket, and a key of 1 to 1024 bytes in it."
-    # What rests is asked for once: each look asks all nodes and regions.
+    # Refresh only while a change is in transit: each trace asks all nodes and regions.
     is_live = is_moving or "live" in request.GET
     return respond(request, "replication/trace.html", context, live=PARTS if is_live else ())
 

@@ -1,4 +1,4 @@
-"""Conflicts by REST: concurrent writes of one key, and what becomes of them."""
+"""REST API for conflicts between concurrent writes."""
 
 from typing import Any
 from urllib.parse import quote
@@ -232,7 +232,7 @@ def content_of(value: ConflictValue) -> HttpResponseBase:
     response["Content-Length"] = str(entry.size_bytes)
     response["Content-Type"] = "application/octet-stream"
     response["Content-Disposition"] = f"attachment; filename*=UTF-8''{name}"
-    # What somebody uploaded must not run as one of our pages.
+    # Uploaded content must not run with the origin of the admin.
     response["Content-Security-Policy"] = "sandbox; default-src 'none'"
     response["X-Content-Type-Options"] = "nosniff"
     return response

@@ -44,7 +44,7 @@ class ImportOrderSerializer(ImportOptionsSerializer):
 
 
 class ImportSerializer(CopyJobSerializer):
-    """One import, and how far it is."""
+    """An import and its progress."""
 
     phase = serializers.ChoiceField(
         choices=[phase.value for phase in Phase], allow_blank=True, read_only=True
@@ -60,7 +60,7 @@ class ImportSerializer(CopyJobSerializer):
 
 
 class ImportViewSet(mixins.CreateModelMixin, JobViewSet):
-    """Buckets that are, or were, brought here from another S3 server."""
+    """Imports of buckets from other S3 servers."""
 
     queryset = CopyJob.objects.filter(kind=CopyKind.IMPORT)
     serializer_class = ImportSerializer

@@ -120,7 +120,7 @@ EvidenceSerializer = serializer_of(Evidence, is_equal="What the last comparison 
 class LinkTruthSerializer(Serializer):
     """The sync status of one destination."""
 
-    # As a word, not as a choice: the same word has other meanings elsewhere in the description.
+    # Not a ChoiceField: the OpenAPI description has other enums with this name.
     kind = serializers.CharField(help_text="member or region.")
     destination = serializers.CharField()
     is_in_sync = serializers.BooleanField(source="truth.is_in_sync")

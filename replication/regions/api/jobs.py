@@ -83,7 +83,7 @@ class OrderSerializer(Serializer):
 
 
 class CopyJobViewSet(mixins.CreateModelMixin, JobViewSet):
-    """Jobs of the region. Every node shows and steers all of them."""
+    """Jobs of the region. Any node can show and control them."""
 
     queryset = CopyJob.objects.all()
     serializer_class = CopyJobSerializer
@@ -136,11 +136,11 @@ class DeleteHoldViewSet(ChangedByServices):
     @extend_schema(request=None)
     @action(detail=True, methods=["post"])
     def release(self, request: Request, name: str) -> Response:
-        """Let the deletes happen."""
+        """Apply the held deletes."""
         return self.changed(held_deletes.release_deletes)
 
     @extend_schema(request=None)
     @action(detail=True, methods=["post"])
     def reject(self, request: Request, name: str) -> Response:
-        """Keep the objects, and bring them back where a rule leads."""
+        """Keep the objects; rules copy them back to the region that deleted them."""
         return self.changed(held_deletes.reject_deletes)

@@ -92,7 +92,7 @@ class SharingSerializer(SharesSerializer):
 class SharesView(APIView):
     @operation("regions_shares", answer=SharingSerializer)
     def get(self, request: Request, name: str) -> object:
-        """Return what is shared, and what becomes here of what the other region shares."""
+        """Return the shared settings, and whether those of the other region apply here."""
         region = get_object_or_404(ReplicationRegion, name=name)
         return share_agreements.sharing_with(region.name)
 

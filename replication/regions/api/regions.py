@@ -196,7 +196,6 @@ class RegionViewSet(NamedViewSet):
         serializer.instance = region_writes.save_region_form(values, author=self.author())
 
     def perform_destroy(self, instance: ReplicationRegion) -> None:
-        """Remove a region that no rule leads to."""
         region_writes.delete_region(region=instance, author=self.author())
 
     @operation(answer=RegionTestSerializer)
@@ -228,7 +227,6 @@ class TriedRegionSerializer(Serializer):
     )
 
     def wish(self) -> connecting.RegionDraft:
-        """Return what is asked for."""
         given = dict(self.validated_data)
         if "token" in given:
             return connecting.RegionDraft(token=given["token"])
@@ -280,7 +278,7 @@ class PauseRegionView(APIView):
         operation_id="regions_pause", request=PauseSerializer, responses=RegionSerializer
     )
     def post(self, request: Request, name: str) -> Response:
-        """Let no node send to a region; changes wait in the log."""
+        """Pause replication to a region on all nodes; changes wait in the log."""
         _pause(request, [get_object_or_404(ReplicationRegion, name=name)])
         return Response(RegionSerializer(ReplicationRegion.objects.get(name=name)).data)
 
@@ -288,7 +286,7 @@ class PauseRegionView(APIView):
 class ResumeRegionView(APIView):
     @operation("regions_resume", answer=RegionSerializer)
     def post(self, request: Request, name: str) -> object:
-        """Send what has waited, and go on."""
+        """Resume replication to a region."""
         region = get_object_or_404(ReplicationRegion, name=name)
         pauses.resume([region], author=request.user.get_username())
         return ReplicationRegion.objects.get(name=name)
@@ -312,7 +310,7 @@ class ResumeAllView(APIView):
 
 
 class RemovalSerializer(Serializer):
-    """Which rules end with a region."""
+    """The rules to delete with a region."""
 
     rules = serializers.ListField(
         child=serializers.CharField(max_length=63),
@@ -325,6 +323,6 @@ class RemovalSerializer(Serializer):
 class RemoveRegionView(APIView):
     @operation("regions_remove", body=RemovalSerializer, status=204)
     def post(self, request: Request, data: Data, name: str) -> None:
-        """Remove a region with the rules that are named; refused while another leads there."""
+        """Remove a region and its rules. The request must name all of these rules."""
         region = get_object_or_404(ReplicationRegion, name=name)
         connecting.remove_region(region, **data, author=request.user.get_username())

@@ -78,13 +78,11 @@ class RuleSerializer(ModelSerializer):
         return states(shown)
 
     def validate_bucket(self, name: str) -> str:
-        """Check that the bucket is there."""
         if not Bucket.objects.filter(name=name, state__in=SERVED_STATES).exists():
             raise serializers.ValidationError(f"There is no bucket {name!r}. Create it first.")
         return name
 
     def validate_schedule(self, value: Any) -> Any:
-        """Check that the schedule can be kept."""
         try:
             parse_schedule(value)
         except BadLimit as error:
@@ -92,7 +90,6 @@ class RuleSerializer(ModelSerializer):
         return value
 
     def validate_filter(self, value: Any) -> Any:
-        """Check that the filter can be read."""
         try:
             return ReplicationFilter.from_json(value).to_json()
         except (ValueError, TypeError, AttributeError):
@@ -131,7 +128,6 @@ class MarkedRules(ModelViewSet):
 
     @extend_schema(parameters=[_IF_MATCH])
     def destroy(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        """Remove a rule; what it has copied stays where it is."""
         self._refuse_stale(request)
         return super().destroy(request, *args, **kwargs)
 
@@ -197,7 +193,6 @@ class RuleViewSet(MarkedRules, NamedViewSet):
         self._save(serializer, {}, serializer.validated_data)
 
     def perform_update(self, serializer: Any) -> None:
-        """Change a rule."""
         rule = serializer.instance
         new = serializer.validated_data
         self.refuse_other_name(rule.name, new.get("name", rule.name))

@@ -14,7 +14,7 @@ from rs3gw.storage.selectors import get_bucket
 
 
 class TraceQuerySerializer(Serializer):
-    """Which key."""
+    """The key to trace."""
 
     bucket = serializers.CharField(max_length=63)
     key = serializers.CharField(max_length=1024, trim_whitespace=False)
@@ -126,7 +126,7 @@ class TraceView(APIView):
 
 
 class CopyOnceSerializer(Serializer):
-    """Which object goes where."""
+    """The object to copy, and its destination."""
 
     bucket = serializers.CharField(max_length=63)
     key = serializers.CharField(max_length=1024, trim_whitespace=False)

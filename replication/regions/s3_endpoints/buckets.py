@@ -33,7 +33,7 @@ _REGION_IN_HOST = re.compile(r"\bs3[.-]([a-z]{2}-[a-z]+-\d{1,3})\.")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Place:
-    """A region that answers.
+    """A connection to an S3 region.
 
     Attributes:
         is_shared: Whether nodes of another region send there as well.
@@ -55,7 +55,7 @@ class Place:
         return self.access.signing_region
 
     def client_asking_once(self) -> Any:
-        """Return a client that repeats no request: for what must not be done twice."""
+        """Return a client without retries, for requests that are not idempotent."""
         return open_client(replace(self.access, attempts=1))
 
     def at(self, bucket: str, key: str) -> There:
@@ -69,7 +69,7 @@ class Place:
 
 
 def accesses_of(region: ReplicationRegion, *, timeout_seconds: float = 0.0) -> list[Access]:
-    """Return each endpoint of a region with what it takes to connect to it.
+    """Return the connection settings of each endpoint of a region.
 
     Raises:
         SealError: The credentials were sealed with another key of this node.
@@ -89,7 +89,7 @@ def accesses_of(region: ReplicationRegion, *, timeout_seconds: float = 0.0) -> l
 
 
 def connect(region: ReplicationRegion, bucket: str) -> Place:
-    """Return a region by its first endpoint that answers when it is asked for a bucket.
+    """Connect to the first endpoint of a region that answers.
 
     Raises:
         PeerError: No endpoint answers as it should.
@@ -114,7 +114,7 @@ def is_missing(error: ClientError) -> bool:
 
 
 def is_there(place: Place, name: str) -> bool:
-    """Return whether a bucket is there; asking takes fewer rights than making it once more."""
+    """Return whether a bucket exists; this needs fewer permissions than creating it again."""
     try:
         place.client.head_bucket(Bucket=name)
     except ClientError as error:
@@ -125,7 +125,7 @@ def is_there(place: Place, name: str) -> bool:
 
 
 def or_create(place: Place, name: str, source: Bucket, attempt: Callable[[], T]) -> T:
-    """Return what an attempt returns; if the bucket is missing there, make it and try again.
+    """Run `attempt`; if the remote bucket is missing, create it and try again.
 
     If the bucket here keeps versions, the new one does too.
 
@@ -148,7 +148,7 @@ def or_create(place: Place, name: str, source: Bucket, attempt: Callable[[], T])
 
 
 def create(place: Place, name: str, source: Bucket) -> None:
-    """Make a bucket there, unless it is there."""
+    """Create a remote bucket, with versioning if its source has that."""
     make(place, name)
     if source.versioning == "Enabled":
         # An endpoint without versions still takes objects; the connection test warns about it.
@@ -159,7 +159,7 @@ def create(place: Place, name: str, source: Bucket) -> None:
 
 
 def make(place: Place, name: str) -> str:
-    """Make a bucket in the location that the endpoint wants; return that, "" for none.
+    """Create a bucket in a location that the endpoint accepts; return that, "" for none.
 
     Raises:
         EventRefused: The endpoint takes none of the locations that are known.

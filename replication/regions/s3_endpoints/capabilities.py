@@ -1,6 +1,6 @@
-"""Finding out what an S3 endpoint can do, by trying it with small objects that are removed again.
+"""Detects the features of an S3 endpoint with temporary test objects.
 
-It is tried again when the endpoint refuses something that it took before.
+Detection runs again when the endpoint refuses a request that it accepted before.
 """
 
 import base64
@@ -31,21 +31,21 @@ PART_BYTES = 5 * 2**20
 # With this encryption, Amazon S3 makes entity tags that are the MD5 of what was sent.
 PLAIN_ENCRYPTION = "AES256"
 T = TypeVar("T")
-# An endpoint that keeps refusing a request is not tried out again within this time.
+# Detection is not repeated within this time, even if requests keep failing.
 PAUSE_SECONDS = 60.0
 _looking: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
 _looked_at: dict[tuple[str, str, bool], float] = {}
 
 
 class Fails(Exception):
-    """The endpoint did something, but not what was asked."""
+    """The endpoint lacks a feature, or returned a wrong result."""
 
 
 class Trials:
-    """Tries what an endpoint can do in one of its buckets.
+    """Tests the features of an endpoint in one of its buckets.
 
-    Each method keeps its outcome in `found`, by the names of `Capabilities`, and raises `Fails` if
-    the endpoint cannot do it.
+    Each method stores its result in `found` under a field name of `Capabilities`, and raises
+    `Fails` if the feature is missing.
     """
 
     def __init__(self, client: Any, bucket: str) -> None:
@@ -56,7 +56,7 @@ class Trials:
         self._written: set[str] = set()
 
     def find_out(self, *, has_parts: bool) -> dict[str, Any]:
-        """Try everything that decides how objects are sent; parts take more than 10 MiB.
+        """Test all features that affect uploads; `has_parts` uploads more than 10 MiB.
 
         Raises:
             ClientError: Not even a plain object can be written.
@@ -203,7 +203,7 @@ class Trials:
 
 
 class Knowledge:
-    """What an endpoint can do; stored under its URL."""
+    """The known capabilities of an endpoint, stored under its URL."""
 
     def __init__(self, client: Any, endpoint: str) -> None:
         self._client = client
@@ -216,7 +216,7 @@ class Knowledge:
         self.now = capabilities.learn(self._endpoint, **found)
 
     def adapted(self, bucket: str, attempt: Callable[[], T]) -> T:
-        """Return what a request returns; repeat it if the endpoint can do less than was known."""
+        """Run `attempt`; if it is refused and the capabilities have changed, run it again."""
         seen = self.now
         try:
             return attempt()
@@ -226,7 +226,7 @@ class Knowledge:
         return attempt()
 
     def look_again(self, bucket: str, seen: Capabilities, *, has_parts: bool = False) -> bool:
-        """Try out what the endpoint can do; return whether that is something else than was seen."""
+        """Detect the capabilities again; return whether they differ from `seen`."""
         place = (self._endpoint, bucket, has_parts)
         with _looking[self._endpoint]:
             self.now = capabilities.read(self._endpoint)

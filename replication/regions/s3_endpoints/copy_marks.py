@@ -1,8 +1,8 @@
-"""Notes that are stored with a copy at an S3 region: which version it is of, and what was sent.
+"""Marks on the copies in an S3 region: the source version, and the content that was sent.
 
-They are in the copy's metadata. If that has no room for them, they are in a small object beside the
-copy, which is named by the copy's key and entity tag: what another program writes over the copy has
-no such object.
+The mark is in the copy's metadata, or in a small sidecar object if the metadata is full. The
+sidecar's name includes the copy's entity tag, so an object that another program writes over the
+copy has no mark.
 """
 
 import contextlib
@@ -24,19 +24,19 @@ from replication.regions.s3_endpoints.errors import is_absent
 from rs3gw.storage.core.capabilities import METADATA_BYTES
 from rs3gw.storage.core.upload_check import Content, parse_content
 
-# The largest size of the notes, with their names.
+# The largest size of a mark, including its field names.
 NOTES_BYTES_MAX = 400
 ASIDE_BYTES_MAX = 4096
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mark:
-    """What is noted of a copy.
+    """The mark of a copy.
 
     Attributes:
-        identity: Which version it is a copy of; None when this product did not write it.
+        identity: The source version; None if rs3gw did not write the object.
         content: What was sent, if the source's entity tag and size do not tell.
-        aside: Name of the object that has the notes; "" for the copy's own metadata.
+        aside: Key of the sidecar object; "" if the mark is in the copy's metadata.
     """
 
     identity: Identity | None = None
@@ -59,7 +59,7 @@ def has_room(own: Mapping[str, str], mark: Mark, metadata_bytes: int) -> bool:
 
 
 def read(client: Any, named: Mapping[str, str], answer: Mapping[str, Any]) -> Mark:
-    """Return what is noted of an object; `answer` is what HEAD said of it."""
+    """Return the mark of an object, given its HEAD response."""
     metadata = {name.lower(): text for name, text in answer.get("Metadata", {}).items()}
     if IDENTITY_NAME in metadata or _size_of(metadata) + NOTES_BYTES_MAX <= METADATA_BYTES:
         return _mark_of(metadata)
@@ -89,7 +89,7 @@ def tag_of(answer: Mapping[str, Any]) -> str:
 
 
 def write_aside(client: Any, named: Mapping[str, str], etag: str, mark: Mark) -> str:
-    """Write a mark beside an object that has just got this entity tag; return its key."""
+    """Write the sidecar of an object with this entity tag; return the sidecar's key."""
     key = aside_key(named["Key"], etag)
     body = json.dumps(mark.to_metadata()).encode()
     client.put_object(Bucket=named["Bucket"], Key=key, Body=body, ContentType="application/json")
@@ -97,7 +97,7 @@ def write_aside(client: Any, named: Mapping[str, str], etag: str, mark: Mark) ->
 
 
 def remove_aside(client: Any, named: Mapping[str, str], mark: Mark) -> None:
-    """Remove a mark beside an object that is gone; one that stays does no harm."""
+    """Delete the sidecar of a deleted object; a leftover one does no harm."""
     if mark.aside:
         with contextlib.suppress(ClientError):
             client.delete_object(Bucket=named["Bucket"], Key=mark.aside)

@@ -1,10 +1,9 @@
-"""Connections to endpoints of S3 regions: limited in time, retries, rate, and in where they lead.
+"""boto3 clients for S3 regions, with timeouts, bandwidth limits and address checks.
 
-The library reads a body for its signature too, and in vain if the server refuses the request before
-its body. So bandwidth limits count the bytes that go to the socket, headers included.
+boto3 may read a body more often than it sends it, for example to sign it. So bandwidth limits count
+the bytes that go to the socket, headers included.
 
-The library reads answers without a body stream as a whole. Here they are cut off if they are larger
-than any such answer is.
+boto3 reads responses without a streamed body into memory, so their size is limited here.
 """
 
 import socket
@@ -51,13 +50,13 @@ class _Paced(HTTPConnection):
         self.blocksize = BLOCK_BYTES
 
     def _new_conn(self) -> socket.socket:
-        """Connect, and go on only with an address that may be sent to.
+        """Connect, and check that the peer's address is allowed.
 
         The name was looked up and checked before, but DNS may answer something else the second
         time.
 
         Raises:
-            DestinationRefused: It leads elsewhere now; nothing was sent.
+            DestinationRefused: The address is forbidden; nothing was sent.
         """
         sock = super()._new_conn()
         reason = refusal_of(str(sock.getpeername()[0]), settings.RS3GW_LOCAL_TARGETS)
@@ -70,7 +69,7 @@ class _Paced(HTTPConnection):
         return sock
 
     def send(self, data: Any) -> None:
-        """Send bytes; under a narrow limit in a steady trickle, so that no server gives up waiting.
+        """Send bytes in small pieces under a low limit, so that the server does not time out.
 
         Raises:
             Halted: The request is given up, to be made again later.
@@ -99,14 +98,14 @@ class _SecurePool(HTTPSConnectionPool):
 
 
 def pace(client: Any) -> None:
-    """Let a new client of the library use these connections."""
+    """Make a boto3 client use the paced connections."""
     # The library has no option for it.
     manager = client._endpoint.http_session._manager
     manager.pool_classes_by_scheme = {"http": _PlainPool, "https": _SecurePool}
 
 
 def bound(client: Any) -> None:
-    """Let a new client of the library read no more of an answer than `ANSWER_BYTES_MAX`."""
+    """Limit the responses that a boto3 client reads into memory to `ANSWER_BYTES_MAX`."""
     session = client._endpoint.http_session
     send = session.send
 
@@ -121,7 +120,7 @@ def bound(client: Any) -> None:
 
 
 def _whole(raw: Any, url: str) -> bytes:
-    """Return an answer.
+    """Read a whole response.
 
     Raises:
         DestinationRefused: It is too large.
@@ -263,7 +262,7 @@ def first_that_answers(accesses: Sequence[Access], bucket: str) -> tuple[Access,
 
 
 def ping(client: Any, address: str, bucket: str) -> None:
-    """Ask whether a bucket is there: the least request that needs the credentials.
+    """Send HeadBucket, the cheapest request that checks the credentials.
 
     Raises:
         PeerError: The endpoint does not answer, or refuses this node. A missing bucket is fine.

@@ -83,12 +83,12 @@ def is_refusal(error: ClientError) -> bool:
 
 
 def message_of(error: ClientError) -> str:
-    """Return what the endpoint said, cut to a length that people read."""
+    """Return the endpoint's error message, shortened."""
     return str(error.response.get("Error", {}).get("Message", ""))[:300]
 
 
 def judged(error: ClientError, address: str) -> PeerError | EventRefused:
-    """Return what a refusal means: for the whole link, or for one change."""
+    """Classify an error as one of the whole link, or of a single change."""
     code, status = code_of(error), status_of(error)
     text = message_of(error)
     said = f"{address} answered {status or code}: {code} {text}".strip()
@@ -114,7 +114,7 @@ def _retry_after(error: ClientError) -> float:
 
 @contextlib.contextmanager
 def translated(address: str) -> Iterator[None]:
-    """Raise errors of the client library as errors of ours.
+    """Translate boto3's errors into ours.
 
     Raises:
         PeerError: The endpoint takes nothing now.
@@ -139,7 +139,7 @@ def translated(address: str) -> Iterator[None]:
         raise DestinationRefused(f"{address}: {error}", Outcome.FAILED) from None
 
 
-# Errors that end by themselves.
+# Transient errors.
 _PASSING = {
     KeyClaimed: Cause.KEY_BUSY,
     BodyMissing: Cause.BODY_MISSING,
@@ -150,7 +150,7 @@ _PASSING = {
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What became of a key that was sent.
+    """The result of sending one key.
 
     Attributes:
         code: As in `ItemResult`.
@@ -164,11 +164,11 @@ class Result:
 
 
 class Unfinished(Exception):
-    """The time of a turn is over; what has arrived stays, and the next turn goes on."""
+    """The turn is over; uploaded parts stay, and the next turn continues."""
 
 
 def result_of(error: Exception) -> Result | None:
-    """Return what an error means for its key alone; None when it is about all that is sent."""
+    """Return the result for a key that failed; None if the error affects the whole batch."""
     if isinstance(error, Unfinished):
         return Result(UNFINISHED_CODE, str(error))
     if isinstance(error, DestinationRefused) and error.outcome is Outcome.FAILED:

@@ -1,8 +1,7 @@
 """Comparing a bucket with its copy at an S3 region, by listing the copy.
 
-Such a region shows the newest state of each key, so that is what is compared. One listing covers up
-to a thousand keys. An object is asked for its notes only if it does not look like the copy that
-should be there.
+Only the newest state of each key is compared, up to a thousand keys per listing. An object's mark
+is read only if the listing does not match the expected copy.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -67,7 +66,7 @@ class Copy:
 
 @dataclass(frozen=True, slots=True)
 class _Listing:
-    """Objects whose keys follow each other, up to the key `until`; "" for the last one."""
+    """A page of objects up to the key `until`, which is "" on the last page."""
 
     objects: Mapping[str, Listed]
     until: str = ""
@@ -78,12 +77,12 @@ class _Listing:
 
 @dataclass(frozen=True, slots=True)
 class _Wanted:
-    """A key that the copy should show as it is here.
+    """The expected state of a key in the copy.
 
     Attributes:
-        originals: All that the key has here and that is meant for the copy.
-        newest: What readers see of it, which may be a delete.
-        entry: The same as it stands in the index.
+        originals: The key's versions and attributes that the rule selects.
+        newest: The current version, which may be a delete.
+        entry: Its index entry.
     """
 
     originals: Sequence[Original]
@@ -143,7 +142,7 @@ def _dot(original: Original) -> tuple[int, int]:
 
 
 def compare(copy: Copy, span: Span, originals: Sequence[Original]) -> Answer:
-    """Return what a copy lacks of all that it should hold, and what else there was written here.
+    """Return the items that a copy is missing, and its other objects that this region wrote.
 
     Raises:
         PeerError: The region does not answer, or not to this node.
@@ -203,7 +202,7 @@ def _list(copy: Copy, after: str) -> _Listing:
 def _compare_named(
     copy: Copy, listing: _Listing, originals: Sequence[Original]
 ) -> tuple[set[Item], list[Item]]:
-    """Return what is lacking of these, and which older versions are there instead."""
+    """Return which originals are missing, and the older versions that the copy has instead."""
     source = selectors.find_bucket(originals[0].parcel.event.bucket) if originals else None
     if source is None:
         return set(), []
@@ -228,7 +227,7 @@ def _compare_named(
 
 
 def _wanted(source: Bucket, originals: Sequence[Original]) -> Iterator[_Wanted]:
-    """Yield the keys whose newest state is meant for the copy; others are on their way, or stay."""
+    """Yield the keys whose current version is among the originals."""
     by_key = {
         key: list(some) for key, some in groupby(originals, lambda found: found.parcel.event.key)
     }
@@ -265,7 +264,7 @@ def _look(copy: Copy, key: str) -> Look | None:
 
 
 def _left_there(copy: Copy, keys: Sequence[str]) -> list[Item]:
-    """Return which of these objects this region wrote, though it has nothing of them any more."""
+    """Return which of these remote objects this region wrote but no longer has."""
     looks = _each(lambda key: _look(copy, key), keys)
     found = [
         own_item(copy.incarnation, key, shown.mark.identity)
@@ -276,7 +275,7 @@ def _left_there(copy: Copy, keys: Sequence[str]) -> list[Item]:
 
 
 def _lacking_tags(copy: Copy, source: Bucket, intact: Sequence[_Wanted]) -> set[Item]:
-    """Return the changes of tags that have not arrived; no listing tells of tags."""
+    """Return the tag changes that have not arrived; listings do not include tags."""
     if not copy.place.knowledge.now.tags:
         return set()
     asked: list[tuple[str, Item, Mapping[str, str]]] = []

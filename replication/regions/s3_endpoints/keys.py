@@ -1,7 +1,7 @@
-"""Bringing one key at an S3 region to the state that it has here.
+"""Synchronises one key with its copy in an S3 region.
 
-What is sent is the current state of the key, whichever event named it. Two nodes may do this for
-one key at the same time, each with the events of its own log. So that the older state never stays:
+A node always sends the key's current state, whichever event named it. Two nodes may do this for one
+key at the same time. These steps keep the older state from winning:
 
 1. A node claims the key from a majority of the members and learns what they know of it; they learn
    what it knows. So of two nodes the second one knows at least what the first one sent.
@@ -10,7 +10,7 @@ one key at the same time, each with the events of its own log. So that the older
    is noted and looked at again, by steps 1 and 2
    (`replication.regions.s3_endpoints.unconfirmed`).
 
-Parts of a large object are sent before the claim; only making them an object happens under it.
+Parts of a large object are uploaded before the claim; only the completion happens under it.
 """
 
 import contextlib
@@ -62,7 +62,7 @@ NOT_OURS = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Errand:
-    """A key that is to be brought up to date.
+    """A key to synchronise.
 
     Attributes:
         gone_versions: Ids of versions that were deleted for good.
@@ -79,7 +79,7 @@ class Errand:
 
 
 class Certainty(Enum):
-    """Whether the region shows now what is here."""
+    """Whether the copy is known to match the local state."""
 
     SURE = "sure"
     # No majority of the members answered, or the claim may have run out.
@@ -99,7 +99,7 @@ class Brought:
 
 
 def bring(place: buckets.Place, errand: Errand, is_over: Callable[[], bool]) -> Brought:
-    """Bring a key at a region to the state that it has here.
+    """Update the copy of a key to its local state.
 
     `is_over` says whether the time of this turn is used up.
 
@@ -141,7 +141,7 @@ def _is_contended(errand: Errand, step: Step) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _Ready:
-    """A version that is ready to be sent; `complete` makes parts that are there the object."""
+    """A version that is ready to send; `complete` finishes its multipart upload."""
 
     made: Outgoing
     complete: Callable[[], None] | None = None
@@ -150,7 +150,7 @@ class _Ready:
 def _prepare(
     place: buckets.Place, there: There, errand: Errand, is_over: Callable[[], bool]
 ) -> tuple[int, _Ready | None]:
-    """Do what takes long before the key is claimed: change bytes, send parts."""
+    """Do the slow work before the key is claimed: transform the body and upload parts."""
     rule, source = errand.rule, errand.bucket
     entry = selectors.find_entry(source, errand.key)
     known = there.knowledge.now
@@ -208,10 +208,10 @@ def _settle(
 
 
 def _forget_mark(there: There, errand: Errand, mark: Mark) -> None:
-    """Remove the notes beside the copy that was just replaced."""
+    """Delete the sidecar of the copy that was just replaced."""
     if mark.aside and not errand.bucket.versioning:
         shown = look_at(there)
-        # If the object has the same bytes as before, its notes have the same name.
+        # If the object has the same bytes as before, its sidecar has the same key.
         if shown is not None and shown.mark.aside != mark.aside:
             copy_marks.remove_aside(there.client, there.named(), mark)
 
@@ -226,7 +226,7 @@ def _was_here(there: There, errand: Errand, found: Found | None) -> bool:
 
 
 def _is_own(there: There, errand: Errand, found: Found | None) -> bool:
-    """Return whether this region put there what a key shows; servers copy metadata along."""
+    """Return whether this region wrote the object to this key; CopyObject copies marks too."""
     passage = passage_of(errand.rule, settings.RS3GW_REGION)
     place = place_of(passage.incarnation(str(errand.bucket.incarnation)), there.key)
     return found is not None and found.identity is not None and found.identity.place == place
@@ -251,7 +251,7 @@ def _copy(
 
 
 def stays(wanted: Identity, found: Found | None, rule: Rule) -> bool:
-    """Return whether a later version stays there that was deleted for good here."""
+    """Return whether the rule keeps a newer remote version that was deleted here."""
     if rule.version_deletes or found is None or found.identity is None:
         return False
     return found.identity.order_key() > wanted.order_key()
@@ -276,7 +276,7 @@ def _delete(place: buckets.Place, there: There, found: Found | None, mark: Mark)
 
 
 def _look(there: There, errand: Errand, entry: Entry | None) -> tuple[Found | None, Mark]:
-    """Return what the key shows there, None for nothing, and what is noted of it."""
+    """Return the remote object, None if there is none, and its mark."""
     shown = look_at(there)
     if shown is None:
         return None, Mark()
@@ -295,7 +295,7 @@ def look_at(there: There) -> Look | None:
 def found_of(
     there: There, bucket: Bucket, key: str, shown: Look, entry: Entry | None, rule: Rule
 ) -> Found:
-    """Return what a key shows there, and what this node knows of it."""
+    """Compare a remote object with this node's index."""
     identity = shown.mark.identity
     return Found(
         identity=identity,

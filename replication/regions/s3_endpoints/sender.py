@@ -1,4 +1,4 @@
-"""Sending a lane's events to an S3 region: each key that they name gets its present state."""
+"""Sends a lane's events to an S3 region, by synchronising each key that they name."""
 
 import secrets
 from collections.abc import Callable, Sequence
@@ -42,7 +42,7 @@ class S3Sender:
         self._bucket = bucket
 
     def ping(self) -> None:
-        """Ask for a bucket that a rule leads to."""
+        """Check that a rule's destination bucket can be reached."""
         ping(self._place.client, self._place.address, self._bucket)
 
     def canary(self, data: bytes) -> None:
@@ -63,7 +63,7 @@ class S3Sender:
             raise PeerUnreachable("What was read back is not what was written.")
 
     def send(self, parcels: Sequence[Parcel]) -> tuple[int, list[ItemResult]]:
-        """Bring every key that the events name to its present state there."""
+        """Synchronise every key that the events name."""
         groups: dict[tuple[str, str], list[Parcel]] = {}
         for parcel in parcels:
             groups.setdefault((parcel.event.bucket, parcel.event.key), []).append(parcel)
@@ -86,7 +86,7 @@ class S3Sender:
     def compare(
         self, bucket: str, incarnation: str, span: Span, originals: Sequence[Original]
     ) -> Answer:
-        """Return what a copy lacks of these, as `RemoteIndex` says."""
+        """Compare originals with their copies; see `RemoteIndex`."""
         return index.compare(Copy(self._place, bucket, incarnation), span, originals)
 
     def _send_group(self, group: Sequence[Parcel], is_over: Callable[[], bool]) -> Result:
@@ -127,7 +127,7 @@ class S3Sender:
 
 
 def sender_to(region: ReplicationRegion, rules: Sequence[Rule]) -> S3Sender:
-    """Return what sends a lane's events to a region.
+    """Return the sender for an S3 region.
 
     Raises:
         PeerError: No endpoint answers, or no rule leads there any more.

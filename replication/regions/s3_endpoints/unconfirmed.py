@@ -1,8 +1,7 @@
-"""Keys that were sent though another node may have known a later state of them.
+"""Rechecks keys that were sent although another node may have had a newer state.
 
-That happens while no majority of the members answers, when a claim may have run out, and where
-another region sends to the same place. They are noted and looked at again, so that in the end the
-region shows what is here.
+That happens while no majority answers, when a claim may have expired, and when another region
+writes to the same bucket. The recheck makes the copy converge.
 """
 
 import logging
@@ -36,7 +35,7 @@ OPTIONAL_MAX = 5_000
 
 
 def note(region: str, bucket: str, key: str, *, is_optional: bool = False) -> None:
-    """Have a key looked at again soon; an optional one only while few others wait."""
+    """Schedule a recheck of a key; an optional one is dropped if many are waiting."""
     if is_optional and UnconfirmedKey.objects.filter(region=region).count() >= OPTIONAL_MAX:
         # Regular comparisons find the others.
         return
@@ -49,16 +48,15 @@ def note(region: str, bucket: str, key: str, *, is_optional: bool = False) -> No
 
 
 def _due(region: str) -> list[UnconfirmedKey]:
-    """Return the keys of a region that are to be looked at now, at most `DUE_MAX`."""
     found = UnconfirmedKey.objects.filter(region=region, next_look_at__lte=clock.utcnow())
     return list(found.order_by("next_look_at")[:DUE_MAX])
 
 
 def _postpone(row: UnconfirmedKey) -> bool:
-    """Look at a key again later; return False when it was looked at often enough.
+    """Schedule the next recheck; return False after the last one.
 
-    The last wait is more than five hours. What nobody here has heard of by then was lost with the
-    node that wrote it, and the region has the only copy.
+    The last wait is more than five hours. A version that is still unknown by then was lost with its
+    node, and the S3 region has the only copy.
     """
     if row.looks + 1 >= LOOKS_MAX:
         row.delete()
@@ -70,13 +68,13 @@ def _postpone(row: UnconfirmedKey) -> bool:
 
 
 def _pause(row: UnconfirmedKey) -> None:
-    """Leave a key for a moment without counting a look: no majority could be asked."""
+    """Delay a recheck without counting it as an attempt."""
     row.next_look_at = clock.utcnow() + PAUSE
     row.save()
 
 
 def look_again() -> int:
-    """Bring keys up to date that were sent in doubt; return how many are certain now."""
+    """Synchronise the unconfirmed keys that are due; return how many are confirmed now."""
     confirmed = 0
     for region in ReplicationRegion.objects.filter(kind=RegionKind.S3, is_enabled=True):
         rows = _due(region.name)
@@ -136,7 +134,7 @@ def _look_at_key(
 
 
 def _errand_of(rules: Sequence[Rule], row: UnconfirmedKey) -> Errand | None:
-    """Return what is to be done about a noted key, None when no rule sends it any more."""
+    """Return the update for an unconfirmed key; None if no rule sends it any more."""
     bucket = selectors.find_bucket(row.bucket)
     if bucket is None:
         return None

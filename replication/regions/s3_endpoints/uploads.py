@@ -1,7 +1,7 @@
 """Uploading objects to an S3 region: in one request, or in parts that survive a restart.
 
-The destination knows the parts that have arrived. This node keeps the upload's id, and what each
-part was answered with. So whichever side stops, no part is sent twice.
+The destination lists the parts that have arrived, and this node stores the upload id and each
+part's entity tag. So no part is sent twice, whichever side restarts.
 
 An object counts as sent when the region's answer, or a HEAD request, says that those bytes are
 there.
@@ -52,7 +52,7 @@ _HEADERS = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class There:
-    """An object's place at a region, and the way to it."""
+    """A key in an S3 region, and the client that reaches it."""
 
     client: Any
     knowledge: Knowledge
@@ -66,12 +66,7 @@ class There:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Look:
-    """What a key shows there.
-
-    Attributes:
-        content: Its bytes, as the endpoint describes them.
-        encryption: How the endpoint encrypts it, as it says; "" for not at all.
-    """
+    """A remote object as HeadObject describes it; `encryption` is "" for none."""
 
     mark: Mark
     content: Content
@@ -79,11 +74,7 @@ class Look:
 
 
 def look(there: There, version_id: str = "") -> Look:
-    """Return what a key shows there, or one of its versions.
-
-    Raises:
-        ClientError: It shows nothing, or may not be looked at.
-    """
+    """Send HeadObject for a key or one of its versions; raise `ClientError` if that fails."""
     extra = {"VersionId": version_id} if version_id else {}
     if _needs_sha256(there):
         extra["ChecksumMode"] = "ENABLED"
@@ -94,7 +85,7 @@ def look(there: There, version_id: str = "") -> Look:
 
 
 def _shown(there: There, answer: Mapping[str, Any]) -> Content:
-    """Return what an answer says of the bytes that are there."""
+    """Return the size and hashes that a response reports."""
     is_plain = answer.get("ServerSideEncryption") in PLAIN_ENCRYPTIONS
     has_tag = is_plain and there.bucket not in there.knowledge.now.opaque_tag_buckets
     return Content(
@@ -105,7 +96,7 @@ def _shown(there: There, answer: Mapping[str, Any]) -> Content:
 
 
 def _needs_sha256(there: There) -> bool:
-    """Return whether only SHA-256 tells which bytes are there, and the endpoint takes it."""
+    """Return whether the endpoint supports SHA-256, and its entity tags are not MD5 hashes."""
     known = there.knowledge.now
     return known.sha256 and there.bucket in known.opaque_tag_buckets
 
@@ -122,7 +113,7 @@ def confirm(there: There, sent: Content, answer: Mapping[str, Any]) -> None:
 
 
 def _confirmed(there: There, sent: Content, answer: Mapping[str, Any]) -> Content:
-    """Return what an answer says of the bytes, which does not differ from what was sent."""
+    """Return the content that a response reports; raise `NotStored` if it is not `sent`."""
     encryption = answer.get("ServerSideEncryption", "")
     if encryption not in PLAIN_ENCRYPTIONS:
         there.knowledge.note_opaque_tags(there.bucket)
@@ -139,7 +130,7 @@ def _confirmed(there: There, sent: Content, answer: Mapping[str, Any]) -> Conten
 
 
 def arguments_of(there: There, made: Outgoing, rule: Rule, mark: Mark) -> dict[str, Any]:
-    """Return what is written beside the bytes, as the client library takes it."""
+    """Return the boto3 arguments for an object's headers, tags and metadata."""
     headers = made.headers
     texts = {name: getattr(headers, field) for field, name in _HEADERS.items()}
     if headers.storage_class != DEFAULT_CLASS or rule.storage_class:
@@ -175,7 +166,7 @@ def _as_ascii(text: str) -> str:
 
 
 def put_whole(there: There, made: Outgoing, rule: Rule) -> int:
-    """Send an object in one request; return its bytes.
+    """Send an object in one request; return its size.
 
     Raises:
         NotStored: Other bytes are there now.
@@ -226,7 +217,7 @@ def _hex(base64_text: str) -> str:
 def put_pieces(
     there: There, made: Outgoing, rule: Rule, is_over: Callable[[], bool]
 ) -> tuple[int, Callable[[], None]]:
-    """Send the parts that are not there yet; return their bytes, and what makes them the object.
+    """Upload the missing parts; return the bytes sent, and a function that completes the upload.
 
     Raises:
         Unfinished: `is_over()` was true after a part, and others are left.
@@ -267,7 +258,7 @@ def _noted(
 
 
 def _put_piece(there: There, made: Outgoing, upload: ForeignUpload, piece: Piece) -> ForeignPart:
-    """Send a part, and note what it was answered with."""
+    """Upload a part and record its entity tag."""
     body = _body(made, piece.start, piece.size_bytes)
     md5 = piece.md5 or md5_of(body)
     sha256 = sha256_of(body) if upload.has_sha256 else ""
@@ -291,7 +282,7 @@ def _checked_by(md5: str, sha256: str) -> dict[str, str]:
 def _complete(
     there: There, made: Outgoing, upload: ForeignUpload, parts: Mapping[int, ForeignPart]
 ) -> None:
-    """Make the parts of an upload the object.
+    """Complete a multipart upload.
 
     Raises:
         NotStored: Other bytes are there now.
@@ -386,10 +377,10 @@ def _begin(there: There, made: Outgoing, rule: Rule) -> ForeignUpload:
 
 
 def _go_on(there: There, made: Outgoing) -> tuple[ForeignUpload, dict[int, str]] | None:
-    """Return the upload that was begun for this version, and the entity tags of its parts there.
+    """Return this version's upload and its parts' entity tags; None if a new one is needed.
 
-    None for a new one. An upload that is gone there after its last part may be complete: it counts
-    as one that has all parts.
+    An upload that disappeared after its last part may have been completed, so it is returned with
+    all parts.
     """
     upload = _row(there).first()
     if upload is None:
@@ -427,7 +418,7 @@ def _listed(there: There, made: Outgoing, upload: ForeignUpload) -> dict[int, st
 
 
 def give_up(there: There) -> None:
-    """Forget an upload that was begun for a key, here and there."""
+    """Abort a key's multipart upload and delete its row."""
     for row in _row(there):
         with contextlib.suppress(ClientError):
             there.client.abort_multipart_upload(**there.named(), UploadId=row.upload_id)
@@ -435,7 +426,7 @@ def give_up(there: There) -> None:
 
 
 def content_begun(there: There, identity: Identity) -> Content | None:
-    """Return what an upload of a version was to become, None if none was completed in doubt."""
+    """Return the expected content of an upload whose completion is unconfirmed, or None."""
     upload = _row(there).exclude(etag="").first()
     if upload is None or not identity.is_same_copy(parse_identity(upload.identity)):
         return None

@@ -49,8 +49,8 @@ def _checkpoint_pages(path: str) -> int:
 class _Connection(sqlite3.Connection):
     """A connection that closes itself.
 
-    Django keeps one for each thread and does not hear when a thread ends. From Python 3.13 on, each
-    one that is left then gives a warning.
+    Django does not close a thread's connection when the thread ends, and Python 3.13 warns about
+    that.
     """
 
     def __del__(self) -> None:

@@ -16,18 +16,12 @@ def call(
     It uses a token, cached in `node`: checking a password takes a quarter of a second of CPU time,
     and callers poll ten times a second.
 
-    Args:
-        cluster: State or report of the cluster, for its admin and its authority.
-        node: State or report of the node.
-        path: With the leading slash.
-        body: Sent as JSON, unless it is None.
-
     Raises:
         requests.RequestException: The node does not answer, or answers with an error.
     """
     answer = _send(cluster, node, method, path, body)
     if answer.status_code == requests.codes.unauthorized:
-        # A new node has given no token yet, and one that lost its database knows none.
+        # There is no token yet, or the node has lost its database.
         _log_in(cluster, node)
         answer = _send(cluster, node, method, path, body)
     answer.raise_for_status()

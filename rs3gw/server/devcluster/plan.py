@@ -19,7 +19,6 @@ class PlanError(ValueError):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlannedNode:
-    """One node of the plan."""
 
     node_id: str
     region: str
@@ -42,7 +41,6 @@ class PlannedNode:
         return f"{self.s3_url}/admin/"
 
     def to_json(self) -> dict[str, Any]:
-        """Return the node for the state file."""
         return {**asdict(self), "env": dict(self.env)}
 
 

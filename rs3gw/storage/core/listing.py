@@ -59,7 +59,6 @@ class Page(Generic[E]):
         return True
 
     def add_group(self, group: str) -> bool:
-        """Add a common prefix; return False, and mark the page truncated, when it is full."""
         if self.item_count() >= self.keys_max:
             self.is_truncated = True
             return False

@@ -4,8 +4,7 @@ import re
 from datetime import UTC, datetime
 
 RESERVED_NAMES = frozenset({"admin", "api", "metrics", "healthz", "static"})
-# What Amazon keeps for names that it gives itself. Elsewhere such a bucket would be taken for an
-# access point or another kind of bucket, also by SDKs.
+# Amazon reserves these for access points and special buckets, and SDKs treat them so.
 AMAZON_PREFIXES = ("xn--", "sthree-", "amzn-s3-demo-")
 AMAZON_SUFFIXES = ("-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3")
 _LABELS = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*")

@@ -37,7 +37,7 @@ class Quota:
         return json.dumps({"bytes": self.size_bytes, "objects": self.objects})
 
     def problem(self, held: Amount, added: Amount) -> str:
-        """Return why `added` does not fit beside what is `held`; "" when it does."""
+        """Return why `added` would exceed the quota; "" if it fits."""
         if self.size_bytes and held.size_bytes + added.size_bytes > self.size_bytes:
             return (
                 f"may hold {format_bytes(self.size_bytes)} and holds "
@@ -58,7 +58,7 @@ class Quota:
 
 
 class HasQuota:
-    """What a row with a `quota` says of it; None means no limit."""
+    """Reads the limits from a row's `quota`; None means no limit."""
 
     quota: str
 

@@ -100,7 +100,6 @@ def of_history(key: str, values: Sequence[Any]) -> int:
     """Return 31 bits of the CRC of the columns that writers read.
 
     Args:
-        key: The key.
         values: Version id, actor, seq, hlc, context, state and placing of the row.
     """
     version_id, actor, seq, hlc, context, state, placing = values

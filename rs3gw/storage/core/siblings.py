@@ -242,7 +242,7 @@ def newer_than(
 
 
 def is_followed(siblings: Iterable[Sibling], dots: Collection[Dot]) -> bool:
-    """Return whether somebody saw a value and then wrote another one.
+    """Return whether a later write has seen and replaced a value.
 
     Args:
         siblings: All values of its key.

@@ -11,7 +11,6 @@ from rs3gw.server import upgrade
 
 
 class Command(ReportCommand, DjangosCheck):
-    """`manage.py check [--upgrade [--json]]`, with all options of Django's command."""
 
     help = (
         "Check the settings. With --upgrade, also show how this release would migrate the node's "

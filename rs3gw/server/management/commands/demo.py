@@ -8,7 +8,6 @@ from django.core.management.base import BaseCommand, CommandParser
 
 
 class Command(BaseCommand):
-    """Start what `devcluster up` starts, in a folder of its own."""
 
     help = "Start a demo on this machine: a region of three nodes, and another one of one node."
     requires_system_checks: list[str] = []
@@ -18,5 +17,4 @@ class Command(BaseCommand):
         parser.add_argument("--base-port", type=int, default=9000, help="first port to use")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Run until Ctrl-C."""
         call_command("devcluster", "up", dir=options["dir"], base_port=options["base_port"])

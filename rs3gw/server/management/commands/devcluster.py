@@ -22,7 +22,6 @@ ERRORS = (PlanError, PostgresMissingError, NoClusterError, control.StartError, O
 
 
 class Command(ReportCommand):
-    """Run and control a development cluster. Not for production: everything is on loopback."""
 
     help = "Start, stop and watch a cluster of several nodes on this machine."
     requires_system_checks: list[str] = []

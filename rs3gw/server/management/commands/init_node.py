@@ -11,7 +11,6 @@ from rs3gw.server import first_start
 
 
 class Command(ReportCommand):
-    """Make identity, clock, first admin and first access key where they are missing."""
 
     help = "Create a new node's identity, first admin user and first access key."
 

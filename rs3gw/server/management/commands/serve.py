@@ -24,13 +24,11 @@ STOP_SECONDS_MAX = 40.0
 
 
 class Command(BaseCommand):
-    """Serve S3, the admin and the API; in cluster mode, the other nodes too."""
 
     help = "Run the web processes of this node."
     requires_system_checks: list[str] = []
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Add the options."""
         parser.add_argument(
             "--init", action="store_true", help="initialise a new node first, like init_node"
         )

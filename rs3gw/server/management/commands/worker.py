@@ -29,7 +29,6 @@ TRANSFER_QUEUES = ("replicate", "maintain")
 
 
 class Command(BaseCommand):
-    """Run ticks, transfers and maintenance; watch over the embedded broker."""
 
     help = "Run the worker process of this node."
     requires_system_checks: list[str] = []
@@ -101,7 +100,6 @@ class SupervisedWorker:
         self._controller: WorkController | None = None
 
     def start(self) -> None:
-        """Start working in a thread."""
         name = f"worker-{self._queues[0]}"
         with _starting:
             self._controller = self._new_controller()
