@@ -291,7 +291,7 @@ def _write_together(
 
 def _failure(event: ReplicationEvent, error: Exception) -> ItemResult:
     if isinstance(error, OperationalError):
-        # The database has no room or no time; the event is sent again.
+        # The database is full or busy; the event is sent again.
         logger.warning("event %s.%s has to wait: %s", event.actor, event.seq, error)
         return _result(event, "retry", tell(Cause.DATABASE_BUSY, error))
     if isinstance(error, EntryDamaged):

@@ -170,7 +170,7 @@ def _copy_entries(client: transport.PeerClient) -> int:
 
 
 def registers_of_region(scope: str, addresses: Sequence[str]) -> dict[str, Any]:
-    """Return the registers of a scope by name, as another region's nodes know them.
+    """Return the registers of a scope by name, from other nodes of this region.
 
     The value of a deleted register is None. The result is empty if no node answers.
 

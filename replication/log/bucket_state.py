@@ -121,7 +121,7 @@ def apply_known_delete(incarnation: str, hlc: int, seen: VectorClock) -> None:
 def place_for(event: ReplicationEvent, record: Mapping[str, object] | None) -> Place | None:
     """Return the bucket of an object event, creating it if needed; None if it is unknown.
 
-    After an event was applied in a shaky place, call `settle` with the bucket's `base_name`.
+    If the place `depends_on_objects`, call `settle` with its `base_name` after applying an event.
     """
     life = storage_selectors.find_life(event.bucket_incarnation, only=True)
     if life is not None:

@@ -23,7 +23,7 @@ OPEN_STATES = (JobState.WAITING, JobState.RUNNING, JobState.PAUSED)
 
 
 class Job(models.Model):
-    """What all jobs have in common; `replication.jobs` steers them and works on them.
+    """The fields of all jobs; `replication.jobs` controls and runs them.
 
     The process that works on a job writes its `lease_token` into the row, and nobody else takes the
     job before `lease_until`.

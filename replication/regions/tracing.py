@@ -326,7 +326,7 @@ def answer_region(asked: Mapping[str, object]) -> dict[str, object]:
 
 
 def without_versions(rules: Sequence[Rule]) -> tuple[list[str], list[str]]:
-    """Return which regions hold the destination of a rule without versions, and which are silent.
+    """Return the regions whose destination bucket has no versioning, and the unreachable ones.
 
     A bucket that is not there yet is made by the first change, with the versioning of its source.
     """
@@ -403,7 +403,7 @@ def _region_questions(
     """Return what to ask each region that a rule of the bucket names; no other is asked."""
     chosen = {rule.rule for rule in explained if rule.is_chosen}
     ours = [rule for rule in rules if rule.bucket == bucket.name]
-    # The rule that sends the key knows what it is called there; it comes last, and stays.
+    # Sort the rule that sends the key last, so that its name for the key wins.
     ours.sort(key=lambda rule: rule.name in chosen)
     return {rule.region: region_question(bucket, question, rule) for rule in ours}
 

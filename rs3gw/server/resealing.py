@@ -1,8 +1,7 @@
-"""Sealing again, under RS3GW_SECRET_KEY, what a former value of it has sealed in the database.
+"""Re-encrypts the secrets in the database after RS3GW_SECRET_KEY has changed.
 
-Rows are read in small batches and each is replaced only if it is still what was read, so web and
-worker go on meanwhile. What is sealed already stays as it is, so a run that was broken off is
-simply begun again. Nothing here is a change: no event, no stamp, no entry in a log.
+It works in small batches and replaces only rows that are unchanged since it read them, so the node
+can keep running. An interrupted run can be repeated. It logs no replication events.
 """
 
 import json
@@ -26,7 +25,7 @@ CHECKED_ROWS_MAX = 1000
 LOST_MAX = 100
 Purposes = Mapping[str, str]
 
-# What this node sealed for itself: where, and for what purpose. Of JSON, by the member's name.
+# Columns with this node's own secrets, and their purposes; in JSON, by field name.
 OWN: Mapping[str, Purposes] = {
     "s3.accesskey.sealed_secret": {"": "access-key"},
     "replication.replicationregion.sealed_pairing_key": {"": "pairing"},
@@ -38,7 +37,7 @@ OWN: Mapping[str, Purposes] = {
     "audit.auditchain.sealed_key": {"": "audit-log"},
     "mfa.authenticator.data": dict.fromkeys(("secret", "seed", "migrated_codes"), "second-factor"),
 }
-# What registers and their events hold. A node without a cluster secret sealed that, too.
+# Secret fields of registers and events; without a cluster secret they use this node's key too.
 SHARED: Purposes = {
     "secret": "access-key",
     "pairing_key": "pairing",
@@ -49,7 +48,7 @@ SHARED: Purposes = {
     "login": "person",
 }
 INDEX = "storage.objectversion.headers"
-# Where those are, and the wrapped keys of encrypted objects.
+# Columns with those fields, or with the wrapped keys of encrypted objects.
 SHARING = (
     "replication.register.value",
     "replication.registerrevision.value",
@@ -60,13 +59,13 @@ SHARING = (
     "storage.multipartupload.headers",
     "storage.conflictvalue.entry",
 )
-# Members with texts of clients, which may look like anything.
+# These fields hold text from clients, which may look like a sealed value.
 _FOREIGN = frozenset({"metadata", "tags"})
 
 
 @dataclass(slots=True)
 class Outcome:
-    """What became of sealed rows.
+    """The result of resealing.
 
     Attributes:
         resealed: How many were sealed again.
@@ -79,7 +78,7 @@ class Outcome:
     lost_rows: list[str] = field(default_factory=list)
 
     def lose(self, row: str) -> None:
-        """Count something that stays closed."""
+        """Record a row that cannot be decrypted."""
         self.lost += 1
         if self.lost <= LOST_MAX:
             self.lost_rows.append(row)
@@ -89,7 +88,7 @@ def reseal(report: Callable[[str, int], None]) -> Outcome:
     """Seal everything again that a former secret key has sealed.
 
     Args:
-        report: Called after each batch with a place and how many of its rows were read.
+        report: Called after each batch with the column and the number of rows read.
     """
     outcome = Outcome()
     try:
@@ -107,7 +106,7 @@ def reseal(report: Callable[[str, int], None]) -> Outcome:
 
 
 def find_lost() -> list[str]:
-    """Return sealed rows that no secret of this node opens, of the first ones in each table."""
+    """Return the rows that this node cannot decrypt, among the first ones of each table."""
     outcome = Outcome()
     for place, purposes in OWN.items():
         rows = _rows(place).order_by("pk")[:CHECKED_ROWS_MAX]
@@ -116,11 +115,11 @@ def find_lost() -> list[str]:
 
 
 def check(databases: Iterable[str] | None = None, **_: Any) -> list[CheckMessage]:
-    """Warn of secrets that stay closed; a check for `manage.py check --database default`."""
+    """Warn of secrets that cannot be decrypted, in `rs3gw check --database default`."""
     try:
         lost = find_lost() if databases else []
     except DatabaseError:
-        # The tables are still to be made.
+        # The database is not migrated yet.
         return []
     if not lost:
         return []
@@ -151,10 +150,7 @@ def _batches(place: str) -> Iterator[list[tuple[Any, str]]]:
 
 
 def _exchange(place: str) -> str:
-    """Return the statement that gives a row another text if it has the old one.
-
-    Written out, because writers wait for the transaction that runs hundreds of it.
-    """
+    """Return a compare-and-swap UPDATE; it is raw SQL because writers wait for hundreds of them."""
     model, _, name = place.rpartition(".")
     meta = apps.get_model(model)._meta
     assert meta.pk is not None
@@ -186,7 +182,7 @@ def _reseal_rows(
 
 
 def _exchange_headers(row_id: int, text: str, renewed: str, outcome: Outcome) -> bool:
-    """Exchange the headers of a version; return whether nothing is left to do about it."""
+    """Replace the headers of a version; return False if they have changed meanwhile."""
     try:
         return row_sums.exchange_headers(row_id, text, renewed)
     except EntryDamaged:

@@ -92,11 +92,10 @@ def _invalidate(**_: object) -> None:
 
 
 class BucketUsage(models.Model):
-    """What a bucket held when it was last counted; from `next_key` on, the count under way.
+    """The last count of a bucket's contents, and the running count up to `next_key`.
 
-    `through_id` is up to which row of the index nothing has changed that the count does not know; 0
-    when the bucket is to be counted again. The count has rows of the index up to `counted_to_id`,
-    the one under way has those up to `counting_to_id`.
+    No index row up to `through_id` changes the count; 0 asks for a recount. The last count includes
+    the rows up to `counted_to_id`, and the running one those up to `counting_to_id`.
     """
 
     bucket = models.OneToOneField(Bucket, on_delete=models.CASCADE, related_name="usage")
@@ -192,7 +191,7 @@ class ObjectVersion(models.Model):
 
 
 class VersionAttribute(models.Model):
-    """The newest value of something that can be changed of a version after it was written.
+    """The newest value of a version's mutable attribute, such as its tags.
 
     `actor` and `seq` are the dot of the version, so a value that arrives before its version
     waits for it here, and one for a version that was replaced does no harm. The write with the
