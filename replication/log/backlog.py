@@ -4,8 +4,6 @@ It is read at most once a second in each process, from cursors and positions. Of
 only the age of one entry in each shard is read.
 """
 
-import threading
-
 from django.conf import settings
 from django.db.models import Count, Min
 
@@ -18,6 +16,7 @@ from replication.models import (
     ReplicationEventRecord,
 )
 from rs3gw.common import clock
+from rs3gw.common.cache import Expiring
 from rs3gw.storage.models import ClockShard
 
 REFRESH_SECONDS = 1.0
@@ -62,32 +61,6 @@ def _age_seconds(shard: int, cursor: int) -> float:
     return max(0.0, (clock.utcnow() - first).total_seconds()) if first else 0.0
 
 
-class _Kept:
-    """The backlog, read at most once a second."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._backlog = Backlog()
-        self._read_at: float | None = None
-
-    def current(self) -> Backlog:
-        """Return the backlog; one thread a second reads it, the others use the known one."""
-        now = clock.monotonic()
-        with self._lock:
-            if self._read_at is not None and now - self._read_at < REFRESH_SECONDS:
-                return self._backlog
-            self._read_at = now
-        found = read()
-        with self._lock:
-            self._backlog = found
-        return found
-
-    def forget(self) -> None:
-        """For tests."""
-        with self._lock:
-            self._read_at, self._backlog = None, Backlog()
-
-
-_kept = _Kept()
-current = _kept.current
-forget = _kept.forget
+cached = Expiring(read, REFRESH_SECONDS)
+current = cached.get
+forget = cached.forget

@@ -11,7 +11,7 @@ from cluster.core.config import ClusterConfig, ReplicationMode
 from replication.core.events import ReplicationEvent
 from replication.log import links, outbox
 from replication.log.bodies import is_inline
-from replication.log.core.consistency import AckTracker, acks_needed, bodies_needed
+from replication.log.core.consistency import AckTracker, acks_needed
 from replication.log.direct_push import PendingWrite, pusher
 from replication.log.doorbell import doorbell
 from replication.log.entries import event_bodies
@@ -202,7 +202,7 @@ def _body_tracker(takers: list[str], mode: ReplicationMode) -> AckTracker:
 
     This node's copy counts even if placement chose others: it is kept until they have theirs.
     """
-    needed = bodies_needed(mode, max(1, len(takers)))
+    needed = acks_needed(mode, max(1, len(takers)))
     return AckTracker(needed=needed, members={identity.load().node_id, *takers})
 
 

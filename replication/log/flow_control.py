@@ -33,6 +33,7 @@ from replication.models import (
     LimitScope,
 )
 from rs3gw.common import clock, identity, stopping
+from rs3gw.common.cache import Expiring
 
 REFRESH_SECONDS = 1.0
 logger = logging.getLogger(__name__)
@@ -57,38 +58,18 @@ WAIT_SECONDS_MAX = 0.25
 PAUSE_SECONDS_MAX = 20.0
 
 
-class _KnownLimits:
-    """The limits, read at most once a second."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._read_at: float | None = None
-        self._limits: dict[tuple[str, str], Limit] = {}
-
-    def all(self) -> dict[tuple[str, str], Limit]:
-        now = clock.monotonic()
-        with self._lock:
-            if self._read_at is not None and now - self._read_at < REFRESH_SECONDS:
-                return self._limits
-            self._read_at = now
-        found = {(row.scope, row.name): row.to_limit() for row in BandwidthLimit.objects.all()}
-        with self._lock:
-            self._limits = found
-        return found
-
-    def forget(self) -> None:
-        with self._lock:
-            self._read_at = None
+def _read_limits() -> dict[tuple[str, str], Limit]:
+    return {(row.scope, row.name): row.to_limit() for row in BandwidthLimit.objects.all()}
 
 
-_known_limits = _KnownLimits()
+cached_limits = Expiring(_read_limits, REFRESH_SECONDS)
 
-forget_limits = _known_limits.forget
+forget_limits = cached_limits.forget
 
 
 def limit_of_rule(rule: Rule) -> Limit:
     """Return the limit that is set in a rule, unless an operator has lifted it."""
-    lifted = _known_limits.all().get((LimitScope.RULE.value, rule.name), Limit())
+    lifted = cached_limits.get().get((LimitScope.RULE.value, rule.name), Limit())
     try:
         schedule = parse_schedule(rule.schedule)
     except BadLimit:
@@ -104,7 +85,7 @@ def limit_of_rule(rule: Rule) -> Limit:
 def shared_limits(region: str) -> tuple[Bound, ...]:
     """Return the limits for all traffic to a region: the node's and the region's."""
     names = ((LimitScope.NODE.value, ""), (LimitScope.REGION.value, region))
-    known = _known_limits.all()
+    known = cached_limits.get()
     if not known:
         return ()
     return _bounds({"/".join(name): known.get(name, Limit()) for name in names})
@@ -126,11 +107,11 @@ def tightest_rule_limit(region: str) -> Bound | None:
 def own_limits(rule: Rule | None) -> tuple[Bound, ...]:
     """Return the limits of a rule and of its bucket."""
     if rule is None or not (
-        rule.bandwidth_bytes_per_second or rule.schedule or _known_limits.all()
+        rule.bandwidth_bytes_per_second or rule.schedule or cached_limits.get()
     ):
         return ()
     scope = LimitScope.BUCKET.value
-    of_bucket = _known_limits.all().get((scope, rule.bucket), Limit())
+    of_bucket = cached_limits.get().get((scope, rule.bucket), Limit())
     return _bounds({f"{scope}/{rule.bucket}": of_bucket, f"rule/{rule.name}": limit_of_rule(rule)})
 
 
@@ -362,11 +343,8 @@ class Flow:
             Lane.objects.filter(pk=self.lane.pk).update(
                 last_success_at=clock.utcnow(), **rates.unsaved(self.lane)
             )
-            if self._is_stopped():
+            if is_stopped(self.lane.pk, self._rule.name if self._rule else ""):
                 raise Halted
-
-    def _is_stopped(self) -> bool:
-        return is_stopped(self.lane.pk, self._rule.name if self._rule else "")
 
 
 _current: ContextVar[Flow | None] = ContextVar("flow", default=None)

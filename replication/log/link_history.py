@@ -6,7 +6,7 @@ minutes are combined into quarters of an hour, and both are deleted after some t
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from itertools import groupby
 from typing import Any
@@ -19,7 +19,6 @@ from replication.core.link_history import MINUTE_SECONDS, QUARTER_SECONDS, Ages,
 from replication.log import failures, link_reports, rates, rpo_targets, selectors
 from replication.log.rpo_targets import MissedTarget
 from replication.models import DestinationKind, Lane, LinkSample, NodeSample, Span, ToldLinks
-from replication.models.history import fields_of
 from rs3gw.common import clock
 
 KEPT = {Span.MINUTE: timedelta(days=1), Span.QUARTER: timedelta(days=31)}
@@ -160,13 +159,13 @@ def _write(
     """
     LinkSample.objects.bulk_create(
         [
-            LinkSample(span=span, at=at, kind=kind, destination=name, **fields_of(figures))
+            LinkSample(span=span, at=at, kind=kind, destination=name, **asdict(figures))
             for (kind, name), figures in links.items()
         ],
         ignore_conflicts=True,
     )
     NodeSample.objects.bulk_create(
-        [NodeSample(span=span, at=at, **fields_of(whole), **beside)], ignore_conflicts=True
+        [NodeSample(span=span, at=at, **asdict(whole), **beside)], ignore_conflicts=True
     )
 
 

@@ -6,7 +6,6 @@ that shows them.
 """
 
 import logging
-import threading
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -19,6 +18,7 @@ from replication.log.core.link_reports import ReportedLink, Way, links_from_json
 from replication.log.selectors import LaneStatus
 from replication.models import DestinationKind, LaneState, ReplicationRegion, ToldLinks
 from rs3gw.common import clock, shared
+from rs3gw.common.cache import Expiring
 
 logger = logging.getLogger(__name__)
 OWN_FRESH_SECONDS = 10.0
@@ -45,31 +45,6 @@ class LinkReport:
     nodes: tuple[int, int] = (0, 0)
 
 
-class _Own:
-    """This node's own report, read at most every `OWN_FRESH_SECONDS`."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._read_at = float("-inf")
-        self._words: list[ReportedLink] = []
-
-    def get(self) -> list[ReportedLink]:
-        """Return the report; one thread reads it again, the others use the known one."""
-        with self._lock:
-            if clock.monotonic() - self._read_at < OWN_FRESH_SECONDS:
-                return self._words
-            self._read_at = clock.monotonic()
-        words = _read_own()
-        with self._lock:
-            self._words = words
-        return words
-
-    def forget(self) -> None:
-        with self._lock:
-            self._read_at = float("-inf")
-
-
-_own = _Own()
 _written: dict[str, tuple[float, list[ReportedLink]]] = shared.in_supervisor(__name__, {})
 
 
@@ -79,12 +54,9 @@ def forget() -> None:
     _written.clear()
 
 
-def own_links() -> list[ReportedLink]:
-    """Return this node's links to regions, and its links to members that are late."""
-    return _own.get()
-
-
 def _read_own() -> list[ReportedLink]:
+    """Return this node's links to regions, and its links to members that are late."""
+
     def link_of(status: LaneStatus) -> tuple[str, str]:
         return str(status.lane.destination_kind), status.lane.destination
 
@@ -108,6 +80,10 @@ def _read_own() -> list[ReportedLink]:
         or word.lag_seconds > late
         or word.parked
     ]
+
+
+_own = Expiring(_read_own, OWN_FRESH_SECONDS)
+own_links = _own.get
 
 
 def _word(kind: str, destination: str, lanes: list[LaneStatus]) -> ReportedLink:

@@ -1,6 +1,5 @@
 """Chooses the members that keep a body, from the membership as this node sees it."""
 
-import threading
 from collections.abc import Collection
 
 from django.conf import settings
@@ -13,27 +12,16 @@ from replication.log.core.body_placement import NodeView, Plan, make_plan, parse
 from replication.log.core.consistency import takers
 from rs3gw.common import clock
 
-
-class _Kept:
-    """The plan for the newest membership; it is needed for every body."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._snapshot: Snapshot | None = None
-        self._plan = Plan(members=())
-
-    def of(self, snapshot: Snapshot) -> Plan:
-        with self._lock:
-            if self._snapshot is not snapshot:
-                self._plan, self._snapshot = _make(snapshot), snapshot
-            return self._plan
-
-
-_kept = _Kept()
+_latest: tuple[Snapshot, Plan] | None = None
 
 
 def current() -> Plan:
-    return _kept.of(cluster_selectors.snapshot())
+    """Return the plan, which is computed once for each snapshot of the membership."""
+    global _latest
+    snapshot, known = cluster_selectors.snapshot(), _latest
+    if known is None or known[0] is not snapshot:
+        known = _latest = snapshot, _make(snapshot)
+    return known[1]
 
 
 def holder_ids(sha256: str) -> list[str]:

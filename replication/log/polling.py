@@ -8,6 +8,7 @@ import logging
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 from django.db import connection
 
@@ -45,6 +46,12 @@ class _Poll:
                 lambda: is_enough(self.answers) or not self._open, timeout_seconds
             )
             return dict(self.answers)
+
+
+def request(method: str, path: str, **options: Any) -> Ask:
+    """Return a question that is one request with the default timeout."""
+    options["timeout_seconds"] = ASK_TIMEOUT_SECONDS
+    return lambda client: client.request(method, path, **options).body
 
 
 def ask(

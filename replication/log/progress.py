@@ -57,15 +57,9 @@ class RegionProgress:
     blocked_because: str
 
 
-class _Stored:
-    """When each member's progress was last saved, and what it was."""
-
-    def __init__(self) -> None:
-        self.lock = threading.Lock()
-        self.at: dict[str, tuple[float, object]] = {}
-
-
-_stored = _Stored()
+# When each member's progress was last saved, and what it was.
+_saved: dict[str, tuple[float, object]] = {}
+_lock = threading.Lock()
 
 
 def own_progress() -> MemberProgress:
@@ -156,12 +150,12 @@ def save_reported(node: NodeInfo, section: Mapping[str, object]) -> bool:
         return False
     frontiers, settled = _numbers(section.get("frontiers")), _numbers(section.get("settled"))
     word = (node.actor, incarnation, frontiers, settled)
-    with _stored.lock:
-        at, known = _stored.at.get(node.node_id, (float("-inf"), None))
+    with _lock:
+        at, known = _saved.get(node.node_id, (float("-inf"), None))
         now = clock.monotonic()
         if known == word or now - at < STORE_INTERVAL_SECONDS:
             return False
-        _stored.at[node.node_id] = (now, word)
+        _saved[node.node_id] = (now, word)
     MemberFrontier.objects.update_or_create(
         node_id=node.node_id,
         actor=node.actor,
@@ -182,8 +176,8 @@ def last_reported(node_id: str, actor: int) -> dict[str, int]:
 
 
 def forget_member(node_id: str) -> None:
-    with _stored.lock:
-        _stored.at.pop(node_id, None)
+    with _lock:
+        _saved.pop(node_id, None)
     MemberFrontier.objects.filter(node_id=node_id).delete()
 
 

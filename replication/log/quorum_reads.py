@@ -96,11 +96,7 @@ def refresh(bucket: Bucket, key: str, *, is_enough: polling.Enough | None = None
     body = question_about(bucket, key)
     answers = polling.ask(
         cluster_selectors.registered_peers(),
-        lambda client: (
-            client.request(
-                "POST", KEY_PATH, body=body, timeout_seconds=polling.ASK_TIMEOUT_SECONDS
-            ).body
-        ),
+        polling.request("POST", KEY_PATH, body=body),
         is_enough=is_enough,
     )
     if not is_enough(answers):
@@ -128,15 +124,7 @@ def _give_back(bucket: Bucket, key: str, theirs: Mapping[str, Batch]) -> None:
     members = [n for n in cluster_selectors.registered_peers() if n.node_id in lacking]
     taken = polling.ask(
         members,
-        lambda client: (
-            client.request(
-                "PUT",
-                KEY_PATH,
-                body=data,
-                content_type="application/x-rs3gw-batch",
-                timeout_seconds=polling.ASK_TIMEOUT_SECONDS,
-            ).body
-        ),
+        polling.request("PUT", KEY_PATH, body=data, content_type="application/x-rs3gw-batch"),
         is_enough=lambda answers: len(answers) >= len(members),
     )
     if len(taken) < len(members):
@@ -192,11 +180,7 @@ def _ask_claim(scope: str, key: str, token: str) -> dict[str, bytes]:
     body = json.dumps({"bucket": scope, "key": key, "token": token}).encode()
     answers = polling.ask(
         cluster_selectors.registered_peers(),
-        lambda client: (
-            client.request(
-                "POST", CLAIM_PATH, body=body, timeout_seconds=polling.ASK_TIMEOUT_SECONDS
-            ).body
-        ),
+        polling.request("POST", CLAIM_PATH, body=body),
         is_enough=lambda answers: electorate.is_reached(_granted({**own, **answers})),
     )
     return {**own, **answers}
@@ -211,11 +195,7 @@ def _release(scope: str, key: str, token: str) -> None:
     body = json.dumps({"bucket": scope, "key": key, "token": token}).encode()
     polling.tell(
         cluster_selectors.registered_peers(),
-        lambda client: (
-            client.request(
-                "DELETE", CLAIM_PATH, body=body, timeout_seconds=polling.ASK_TIMEOUT_SECONDS
-            ).body
-        ),
+        polling.request("DELETE", CLAIM_PATH, body=body),
     )
 
 

@@ -1,7 +1,5 @@
 """Samples of this node's links for charts: each minute of a day, each quarter hour of a month."""
 
-from typing import Any
-
 from django.db import models
 
 from replication.core.link_history import Figures
@@ -89,7 +87,3 @@ class ToldLinks(models.Model):
 
     def __str__(self) -> str:
         return f"{self.name}, {self.told_at:%H:%M:%S}"
-
-
-def fields_of(figures: Figures) -> dict[str, Any]:
-    return {name: getattr(figures, name) for name in Figures.__dataclass_fields__}

@@ -104,13 +104,7 @@ def get_rollout(bucket: Bucket) -> Rollout:
     members = cluster_selectors.registered_peers()
     answers = polling.ask(
         members,
-        lambda client: (
-            client.request(
-                "GET",
-                f"{STRATEGY_PATH}?bucket={bucket.incarnation}",
-                timeout_seconds=polling.ASK_TIMEOUT_SECONDS,
-            ).body
-        ),
+        polling.request("GET", f"{STRATEGY_PATH}?bucket={bucket.incarnation}"),
         is_enough=lambda found: len(found) >= len(members),
     )
     found = {node_id: answer.decode(errors="replace") for node_id, answer in answers.items()}

@@ -21,9 +21,15 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions import pairing_keys
-from replication.regions.core.pairing import BadToken, PairingToken
+from replication.regions.core.pairing import PairingToken
 from replication.regions.core.region_checks import Check, Verdict, clock_check, worst
-from replication.regions.pairing import ASK_SECONDS, INVITE_SCOPE, PAIR_PATH, join_region
+from replication.regions.pairing import (
+    ASK_SECONDS,
+    INVITE_SCOPE,
+    PAIR_PATH,
+    join_region,
+    read_token,
+)
 from replication.regions.region_rows import CREDENTIALS
 from replication.regions.region_writes import (
     S3Options,
@@ -185,7 +191,7 @@ def try_region(draft: RegionDraft) -> list[Check]:
     """
     if draft.kind == RegionKind.S3:
         return _try_s3(draft)
-    token = _token_of(draft)
+    token = read_token(draft.token)
     return [_invitation(token), *map(_answers, _endpoints_of(token))]
 
 
@@ -208,16 +214,6 @@ def _try_s3(draft: RegionDraft) -> list[Check]:
         [draft.bucket or f"{checks.CANARY_KEY}-{secrets.token_hex(6)}"],
         creates_buckets=draft.options.creates_buckets,
     )
-
-
-def _token_of(draft: RegionDraft) -> PairingToken:
-    try:
-        token = PairingToken.from_text(draft.token)
-    except BadToken as error:
-        raise ControlError(str(error)) from None
-    if token.region == settings.RS3GW_REGION:
-        raise ControlError(f"This token was made here, in {token.region}: use it in the other one.")
-    return token
 
 
 def _look(token: PairingToken, address: str) -> cluster_transport.PeerResponse:

@@ -99,18 +99,24 @@ def accept_region(
     }
 
 
-def join_region(text: str, *, author: str = "") -> ReplicationRegion:
-    """Pair this region with the one that made a token; return that region.
-
-    Raises:
-        ControlError: The token is invalid or used, or its region does not answer.
-    """
+def read_token(text: str) -> PairingToken:
+    """Parse the pairing token of another region, or raise `ControlError`."""
     try:
         token = PairingToken.from_text(text)
     except BadToken as error:
         raise ControlError(str(error)) from None
     if token.region == settings.RS3GW_REGION:
         raise ControlError(f"This token was made here, in {token.region}: use it in the other one.")
+    return token
+
+
+def join_region(text: str, *, author: str = "") -> ReplicationRegion:
+    """Pair this region with the one that made a token; return that region.
+
+    Raises:
+        ControlError: The token is invalid or used, or its region does not answer.
+    """
+    token = read_token(text)
     client = cluster_transport.PeerClient(
         token.endpoint, scope=f"{INVITE_SCOPE}:{token.invite_id}", secret=token.secret
     )

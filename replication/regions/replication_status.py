@@ -6,9 +6,8 @@ node may be gone later. Every read of an object asks, so answers use data up to 
 
 import logging
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
 from django.conf import settings
 from django.db.models import Q
@@ -37,6 +36,7 @@ from replication.regions.core.replication_status import (
     report_to_json,
 )
 from rs3gw.common import clock, hlc, identity, shared
+from rs3gw.common.cache import Expiring
 from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
 
@@ -54,36 +54,7 @@ _LANES = (
     "FROM replication_lane l JOIN storage_clockshard c ON c.shard = l.shard "
     "WHERE l.destination_kind = 'region' AND l.state <> 'resync'"
 )
-T = TypeVar("T")
 Report = Mapping[str, Mapping[int, Progress]]
-
-
-class _Cached(Generic[T]):
-    """A cached value that expires."""
-
-    def __init__(self, read: Callable[[], T], seconds: float) -> None:
-        self._read = read
-        self._seconds = seconds
-        self._lock = threading.Lock()
-        self._kept: tuple[float, T] | None = None
-
-    def get(self) -> T:
-        """Return the value; while one thread renews it, the others use the old one."""
-        now, kept = clock.monotonic(), self._kept
-        if kept is not None and 0 <= now - kept[0] < self._seconds:
-            return kept[1]
-        if not self._lock.acquire(blocking=kept is None):
-            assert kept is not None
-            return kept[1]
-        try:
-            value = self._read()
-            self._kept = (now, value)
-            return value
-        finally:
-            self._lock.release()
-
-    def forget(self) -> None:
-        self._kept = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,9 +163,9 @@ def _aside() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
     return numbers, listed[-1][2] - 1 if len(listed) > ASIDE_MAX else None
 
 
-_rules = _Cached(_read_rules, FRESH_SECONDS)
-_remote_writers = _Cached(_read_remote_writers, FRESH_SECONDS)
-_own = _Cached(read_own, OWN_FRESH_SECONDS)
+_rules = Expiring(_read_rules, FRESH_SECONDS)
+_remote_writers = Expiring(_read_remote_writers, FRESH_SECONDS)
+_own = Expiring(read_own, OWN_FRESH_SECONDS)
 
 
 class _Reports:

@@ -231,11 +231,7 @@ def ask_members(question: Question) -> dict[str, Json]:
     peers = cluster_selectors.registered_peers()
     answers = polling.ask(
         peers,
-        lambda client: (
-            client.request(
-                "POST", TRACE_PATH, body=body, timeout_seconds=polling.ASK_TIMEOUT_SECONDS
-            ).body
-        ),
+        polling.request("POST", TRACE_PATH, body=body),
         is_enough=lambda answers: len(answers) >= len(peers),
     )
     return {node_id: json.loads(answer) for node_id, answer in answers.items()}

@@ -28,9 +28,11 @@ if TYPE_CHECKING:
     from django.contrib.admin.models import LogEntry
 
     _ModelAdmin = admin.ModelAdmin[Any]
+    AdminMixin = admin.ModelAdmin[Any]
     _Paginator = Paginator[Any]
 else:
     _ModelAdmin = admin.ModelAdmin
+    AdminMixin = object
     _Paginator = Paginator
 
 
@@ -58,7 +60,10 @@ def long_text(text: str, chars_max: int = 160) -> SafeString | str:
 def table(head: Iterable[str], rows: Iterable[Iterable[object]], empty: str) -> SafeString:
     """Return a small table for a read-only field, or `empty` when it has no rows."""
     lines = [
-        format_html("<tr>{}</tr>", _cells("<td>{}</td>", [str_or_safe(cell) for cell in row]))
+        format_html(
+            "<tr>{}</tr>",
+            _cells("<td>{}</td>", ["–" if cell in (None, "") else cell for cell in row]),
+        )
         for row in rows
     ]
     if not lines:
@@ -69,11 +74,6 @@ def table(head: Iterable[str], rows: Iterable[Iterable[object]], empty: str) -> 
         _cells('<th scope="col">{}</th>', head),
         SafeString("".join(lines)),
     )
-
-
-def str_or_safe(value: object) -> object:
-    """Return a value as a table shows it: a dash when there is none."""
-    return "–" if value is None or value == "" else value
 
 
 def _cells(template: str, values: Iterable[object]) -> SafeString:

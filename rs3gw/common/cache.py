@@ -12,7 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import lru_cache, wraps
 from pathlib import Path
-from typing import TypeVar
+from typing import Generic, TypeVar
 
 from django.conf import settings
 from django.core.signals import setting_changed
@@ -52,6 +52,28 @@ def cached(read: Callable[[str], T]) -> Callable[[str], T]:
         return value
 
     return lookup
+
+
+class Expiring(Generic[T]):
+    """A single value that this process reads again after `seconds`; `invalidate` ignores it."""
+
+    def __init__(self, read: Callable[[], T], seconds: float) -> None:
+        self._read = read
+        self.seconds = seconds
+        self._read_at = float("-inf")
+        self._known: tuple[T] | None = None
+
+    def get(self) -> T:
+        now, known = clock.monotonic(), self._known
+        if known is None or not 0 <= now - self._read_at < self.seconds:
+            # Other threads use the old value while this one reads.
+            self._read_at = now
+            known = self._known = (self._read(),)
+        return known[0]
+
+    def forget(self) -> None:
+        self._read_at = float("-inf")
+        self._known = None
 
 
 def invalidate() -> None:

@@ -31,7 +31,7 @@ def derive_key(master: str, purpose: str) -> bytes:
 
 def seal(plaintext: bytes, *, purpose: str) -> str:
     """Seal a secret that stays on this node, under RS3GW_SECRET_KEY."""
-    return _seal(settings.SECRET_KEY, plaintext, purpose)
+    return seal_with(settings.SECRET_KEY, plaintext, purpose=purpose)
 
 
 def unseal(token: str, *, purpose: str) -> bytes:
@@ -56,7 +56,7 @@ def renew(token: str, *, purpose: str) -> str:
     """
     plaintext = unseal(token, purpose=purpose)
     try:
-        _unseal(settings.SECRET_KEY, token, purpose)
+        unseal_with(settings.SECRET_KEY, token, purpose=purpose)
     except SealError:
         return seal(plaintext, purpose=purpose)
     return token
@@ -64,7 +64,7 @@ def renew(token: str, *, purpose: str) -> str:
 
 def seal_for_cluster(plaintext: bytes, *, purpose: str) -> str:
     """Seal a secret that travels to the other nodes, under RS3GW_CLUSTER_SECRET."""
-    return _seal(_cluster_master(), plaintext, purpose)
+    return seal_with(_cluster_master(), plaintext, purpose=purpose)
 
 
 def unseal_from_cluster(token: str, *, purpose: str) -> bytes:
@@ -77,20 +77,6 @@ def unseal_from_cluster(token: str, *, purpose: str) -> bytes:
     return unseal_with_any((own,) if own else node_secrets(), token, purpose=purpose)
 
 
-def seal_with(secret: str, plaintext: bytes, *, purpose: str) -> str:
-    """Seal something for whoever shares this secret."""
-    return _seal(secret, plaintext, purpose)
-
-
-def unseal_with(secret: str, token: str, *, purpose: str) -> bytes:
-    """Open what `seal_with` made.
-
-    Raises:
-        SealError: The text was changed, or sealed with another secret.
-    """
-    return _unseal(secret, token, purpose)
-
-
 def unseal_with_any(masters: Sequence[str], token: str, *, purpose: str) -> bytes:
     """Open what `seal_with` made with one of these secrets.
 
@@ -99,7 +85,7 @@ def unseal_with_any(masters: Sequence[str], token: str, *, purpose: str) -> byte
     """
     for master in masters:
         with suppress(SealError):
-            return _unseal(master, token, purpose)
+            return unseal_with(master, token, purpose=purpose)
     raise SealError
 
 
@@ -108,13 +94,14 @@ def _cluster_master() -> str:
     return settings.RS3GW_CLUSTER_SECRET or settings.SECRET_KEY
 
 
-def _seal(master: str, plaintext: bytes, purpose: str) -> str:
+def seal_with(master: str, plaintext: bytes, *, purpose: str) -> str:
     nonce = secrets.token_bytes(NONCE_BYTES)
     sealed = AESGCM(derive_key(master, purpose)).encrypt(nonce, plaintext, purpose.encode())
     return PREFIX + base64.urlsafe_b64encode(nonce + sealed).decode()
 
 
-def _unseal(master: str, token: str, purpose: str) -> bytes:
+def unseal_with(master: str, token: str, *, purpose: str) -> bytes:
+    """Open what `seal_with` made; raise `SealError` for a changed text or another secret."""
     try:
         raw = base64.urlsafe_b64decode(token.removeprefix(PREFIX))
         cipher = AESGCM(derive_key(master, purpose))

@@ -9,7 +9,7 @@ from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
 from replication.log import object_writes
-from replication.regions import selectors as region_selectors
+from replication.models import BucketReplicationConfig
 from rs3gw.common.admin import trace_url
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import back, page
@@ -35,7 +35,7 @@ class Step:
 def first_steps(*, has_others: bool, has_regions: bool) -> tuple[Step, ...]:
     """Return the checklist; empty when everything on it is done."""
     has_bucket = Bucket.objects.filter(state__in=SERVED_STATES).exists()
-    has_copy = has_others or (has_regions and region_selectors.rule_count() > 0)
+    has_copy = has_others or (has_regions and BucketReplicationConfig.objects.exists())
     has_object = ObjectVersion.objects.exists()
     if has_bucket and has_copy and has_object:
         return ()
@@ -77,7 +77,9 @@ def first_steps(*, has_others: bool, has_regions: bool) -> tuple[Step, ...]:
 def write_test_object(request: HttpRequest) -> HttpResponse:
     """Write a small object, if possible to a bucket with a rule, and show where it arrives."""
     served = Bucket.objects.filter(state__in=SERVED_STATES).order_by("pk")
-    bucket = served.filter(name__in=region_selectors.buckets_with_rules()).first() or served.first()
+    rules = BucketReplicationConfig.objects.filter(is_enabled=True)
+    replicated = list(rules.values_list("bucket", flat=True).distinct()[:100])
+    bucket = served.filter(name__in=replicated).first() or served.first()
     if bucket is None:
         messages.error(request, "There is no bucket yet. Create one first.")
         return back(request)

@@ -30,7 +30,7 @@ from replication.log import (
 from replication.log import selectors as replication
 from replication.log.core.backpressure import decide
 from replication.log.link_history import Past
-from replication.regions import selectors as region_selectors
+from replication.models import ReplicationRegion
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common import clock, identity
 from rs3gw.common.pages import respond
@@ -86,7 +86,7 @@ def show(request: HttpRequest) -> HttpResponse:
         HOUR_SECONDS, links=[link.key for link in links[:shown] if not link.node]
     )
     links = _with_limit_of_rule(_in_context(links, last_hour))
-    regions, jobs = region_selectors.regions(), work.under_way()
+    regions, jobs = list(ReplicationRegion.objects.all()), work.under_way()
     found = risks(links, jobs)
     worries = replace(_worries(), risks=found, alerts=_alerts(found, links))
     headline = verdict(nodes, links, worries, now)

@@ -1,13 +1,15 @@
 """Django application of the processes of a node."""
 
 import gc
+from typing import Any
 
 from django.apps import AppConfig
-from django.core.checks import Tags, register
+from django.core.checks import CheckMessage, Tags, Warning, register
+
+from rs3gw.common import env
 
 
 class ServerConfig(AppConfig):
-
     name = "rs3gw.server"
     label = "server"
     verbose_name = "Server"
@@ -15,12 +17,24 @@ class ServerConfig(AppConfig):
     def ready(self) -> None:
         """Load the Celery application and register the system checks."""
         import rs3gw.celery
-        from rs3gw.server import background, checks, resealing
+        from rs3gw.server import background, resealing
 
         assert rs3gw.celery.app
         background.follow_celery()
         register(resealing.check, Tags.database)
-        register(checks.check_names, "server")
+        register(check_names, "server")
         # This is the last app. The garbage collector need not scan what is loaded by now.
         gc.freeze()
         gc.enable()
+
+
+def check_names(app_configs: Any, **_: Any) -> list[CheckMessage]:
+    """Warn of RS3GW_* variables that this release does not read, such as misspelled ones."""
+    return [
+        Warning(
+            f"{name} is no setting of this release, and has no effect.",
+            hint=f"Did you mean {likely}?" if likely else "docs/settings.md names all settings.",
+            id="server.W002",
+        )
+        for name, likely in env.unknown().items()
+    ]

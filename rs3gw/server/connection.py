@@ -69,7 +69,7 @@ class Connection:
         self, channel: Channel, peer: tuple[str, int], base: dict[str, Any], limits: ServerLimits
     ) -> None:
         self._channel = channel
-        self.send = channel.send
+        self.send, self.close, self.discard_input = channel.send, channel.close, channel.discard
         self.peer = peer
         self.limits = limits
         self.waits_since = clock.monotonic()
@@ -88,16 +88,12 @@ class Connection:
         limit = limits.head_timeout_seconds if is_inside else limits.idle_timeout_seconds
         return clock.monotonic() - self.waits_since > limit
 
-    def close(self) -> None:
-        self._channel.close()
-
     def abort(self) -> None:
         """Shut the socket down while another thread is serving it."""
         try:
             self._channel.socket.shutdown(socket.SHUT_RDWR)
         except OSError:
             logger.debug("the connection has ended already", exc_info=True)
-
 
     def serve(self, app: WsgiApp, host: Host) -> Verdict:
         """Answer requests for as long as they follow each other quickly."""
@@ -201,7 +197,6 @@ class Connection:
             self._parser.feed(data)
         return True
 
-
     def receive_body(self, request: Request) -> None:
         """Wait for more of a request's body, or raise `BodyCutOffError`."""
         if self._parser.failure is not None:
@@ -237,7 +232,6 @@ class Connection:
         except (BlockingIOError, ConnectionError) as error:
             raise ClientGoneError("the client does not take its answer") from error
 
-
     def refuse(self, status: int) -> Verdict:
         """Send an HTTP error without calling the application."""
         phrase = HTTPStatus(status).phrase
@@ -264,6 +258,3 @@ class Connection:
     def begin_close(self) -> bool:
         self.waits_since = clock.monotonic()
         return self._channel.begin_close()
-
-    def discard_input(self) -> bool:
-        return self._channel.discard()

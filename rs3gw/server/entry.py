@@ -23,7 +23,6 @@ THREADS = 2
 
 
 class StillOutside(Rs3gwError):
-
     code = "StillOutside"
     default_message = (
         "This node has a join token and has not been let in yet. The log of its web process, "

@@ -18,7 +18,6 @@ POLL_SECONDS = 0.5
 
 
 class TablesMissing(Rs3gwError):
-
     code = "TablesMissing"
     default_message = (
         "The tables of this node are missing or of an older release, or its database does not "
@@ -27,20 +26,19 @@ class TablesMissing(Rs3gwError):
 
 
 class TablesNewer(Rs3gwError):
-
     code = "TablesNewer"
     default_message = "A newer release of rs3gw has changed this database."
 
 
 def ensure_tables() -> None:
     """Run the pending migrations."""
-    if _is_behind():
+    if pending():
         call_command("migrate", verbosity=0, interactive=False)
 
 
 def check() -> None:
     """Raise `TablesMissing` or `TablesNewer` unless the database matches this release."""
-    if _is_behind():
+    if pending():
         raise TablesMissing
 
 
@@ -72,7 +70,7 @@ def wait_for_tables() -> None:
 
 def _are_there() -> bool:
     try:
-        return not _is_behind() and ClockShard.objects.exists()
+        return not pending() and ClockShard.objects.exists()
     except DatabaseError:
         return False
     finally:
@@ -100,7 +98,3 @@ def pending() -> list[Migration]:
             "this release made."
         )
     return [migration for migration, _ in executor.migration_plan(loader.graph.leaf_nodes())]
-
-
-def _is_behind() -> bool:
-    return bool(pending())

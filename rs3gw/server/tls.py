@@ -33,6 +33,7 @@ class Encryption(Protocol):
     """Creates the channels of a TLS port."""
 
     def channel(self, sock: socket.socket, send_timeout_seconds: float) -> Channel:
+        """Return the channel of a new connection."""
 
 
 class Certificate:
@@ -48,7 +49,6 @@ class Certificate:
         self._context = self._read()
 
     def channel(self, sock: socket.socket, send_timeout_seconds: float) -> "TlsChannel":
-        """Return the channel of a new connection."""
         return TlsChannel(sock, send_timeout_seconds, self._context)
 
     def _read(self) -> ssl.SSLContext:

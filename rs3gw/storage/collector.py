@@ -50,7 +50,7 @@ def is_named(sha256: str) -> bool:
 
 
 def collect(*, now: float, grace_seconds: float) -> int:
-    """Run one sweep and return the number of bodies deleted for good; none while they are `held`."""
+    """Run one sweep and return the number of deleted bodies; none while they are `held`."""
     with unless_held() as is_ours:
         return _collect(now=now, grace_seconds=grace_seconds) if is_ours else 0
 

@@ -1,17 +1,12 @@
 """The fields by which forms of the admin and the REST API set a quota."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from django import forms
 from rest_framework import serializers
 
 from rs3gw.common.form_fields import CountField, SizeField
 from rs3gw.storage.core.quotas import HasQuota, Quota, parse_quota
-
-if TYPE_CHECKING:
-    _Serializer = serializers.Serializer[Any]
-else:
-    _Serializer = serializers.Serializer
 
 QUOTA_FIELDS = ["quota_size", "quota_objects"]
 QUOTA_MAX = 2**63 - 1
@@ -42,7 +37,7 @@ class QuotaForm(forms.ModelForm):  # type: ignore[type-arg]
         return None if wanted == parse_quota(self.instance.quota) else wanted
 
 
-class QuotaSerializer(_Serializer):
+class QuotaSerializer(serializers.Serializer[Any]):
     """How much a bucket or an account may hold."""
 
     quota_bytes = serializers.IntegerField(

@@ -19,7 +19,6 @@ from rs3gw.common.units import format_rate
 
 
 class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
-
     bytes_per_second = RateField(
         label="Limit",
         required=False,

@@ -7,11 +7,10 @@ from rest_framework.views import APIView
 
 from replication.core.schedule import RATE_MAX
 from replication.log import bandwidth
-from replication.log.api.viewsets import ModelSerializer, Serializer
 from replication.log.bandwidth import LIFT_SECONDS_DEFAULT, LIFT_SECONDS_MAX, NodeBandwidth
 from replication.models import BandwidthLimit
 from rs3gw.common import clock
-from rs3gw.common.api_operations import Data, operation
+from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation
 
 SCOPES = "node, region, bucket or rule."
 

@@ -6,9 +6,8 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.log import operator_actions
-from replication.log.api.viewsets import Serializer
 from replication.log.failures import Failure, failures
-from rs3gw.common.api_operations import Data, operation
+from rs3gw.common.api_operations import Data, Serializer, operation
 
 
 class FailureSerializer(Serializer):

@@ -10,7 +10,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from replication.log import operator_actions, selectors
-from replication.log.api.viewsets import ModelSerializer, NewestFirst, ReadOnlyViewSet, Serializer
+from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.errors import ControlError
 from replication.log.selectors import LaneStatus
 from replication.models import (
@@ -18,6 +18,7 @@ from replication.models import (
     Lane,
     ReplicationEventRecord,
 )
+from rs3gw.common.api_operations import ModelSerializer, Serializer
 
 
 class LaneSerializer(ModelSerializer):

@@ -7,13 +7,12 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.log import operator_actions
-from replication.log.api.viewsets import ModelSerializer, Serializer
 from replication.log.core.circuit_breaker import BreakerState
 from replication.log.links import breaker_of
 from replication.log.operator_actions import FORCE_SECONDS_DEFAULT, FORCE_SECONDS_MAX
 from replication.models import LinkTraffic, PeerLink
 from rs3gw.common import clock
-from rs3gw.common.api_operations import Data, operation
+from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation
 
 
 class LinkSerializer(ModelSerializer):

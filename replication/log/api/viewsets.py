@@ -1,22 +1,14 @@
-"""Base classes of views and serializers."""
+"""Base classes of viewsets."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from rest_framework import serializers, viewsets
+from rest_framework import viewsets
 from rest_framework.pagination import CursorPagination
 
 from replication.log.errors import ControlError
 
-if TYPE_CHECKING:
-    ModelSerializer = serializers.ModelSerializer[Any]
-    Serializer = serializers.Serializer[Any]
-    ModelViewSet = viewsets.ModelViewSet[Any]
-    ReadOnlyViewSet = viewsets.ReadOnlyModelViewSet[Any]
-else:
-    ModelSerializer = serializers.ModelSerializer
-    Serializer = serializers.Serializer
-    ModelViewSet = viewsets.ModelViewSet
-    ReadOnlyViewSet = viewsets.ReadOnlyModelViewSet
+ModelViewSet = viewsets.ModelViewSet[Any]
+ReadOnlyViewSet = viewsets.ReadOnlyModelViewSet[Any]
 
 
 class NewestFirst(CursorPagination):

@@ -114,15 +114,6 @@ def acks_needed(mode: ReplicationMode, members: int) -> int:
     return members if mode == ReplicationMode.SYNCHRONOUS else members // 2 + 1
 
 
-def bodies_needed(mode: ReplicationMode, replication_factor: int) -> int:
-    """Return how many copies of a body a write waits for, this node's included.
-
-    Args:
-        replication_factor: Number of copies that are kept in the end, at least 1.
-    """
-    return acks_needed(mode, replication_factor)
-
-
 def takers(order: Sequence[str], reachable: Collection[str], replication_factor: int) -> list[str]:
     """Return the members that take the copies of a new body.
 

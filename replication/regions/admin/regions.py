@@ -1,6 +1,6 @@
 """Remote regions in the admin: other rs3gw regions, and S3 endpoints of any provider."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from django import forms
 from django.contrib import admin, messages
@@ -22,6 +22,7 @@ from replication.models import (
 )
 from replication.regions import connecting, region_writes
 from replication.regions import share_agreements as sharing_service
+from replication.regions.admin.connect import VERDICTS
 from replication.regions.connecting import run_region_test, verdict_of
 from replication.regions.core.region_checks import Verdict
 from replication.regions.core.shared_settings import (
@@ -37,14 +38,9 @@ from replication.regions.region_writes import (
     PAIRING_KEY_BYTES,
     new_pairing_key,
 )
-from rs3gw.common.admin import ServiceModelAdmin, badge, long_text, secret_page, table
+from rs3gw.common.admin import AdminMixin, ServiceModelAdmin, badge, long_text, secret_page, table
 from rs3gw.storage.models import EndpointCapabilities
 
-VERDICTS = {
-    Verdict.OK: ("Works", "ok"),
-    Verdict.WARNING: ("With limits", "warn"),
-    Verdict.FAILED: ("Fails", "bad"),
-}
 STANDINGS = {
     Standing.IN_EFFECT: ("In effect", "ok"),
     Standing.NAME_TAKEN: ("Name taken", "warn"),
@@ -54,13 +50,8 @@ STANDINGS = {
     Standing.CANNOT_WORK: ("Cannot work here", "warn"),
 }
 
-if TYPE_CHECKING:
-    _ModelAdmin = admin.ModelAdmin[Any]
-else:
-    _ModelAdmin = object
 
-
-class RemovedWithRules(_ModelAdmin):
+class RemovedWithRules(AdminMixin):
     """Shows on the page that confirms a removal what else it takes."""
 
     delete_confirmation_template = "replication/remove_region.html"
@@ -105,7 +96,6 @@ class EndpointsField(forms.CharField):
 
 
 class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
-
     endpoints = EndpointsField(
         help_text=(
             "One a line. For another rs3gw region the cluster addresses of its nodes, such as "

@@ -1,9 +1,9 @@
 """The revisions of a rule in the admin, and conflicts between concurrent edits."""
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from django.contrib import admin, messages
+from django.contrib import messages
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import URLPattern, path, reverse
@@ -15,17 +15,14 @@ from replication.models import BucketReplicationConfig
 from replication.regions import rule_history
 from replication.regions.admin.rule_preview import label_of
 from replication.regions.core.rule_wording import SINCE, changes, content_of_rule, shown_option
+from rs3gw.common.admin import AdminMixin
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import respond
 
-if TYPE_CHECKING:
-    _ModelAdmin = admin.ModelAdmin[Any]
-else:
-    _ModelAdmin = object
 _NAME = "replication_bucketreplicationconfig"
 
 
-class RevisedRules(_ModelAdmin):
+class RevisedRules(AdminMixin):
     """Adds the history of a rule, and the comparison of both sides when two people edit it."""
 
     def get_urls(self) -> list[URLPattern]:

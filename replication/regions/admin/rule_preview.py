@@ -2,9 +2,8 @@
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from django.contrib import admin
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 from django.template.loader import render_to_string
@@ -24,6 +23,7 @@ from replication.regions.admin.filter_field import (
 from replication.regions.core.rule_wording import SINCE
 from replication.regions.insight.draft import look_at, parse_tags
 from rs3gw.common import clock, hlc
+from rs3gw.common.admin import AdminMixin
 from rs3gw.common.pages import respond
 
 # The form asks at every pause in typing, so the limit is lower than for REST.
@@ -31,13 +31,8 @@ SECONDS_MAX = 0.7
 KEY_CHARS_MAX = 1024
 NEW_NAME = "new-rule"
 
-if TYPE_CHECKING:
-    _ModelAdmin = admin.ModelAdmin[Any]
-else:
-    _ModelAdmin = object
 
-
-class PreviewedRules(_ModelAdmin):
+class PreviewedRules(AdminMixin):
     """Adds the preview to the admin of rules."""
 
     def get_urls(self) -> list[URLPattern]:

@@ -28,7 +28,6 @@ PARTS = ("trace",)
 
 
 class TraceForm(forms.Form):
-
     bucket = forms.CharField(max_length=63)
     key = forms.CharField(max_length=1024, strip=False)
     version_id = forms.CharField(max_length=64, required=False)

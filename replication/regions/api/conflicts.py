@@ -13,12 +13,12 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from replication.log import bodies
-from replication.log.api.viewsets import ModelSerializer, NewestFirst, ReadOnlyViewSet, Serializer
+from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.errors import ControlError
 from replication.regions import conflicts
 from replication.regions.conflicts import MANY_MAX, Texts
 from replication.regions.core.conflict_choices import Line
-from rs3gw.common.api_operations import Data, operation, serializer_of
+from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation, serializer_of
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ConflictRecord, ConflictValue
 
@@ -144,17 +144,15 @@ class ConflictViewSet(ReadOnlyViewSet):
         "is_standing": ["exact"],
     }
 
-    @extend_schema(request=KeepSerializer)
+    @operation(body=KeepSerializer, answer=ConflictSerializer)
     @action(detail=True, methods=["post"])
-    def keep(self, request: Request, identity: str) -> Response:
+    def keep(self, request: Request, data: Data, identity: str) -> Response:
         """Make one of the writes the current object, which settles the conflict."""
-        form = KeepSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
         record = self.get_object()
         conflicts.keep_value(
             record=record,
-            value=conflicts.find_value(record, form.validated_data["write"]),
-            others_to=form.validated_data["others_to"],
+            value=conflicts.find_value(record, data["write"]),
+            others_to=data["others_to"],
             author=request.user.get_username(),
         )
         return Response(self.get_serializer(self.get_object()).data)

@@ -3,17 +3,17 @@
 from typing import Any
 
 from drf_spectacular.utils import extend_schema
-from rest_framework import mixins, serializers, status
+from rest_framework import mixins, serializers
 from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
 from replication.jobs.api import JobViewSet
-from replication.log.api.viewsets import Serializer
 from replication.models import CopyJob, CopyKind
 from replication.regions.api.jobs import CopyJobSerializer
 from replication.regions.core.imports import Options, Phase
 from replication.regions.importing import imports
+from rs3gw.common.api_operations import Data, Serializer, operation
 
 _OPTIONS = ("source", "has_versions", "reads_through", "bytes_per_second")
 
@@ -68,19 +68,16 @@ class ImportViewSet(mixins.CreateModelMixin, JobViewSet):
     lookup_value_regex = "[^/]+"
     filterset_fields = ["state", "region"]
 
-    @extend_schema(request=ImportOrderSerializer, responses={201: ImportSerializer})
-    def create(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+    @operation(body=ImportOrderSerializer, answer=ImportSerializer, status=201)
+    def create(self, request: Request, data: Data) -> CopyJob:
         """Start to import a bucket."""
-        form = ImportOrderSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        wanted = {"source": form.validated_data["bucket"], **form.validated_data}
-        job = imports.start(
+        wanted = {"source": data["bucket"], **data}
+        return imports.start(
             bucket=wanted["bucket"],
             region=wanted["region"],
             options=Options(**{name: wanted[name] for name in _OPTIONS}),
             author=request.user.get_username(),
         )
-        return Response(self.get_serializer(job).data, status=status.HTTP_201_CREATED)
 
     @extend_schema(request=None)
     @action(detail=True, methods=["post"])

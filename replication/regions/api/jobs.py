@@ -1,9 +1,7 @@
 """Jobs between regions by REST, and deletes of other regions that wait for a decision."""
 
-from typing import Any
-
 from drf_spectacular.utils import extend_schema
-from rest_framework import mixins, serializers, status
+from rest_framework import mixins, serializers
 from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -12,9 +10,9 @@ from replication.core.jobs import Order
 from replication.jobs import steering
 from replication.jobs.api import ChangedByServices, JobViewSet
 from replication.jobs.turns import kinds
-from replication.log.api.viewsets import ModelSerializer, Serializer
 from replication.models import CopyJob, CopyKind, DeleteHold, HoldState
 from replication.regions import held_deletes
+from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation
 
 
 class CopyJobSerializer(ModelSerializer):
@@ -91,14 +89,11 @@ class CopyJobViewSet(mixins.CreateModelMixin, JobViewSet):
     lookup_value_regex = "[^/]+"
     filterset_fields = ["kind", "state", "region", "bucket", "rule"]
 
-    @extend_schema(request=OrderSerializer, responses={201: CopyJobSerializer})
-    def create(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+    @operation(body=OrderSerializer, answer=CopyJobSerializer, status=201)
+    def create(self, request: Request, data: Data) -> CopyJob:
         """Start a job, such as copying a bucket or comparing it with its copy."""
-        form = OrderSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
         author = request.user.get_username()
-        job = steering.start(Order(**form.validated_data), "asked for", author=author)
-        return Response(self.get_serializer(job).data, status=status.HTTP_201_CREATED)
+        return steering.start(Order(**data), "asked for", author=author)
 
 
 class DeleteHoldSerializer(ModelSerializer):

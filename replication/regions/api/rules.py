@@ -14,7 +14,7 @@ from rest_framework.views import APIView
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, Left
 from replication.core.schedule import BadLimit, parse_schedule
-from replication.log.api.viewsets import ModelSerializer, ModelViewSet, NamedViewSet, Serializer
+from replication.log.api.viewsets import ModelViewSet, NamedViewSet
 from replication.models import (
     BucketReplicationConfig,
     ReplicationRegion,
@@ -23,7 +23,7 @@ from replication.regions import region_writes, rule_history
 from replication.regions.core.rule_wording import Change
 from replication.regions.insight.rule_states import RuleState, states
 from replication.regions.rule_history import RuleRevision
-from rs3gw.common.api_operations import Data, operation, serializer_of
+from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation, serializer_of
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -128,6 +128,7 @@ class MarkedRules(ModelViewSet):
 
     @extend_schema(parameters=[_IF_MATCH])
     def destroy(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+        """Remove a rule; what it has copied stays where it is."""
         self._refuse_stale(request)
         return super().destroy(request, *args, **kwargs)
 
@@ -224,5 +225,4 @@ class RuleViewSet(MarkedRules, NamedViewSet):
         return Response(self.get_serializer(self.get_object()).data)
 
     def perform_destroy(self, instance: BucketReplicationConfig) -> None:
-        """Remove a rule; what it has copied stays where it is."""
         region_writes.delete_rule(rule=instance, author=self.author())

@@ -39,7 +39,7 @@ CONNECT_SECONDS = 5.0
 # Attempts of the library itself; lanes and circuit breakers repeat requests too.
 ATTEMPTS = 2
 CLIENTS_MAX = 32
-_making = threading.Lock()
+_session_lock = threading.Lock()
 
 
 class _Paced(HTTPConnection):
@@ -168,35 +168,20 @@ def open_client(access: Access) -> Any:
         PeerUnreachable: Its name cannot be resolved.
         DestinationRefused: It may not be sent to.
     """
-    require_allowed(access.endpoint)
-    with _making, translated(access.endpoint):
+    url = urlsplit(access.endpoint)
+    addresses.allowed(url.hostname or "", url.port or 443, called=access.endpoint)
+    with _session_lock, translated(access.endpoint):
         return _client(access)
 
 
-def require_allowed(endpoint: str) -> None:
-    """Raise when an endpoint's name leads to an address that is not allowed.
-
-    Raises:
-        PeerUnreachable: The name cannot be resolved.
-        DestinationRefused: One of its addresses may not be sent to.
-    """
-    url = urlsplit(endpoint)
-    addresses.allowed(url.hostname or "", url.port or 443, called=endpoint)
-
-
+# Each session parses the whole model of S3, so all clients share one. It is not thread-safe.
 _session = cache(boto3.session.Session)
-_session_lock = threading.Lock()
-
-
-def _new_client(**options: Any) -> Any:
-    """Create clients from one session: each session parses and keeps the whole model of S3."""
-    with _session_lock:
-        return _session().client("s3", **options)
 
 
 @lru_cache(maxsize=CLIENTS_MAX)
 def _client(access: Access) -> Any:
-    client = _new_client(
+    client = _session().client(
+        "s3",
         endpoint_url=access.endpoint,
         aws_access_key_id=access.access_key,
         aws_secret_access_key=access.secret_key,

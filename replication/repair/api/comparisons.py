@@ -6,9 +6,10 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from replication.jobs.api import JobViewSet
-from replication.log.api.viewsets import ModelSerializer, NewestFirst, Serializer
+from replication.log.api.viewsets import NewestFirst
 from replication.models import Comparison
 from replication.repair.anti_entropy import comparisons
+from rs3gw.common.api_operations import ModelSerializer, Serializer
 
 
 class ComparisonSerializer(ModelSerializer):

@@ -9,9 +9,10 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from replication.jobs.api import ChangedByServices
-from replication.log.api.viewsets import ModelSerializer, NewestFirst, ReadOnlyViewSet
+from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.models import Eviction, QuarantinedVersion
 from replication.repair import eviction
+from rs3gw.common.api_operations import ModelSerializer
 
 
 class EvictionSerializer(ModelSerializer):

@@ -10,12 +10,12 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.jobs.api import JobViewSet
-from replication.log.api.viewsets import ModelSerializer, NewestFirst, ReadOnlyViewSet, Serializer
+from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.core.body_placement import Load, Plan
 from replication.log.placement import current
 from replication.models import DamagedBody, HealingJob, JobKind
 from replication.repair.healing import report, worker
-from rs3gw.common.api_operations import Data, operation
+from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation
 
 STARTED_BY_HAND = (JobKind.AUDIT.value, JobKind.SCRUB.value)
 

@@ -19,7 +19,6 @@ class PlanError(ValueError):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlannedNode:
-
     node_id: str
     region: str
     s3_port: int

@@ -114,8 +114,8 @@ def test_the_number_of_queries_does_not_grow_with_the_rows(
 ):
     # A slow machine would read these again in one of the two.
     monkeypatch.setattr(cluster_selectors, "SNAPSHOT_SECONDS", 3600)
-    monkeypatch.setattr(flow_control, "REFRESH_SECONDS", 3600)
-    monkeypatch.setattr(backlog, "REFRESH_SECONDS", 3600)
+    monkeypatch.setattr(flow_control.cached_limits, "seconds", 3600)
+    monkeypatch.setattr(backlog.cached, "seconds", 3600)
     url = reverse(name)
     park(make_events(1))
     queries_of(console, url)

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.core.config import ReplicationMode
-from replication.log.core.consistency import AckTracker, acks_needed, bodies_needed
+from replication.log.core.consistency import AckTracker, acks_needed
 
 members = st.integers(1, 50)
 
@@ -33,7 +33,6 @@ def test_modes_ask_for_more_in_their_order(count):
         )
     )
     assert asynchronous == 1 <= quorum <= synchronous == count
-    assert bodies_needed(ReplicationMode.QUORUM, count) == quorum
 
 
 nodes = st.sampled_from(["a", "b", "c", "d", "stranger"])

@@ -11,7 +11,6 @@ from rs3gw.server import upgrade
 
 
 class Command(ReportCommand, DjangosCheck):
-
     help = (
         "Check the settings. With --upgrade, also show how this release would migrate the node's "
         "data, and exit with status 1 if the node should not be upgraded now. Nothing is changed."

@@ -8,7 +8,6 @@ from django.core.management.base import BaseCommand, CommandParser
 
 
 class Command(BaseCommand):
-
     help = "Start a demo on this machine: a region of three nodes, and another one of one node."
     requires_system_checks: list[str] = []
 

@@ -22,7 +22,6 @@ ERRORS = (PlanError, PostgresMissingError, NoClusterError, control.StartError, O
 
 
 class Command(ReportCommand):
-
     help = "Start, stop and watch a cluster of several nodes on this machine."
     requires_system_checks: list[str] = []
 

@@ -11,7 +11,6 @@ from rs3gw.server import first_start
 
 
 class Command(ReportCommand):
-
     help = "Create a new node's identity, first admin user and first access key."
 
     def add_arguments(self, parser: CommandParser) -> None:

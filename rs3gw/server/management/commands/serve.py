@@ -24,7 +24,6 @@ STOP_SECONDS_MAX = 40.0
 
 
 class Command(BaseCommand):
-
     help = "Run the web processes of this node."
     requires_system_checks: list[str] = []
 

@@ -10,7 +10,6 @@ from rs3gw.server import systemd
 
 
 class Command(BaseCommand):
-
     help = "Print the systemd services of a node of this installation, or install them."
     requires_system_checks: list[str] = []
 

@@ -29,7 +29,6 @@ TRANSFER_QUEUES = ("replicate", "maintain")
 
 
 class Command(BaseCommand):
-
     help = "Run the worker process of this node."
     requires_system_checks: list[str] = []
 
