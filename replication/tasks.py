@@ -50,7 +50,7 @@ def drain_lane(*, lane_id: int, **_: object) -> None:
 def carry(*, lane_id: int, stream: str, **_: object) -> None:
     """Send a stream beside its lane, and ask for another turn if something is left."""
     if large_transfers.carry(lane_id, stream):
-        large_transfers.call_for([(lane_id, stream)])
+        large_transfers.wake_streams([(lane_id, stream)])
 
 
 @shared_task(
@@ -78,7 +78,7 @@ def sweep(**_: object) -> bool:
     # As many streams as there are threads; a random choice gives each of them its turn.
     waiting = large_transfers.due()
     count = min(len(waiting), settings.RS3GW_CARRY_THREADS)
-    large_transfers.call_for(random.Random().sample(waiting, count))
+    large_transfers.wake_streams(random.Random().sample(waiting, count))
     return False
 
 

@@ -203,10 +203,10 @@ def open_one(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[
     if data is not None:
         yield data[start : start + length]
         return
-    yield from _read_from_afar(sha256, size_bytes, start, length)
+    yield from _read_remote(sha256, size_bytes, start, length)
 
 
-def _read_from_afar(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
+def _read_remote(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
     """Yield a range from this node's S3 endpoint, from members, or from a storage class.
 
     Raises:

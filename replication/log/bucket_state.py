@@ -39,7 +39,9 @@ _UNKNOWN = Stamp(0, 0, 0)
 SHARD_MASK = 0xFF
 _SERVED = frozenset({BucketStanding.LIVE, BucketStanding.DELETE_CONFLICT})
 # In these states, an object that comes or goes may change whether the bucket is served.
-_SHAKY_STATES = frozenset({BucketState.DELETED, BucketState.DELETE_CONFLICT, BucketState.RENAMED})
+_STATES_DEPENDING_ON_OBJECTS = frozenset(
+    {BucketState.DELETED, BucketState.DELETE_CONFLICT, BucketState.RENAMED}
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +61,7 @@ class Place:
 
     def depends_on_objects(self) -> bool:
         """Return whether an object that comes or goes may change whether the bucket is served."""
-        return self.bucket.state in _SHAKY_STATES
+        return self.bucket.state in _STATES_DEPENDING_ON_OBJECTS
 
 
 def apply_create(*, name: str, incarnation: str, owner: str, region: str, stamp: Stamp) -> Bucket:

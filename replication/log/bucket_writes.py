@@ -263,6 +263,6 @@ def put_backpressure(bucket: Bucket, value: object, *, author: str) -> dict[str,
     try:
         limits_from_json(value, backlog.default_limits())
     except ValueError as error:
-        raise ControlError(f"This backpressure cannot be: {error}.") from None
+        raise ControlError(f"The backpressure setting is invalid: {error}.") from None
     put_bucket_setting(bucket=bucket, name=NAME, value=json.dumps(dict(value)), author=author)
     return get_backpressure(bucket)

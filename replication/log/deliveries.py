@@ -227,7 +227,7 @@ def note_failure(link: LinkKey, error: cluster_transport.PeerError) -> float | N
     links.record(link, outcome, error.message)
     if isinstance(error, cluster_transport.PeerRefused) and outcome is Outcome.BUSY:
         _narrow(link)
-        return core.busy_rest(error.retry_after_seconds, _RNG)
+        return core.busy_wait_seconds(error.retry_after_seconds, _RNG)
     return None
 
 

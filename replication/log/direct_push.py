@@ -116,7 +116,7 @@ class PendingWrite:
             self.newer = Newer(hlc, known.context.merge(newer.context))
             self._changed.notify_all()
 
-    def stand_back(self) -> None:
+    def accept_newer(self) -> None:
         """Count members that show something newer as confirmations from now on."""
         with self._changed:
             self.can_be_overtaken, self.newer = False, None
@@ -157,7 +157,7 @@ class PeerPusher:
         self._thread: threading.Thread | None = None
         self._lock = threading.Lock()
 
-    def is_cooling(self) -> bool:
+    def is_skipped(self) -> bool:
         """Return whether the member has just failed and is skipped."""
         return clock.monotonic() < self._cool_until or links.is_avoided(self.node_id)
 
@@ -167,7 +167,7 @@ class PeerPusher:
 
     def submit(self, write: PendingWrite) -> None:
         """Queue a write for this member, or fail it at once if the member is skipped."""
-        if self.is_cooling():
+        if self.is_skipped():
             write.fail(self.node_id)
             return
         try:
@@ -223,11 +223,11 @@ class PeerPusher:
             links.record(links.of_member(self.node_id), Outcome.OK)
 
     def _send(self, batch: list[PendingWrite]) -> None:
-        if self.is_cooling():
+        if self.is_skipped():
             raise links.NotTried(f"{self.node_id} failed a moment ago.")
         node = cluster_selectors.member(self.node_id)
         if node is None:
-            raise links.NotTried(f"{self.node_id} is no member any more.")
+            raise links.NotTried(f"{self.node_id} is no longer a member.")
         client = cluster_transport.client(node)
         started = clock.monotonic()
         # The writes belong to several requests, so the batch gets an id of its own.
@@ -274,7 +274,7 @@ class Pusher:
         ]
         for node_id in node_ids:
             peer = self.peer(node_id)
-            if large and not peer.is_cooling():
+            if large and not peer.is_skipped():
                 self._bodies.submit(self._send_bodies_first, write, peer, large)
             else:
                 peer.submit(write)
@@ -286,7 +286,7 @@ class Pusher:
         try:
             node = cluster_selectors.member(peer.node_id)
             if node is None:
-                raise cluster_transport.PeerUnreachable(f"{peer.node_id} is no member any more.")
+                raise cluster_transport.PeerUnreachable(f"{peer.node_id} is no longer a member.")
             taken = {sha for sha, names in write.takers.items() if peer.node_id in names}
             transport.send_bodies(cluster_transport.client(node), bodies, must_take=taken)
             peer.submit(write)

@@ -69,7 +69,7 @@ def _reachable() -> set[str]:
     return {
         node.node_id
         for node in cluster_selectors.routable()
-        if node.node_id == own or not pusher.peer(node.node_id).is_cooling()
+        if node.node_id == own or not pusher.peer(node.node_id).is_skipped()
     }
 
 
@@ -87,7 +87,7 @@ def preflight(mode: ReplicationMode | None = None) -> None:
         raise WriteRefused(reason)
     if now.is_copying:
         raise WriteRefused(
-            "This node is joining and does not know yet all that the others hold. "
+            "This node is joining and is still copying data from the others. "
             f"{now.own.waits_because} Nothing was stored. Retry at another node."
         )
     mode = mode or default_mode()
@@ -145,7 +145,7 @@ def complete(
         assert restamp is not None and write.newer is not None
         again = restamp(write.newer, write.dots)
         if again is None:
-            write.stand_back()
+            write.accept_newer()
         else:
             request_ids.note_write(again.actor, again.seq)
             write = push(again, mode, inline=inline, former_dots=write.dots)

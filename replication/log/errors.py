@@ -58,7 +58,7 @@ class BacklogTooLong(Rs3gwError):
     code = "SlowDown"
     retryable = True
     default_message = (
-        "Other nodes lack too much of what was written here, and this bucket refuses writes "
+        "Other nodes are too far behind this one, and this bucket refuses writes "
         "until they have caught up. Nothing was stored. Retry later."
     )
 

@@ -297,7 +297,7 @@ def removed_counts() -> dict[str, int]:
 
 
 @dataclass(frozen=True, slots=True)
-class ShutLink:
+class BlockedLink:
     """Why nothing is sent to a destination.
 
     Attributes:
@@ -309,12 +309,12 @@ class ShutLink:
     blocked: str
 
 
-def shut_links() -> dict[tuple[str, str], ShutLink]:
+def blocked_links() -> dict[tuple[str, str], BlockedLink]:
     """Return the links over which nothing is sent now, by kind and name of the destination."""
     fatal = {cause.value for cause in FATAL}
     found = PeerLink.objects.exclude(state=LinkState.CLOSED).exclude(cause="")
     return {
-        (row.kind, row.destination): ShutLink(
+        (row.kind, row.destination): BlockedLink(
             why=in_words(row.cause, row.reason),
             blocked=with_help(row.cause, row.reason) if row.cause in fatal else "",
         )

@@ -128,7 +128,7 @@ class Meter:
         self._lock = threading.Lock()
         self._levels: dict[str, Level] = {}
         self._client: Any = None
-        self._rests_until = 0.0
+        self._retry_redis_at = 0.0
 
     def take(self, bounds: Sequence[Bound], traffic: Traffic, size_bytes: int) -> Tickets:
         """Count bytes against limits; they may be sent once `wait_seconds` is 0."""
@@ -159,12 +159,12 @@ class Meter:
     def forget(self) -> None:
         """For tests."""
         with self._lock:
-            self._levels, self._client, self._rests_until = {}, None, 0.0
+            self._levels, self._client, self._retry_redis_at = {}, None, 0.0
 
     def _in_redis(self, work: Callable[[Any], object]) -> object | None:
         """Return the result of `work`, None if Redis does not answer."""
         now = clock.monotonic()
-        if now < self._rests_until:
+        if now < self._retry_redis_at:
             return None
         try:
             if self._client is None:
@@ -175,7 +175,7 @@ class Meter:
             logger.warning(
                 "Redis does not answer; this process counts bandwidth by itself: %s", error
             )
-        self._rests_until = now + REST_SECONDS
+        self._retry_redis_at = now + REST_SECONDS
         return None
 
 
@@ -279,7 +279,7 @@ class Flow:
                     self._paced_bytes += len(piece)
                 rates.sent(self.lane.pk, len(piece), waited_seconds)
                 start += len(piece)
-                self._look_up()
+                self._checkpoint()
 
     def send(self, send: Callable[[], tuple[int, T]]) -> tuple[int, T]:
         """Run a function that sends for this flow and returns its bytes and its results."""
@@ -336,7 +336,7 @@ class Flow:
             bounds = bounds_of(self.lane, self._rule)
         return clock.monotonic() - began
 
-    def _look_up(self) -> None:
+    def _checkpoint(self) -> None:
         """Once a second, save the progress and stop if an operator has paused the transfer."""
         if rates.is_due(self.lane.pk):
             # A large body may take hours, but the destination is answering.

@@ -50,7 +50,7 @@ _LEASE = (
     "WHERE id = %s AND lease_token = %s AND state = 'running'"
 )
 # This also ends a running lease: its worker would save a position of the old run.
-_AFRESH: dict[str, Any] = {
+_RESET: dict[str, Any] = {
     "cursor": 0,
     "attempts": 0,
     "next_attempt_at": None,
@@ -100,14 +100,14 @@ def _restart_lanes_of_new_disks(peers: Sequence[NodeInfo], existing: Sequence[La
         if lane.peer_actor != actor:
             is_new_disk = lane.peer_actor != 0
             Lane.objects.filter(pk=lane.pk).update(
-                peer_actor=actor, **(_AFRESH if is_new_disk else {})
+                peer_actor=actor, **(_RESET if is_new_disk else {})
             )
 
 
 def restart_region_lanes(region_name: str, bucket: str = "") -> None:
     """Send the log to a region again, from a bucket's first event on: a rule selects more of it."""
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region_name)
-    lanes.update(**_AFRESH | {"cursor": F("cursor") if bucket else 0})
+    lanes.update(**_RESET | {"cursor": F("cursor") if bucket else 0})
     events = ReplicationEventRecord.objects.filter(bucket=bucket)
     for shard, first in events.values_list("shard").annotate(Min("position")):
         lanes.filter(shard=shard, cursor__gte=first).update(cursor=first - 1)
@@ -121,13 +121,13 @@ def grown_lane_ids(shards: Collection[int], *, for_members: bool = True) -> list
         for_members: Include lanes to members of this region.
     """
     now = clock.utcnow()
-    rest_end, lease_end = _longest_ends(now)
+    backoff_end, lease_end = _longest_ends(now)
     found = rows.fetch_all(_GROWN, (for_members, identity.load().node_id))
     return [
         lane_id
-        for lane_id, shard, rests_until, leased_until in found
+        for lane_id, shard, backoff_until, leased_until in found
         if shard in shards
-        and not _is_within(rests_until, now, rest_end)
+        and not _is_within(backoff_until, now, backoff_end)
         and not _is_within(leased_until, now, lease_end)
     ]
 
@@ -168,10 +168,10 @@ def _is_free(now: datetime) -> Q:
 
     A time that is too far in the future was saved while the clock was wrong, and counts as past.
     """
-    rest_end, lease_end = _longest_ends(now)
-    rests = Q(next_attempt_at__gt=now, next_attempt_at__lte=rest_end)
+    backoff_end, lease_end = _longest_ends(now)
+    backs_off = Q(next_attempt_at__gt=now, next_attempt_at__lte=backoff_end)
     is_held = Q(lease_until__gt=now, lease_until__lte=lease_end)
-    return ~rests & ~is_held
+    return ~backs_off & ~is_held
 
 
 def _longest_ends(now: datetime) -> tuple[datetime, datetime]:
@@ -221,7 +221,7 @@ def free_abandoned_lanes() -> None:
     process, so leases of other processes are always old. A worker that is alive after all notices
     that it has lost its lease.
     """
-    _free_lanes_of_the_dead()
+    _free_leases_of_other_processes()
     ours = Lane.objects.filter(lease_token__startswith=_PROCESS)
     for pk, token in ours.values_list("pk", "lease_token"):
         if token not in _in_use:
@@ -229,7 +229,7 @@ def free_abandoned_lanes() -> None:
 
 
 @lru_cache(maxsize=1)
-def _free_lanes_of_the_dead() -> None:
+def _free_leases_of_other_processes() -> None:
     others = Lane.objects.exclude(lease_token__startswith=_PROCESS).exclude(lease_token="")
     others.update(lease_token="", lease_until=None)
 

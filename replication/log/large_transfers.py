@@ -118,10 +118,10 @@ def set_aside(lane: Lane, parcels: Sequence[tuple[Parcel, str]]) -> None:
         unique_fields=["lane", "event"],
         update_fields=["state", "stream", "next_attempt_at", "attempts"],
     )
-    call_for((lane.pk, stream) for stream in dict.fromkeys(stream for _, stream in parcels))
+    wake_streams((lane.pk, stream) for stream in dict.fromkeys(stream for _, stream in parcels))
 
 
-def call_for(waiting: Iterable[tuple[int, str]]) -> None:
+def wake_streams(waiting: Iterable[tuple[int, str]]) -> None:
     """Ask the worker to send streams; if the message is lost, the sweep asks again."""
     for lane_id, stream in waiting:
         try:
@@ -176,7 +176,7 @@ def carry(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bo
             or flow_control.is_stopped(lane_id, traffic_classes.rule_of(stream))
         ):
             return False
-        return _Carrier(lane, route, stream, deadline).run()
+        return _StreamTurn(lane, route, stream, deadline).run()
     finally:
         _sending.discard(key)
 
@@ -187,7 +187,7 @@ def carry_all(lane_id: int, *, seconds_max: float) -> None:
             carry(lane_id, stream, seconds_max=seconds_max)
 
 
-class _Carrier:
+class _StreamTurn:
     """One turn of a stream."""
 
     def __init__(self, lane: Lane, route: Route, stream: str, deadline: float) -> None:
@@ -218,7 +218,7 @@ class _Carrier:
         except flow_control.Halted:
             return not stopping.is_stopping()
         except cluster_transport.PeerError as error:
-            self._rest(error)
+            self._back_off(error)
             return False
         return sender is not None
 
@@ -240,15 +240,17 @@ class _Carrier:
                 (by_event[entry.row_id], self._route.select(entry))
                 for entry in outbox.read_rows(list(by_event))
             ]
-            meant = [(row, parcel) for row, parcel in found if parcel and self._is_meant(parcel)]
-            _drop({row.pk for row in by_event.values()} - {row.pk for row, _ in meant})
-            if meant:
-                return self._cut(meant)
+            needed = [
+                (row, parcel) for row, parcel in found if parcel and self._is_still_needed(parcel)
+            ]
+            _drop({row.pk for row in by_event.values()} - {row.pk for row, _ in needed})
+            if needed:
+                return self._cut(needed)
 
-    def _cut(self, meant: Portion) -> Portion:
+    def _cut(self, needed: Portion) -> Portion:
         """Return the first of these events that fit into one request and belong to one rule."""
-        first = meant[0][1].rule
-        same = [(row, parcel) for row, parcel in meant if parcel.rule == first]
+        first = needed[0][1].rule
+        same = [(row, parcel) for row, parcel in needed if parcel.rule == first]
         count = core.plan_batch(
             [parcel.event.body_size_bytes for _, parcel in same],
             inline_max_bytes=traffic_classes.MEDIUM_BYTES_MAX,
@@ -256,7 +258,7 @@ class _Carrier:
         )
         return same[:count]
 
-    def _is_meant(self, parcel: Parcel) -> bool:
+    def _is_still_needed(self, parcel: Parcel) -> bool:
         """Return False for an object that was replaced or deleted before its turn came.
 
         Its body may be gone, and the destination may have forgotten the delete already. A member
@@ -284,7 +286,7 @@ class _Carrier:
         )
         deliveries.note_success(links.of_lane(lane))
 
-    def _rest(self, error: cluster_transport.PeerError) -> None:
+    def _back_off(self, error: cluster_transport.PeerError) -> None:
         """Try the failed events again later; the destination keeps what it has of a body."""
         asked_seconds = deliveries.note_failure(links.of_lane(self._lane), error)
         wait_seconds = asked_seconds or core.lane_back_off(1, random.Random())

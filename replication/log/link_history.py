@@ -127,15 +127,15 @@ def _others() -> list[Figures]:
     """Return what the other nodes of this region report of their links."""
     return [
         Figures(
-            oldest_seconds=word.lag_seconds,
-            waiting=word.waiting,
-            waiting_bytes=word.waiting_bytes,
-            rate_bytes_per_second=word.rate_bytes_per_second,
-            parked=word.parked,
+            oldest_seconds=link.lag_seconds,
+            waiting=link.waiting,
+            waiting_bytes=link.waiting_bytes,
+            rate_bytes_per_second=link.rate_bytes_per_second,
+            parked=link.parked,
         )
-        for teller in link_reports.recent()
-        if teller.kind == DestinationKind.MEMBER
-        for word in teller.links
+        for report in link_reports.recent()
+        if report.kind == DestinationKind.MEMBER
+        for link in report.links
     ]
 
 
@@ -148,14 +148,14 @@ def _late(now: datetime) -> list[list[Any]]:
 
 
 def _write(
-    span: Span, at: datetime, links: dict[Link, Figures], whole: Figures, **beside: Any
+    span: Span, at: datetime, links: dict[Link, Figures], whole: Figures, **fields: Any
 ) -> None:
     """Save a sample. The node's row comes last, so where it exists the sample is complete.
 
     Args:
         links: Figures of this node's links.
         whole: Figures of all links of the region.
-        beside: More fields of the node's row.
+        fields: More fields of the node's row.
     """
     LinkSample.objects.bulk_create(
         [
@@ -165,7 +165,7 @@ def _write(
         ignore_conflicts=True,
     )
     NodeSample.objects.bulk_create(
-        [NodeSample(span=span, at=at, **asdict(whole), **beside)], ignore_conflicts=True
+        [NodeSample(span=span, at=at, **asdict(whole), **fields)], ignore_conflicts=True
     )
 
 

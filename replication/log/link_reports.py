@@ -61,24 +61,25 @@ def _read_own() -> list[ReportedLink]:
         return str(status.lane.destination_kind), status.lane.destination
 
     statuses = selectors.lanes_overview(events_read_max=EVENTS_READ_MAX)
-    words = [
-        _word(*link, list(lanes)) for link, lanes in groupby(sorted(statuses, key=link_of), link_of)
+    reports = [
+        _reported_link(*link, list(lanes))
+        for link, lanes in groupby(sorted(statuses, key=link_of), link_of)
     ]
     paused = set(ReplicationRegion.objects.filter(is_enabled=False).values_list("name", flat=True))
-    words = [
+    reports = [
         replace(w, way=Way.PAUSED)
         if w.kind == DestinationKind.REGION and w.destination in paused
         else w
-        for w in words
+        for w in reports
     ]
     late = settings.RS3GW_LAG_TARGET_SECONDS
     return [
-        word
-        for word in words
-        if word.kind == DestinationKind.REGION
-        or word.way is not Way.GOES
-        or word.lag_seconds > late
-        or word.parked
+        reported
+        for reported in reports
+        if reported.kind == DestinationKind.REGION
+        or reported.way is not Way.GOES
+        or reported.lag_seconds > late
+        or reported.parked
     ]
 
 
@@ -86,7 +87,7 @@ _own = Expiring(_read_own, OWN_FRESH_SECONDS)
 own_links = _own.get
 
 
-def _word(kind: str, destination: str, lanes: list[LaneStatus]) -> ReportedLink:
+def _reported_link(kind: str, destination: str, lanes: list[LaneStatus]) -> ReportedLink:
     states = {status.lane.state for status in lanes}
     sums = selectors.summarise(lanes)
     errors = [s.lane.last_error for s in lanes if s.lane.attempts and s.lane.last_error]
@@ -110,7 +111,7 @@ def _word(kind: str, destination: str, lanes: list[LaneStatus]) -> ReportedLink:
 
 def for_gossip() -> list[list[object]]:
     """Return this node's report for gossip."""
-    return [word.to_json() for word in own_links()]
+    return [reported.to_json() for reported in own_links()]
 
 
 def save_from_gossip(node_id: str, section: object) -> None:
@@ -121,20 +122,22 @@ def save_from_gossip(node_id: str, section: object) -> None:
         logger.warning("the report of %s about its links cannot be read: %s", node_id, error)
 
 
-def save(kind: str, name: str, words: list[ReportedLink], nodes: tuple[int, int] = (0, 0)) -> None:
+def save(
+    kind: str, name: str, reports: list[ReportedLink], nodes: tuple[int, int] = (0, 0)
+) -> None:
     """Save a report, unless that was done a moment ago."""
-    teller = f"{kind}:{name}"
-    written_at, known = _written.get(teller, (float("-inf"), []))
-    rest_seconds = SAME_SECONDS if words == known else CHANGED_SECONDS
+    sender = f"{kind}:{name}"
+    written_at, known = _written.get(sender, (float("-inf"), []))
+    interval_seconds = SAME_SECONDS if reports == known else CHANGED_SECONDS
     # An empty report needs no row.
-    if clock.monotonic() - written_at < rest_seconds or not (words or known or any(nodes)):
+    if clock.monotonic() - written_at < interval_seconds or not (reports or known or any(nodes)):
         return
-    _written.update({teller: (clock.monotonic(), words)})
+    _written.update({sender: (clock.monotonic(), reports)})
     ToldLinks.objects.update_or_create(
         kind=kind,
         name=name,
         defaults={
-            "links": [word.to_json() for word in words],
+            "links": [reported.to_json() for reported in reports],
             "nodes_up": nodes[0],
             "nodes": nodes[1],
             "told_at": clock.utcnow(),

@@ -252,7 +252,7 @@ def is_avoided(node_id: str) -> bool:
 
 def member_failed(node_id: str) -> None:
     """Open the links to a member that the failure detector reports as failed."""
-    reason = f"{node_id} has failed: no heartbeat of it arrives."
+    reason = f"{node_id} has failed: its heartbeats have stopped."
 
     def change(breaker: Breaker) -> Breaker:
         if breaker.state is not BreakerState.CLOSED:
@@ -272,32 +272,32 @@ def member_failed(node_id: str) -> None:
 
 def member_heard(node_id: str) -> None:
     """Probe an unreachable member soon, because a message from it has arrived."""
-    _hurry_member(node_id, core.heard_of)
+    _probe_member_early(node_id, core.heard_of)
 
 
 def member_returned(node_id: str) -> None:
     """Probe a member soon, because it is active again."""
-    _hurry_member(node_id, core.hurried)
+    _probe_member_early(node_id, core.hurried)
 
 
-def _hurry_member(node_id: str, hurry: Callable[..., Breaker]) -> None:
+def _probe_member_early(node_id: str, how: Callable[..., Breaker]) -> None:
     for traffic in LinkTraffic:
         key = of_member(node_id, traffic)
-        if _hurry(key, hurry) and traffic is LinkTraffic.CONTROL:
+        if _probe_early(key, how) and traffic is LinkTraffic.CONTROL:
             start_probe(key)
 
 
 def region_heard(name: str) -> None:
     """Probe an unreachable region soon, because a message from it has arrived."""
-    _hurry(of_region(name), core.heard_of)
+    _probe_early(of_region(name), core.heard_of)
 
 
 def probe_soon(key: LinkKey) -> None:
     """Probe a destination as soon as possible, because its settings have changed."""
-    _hurry(key, core.hurried)
+    _probe_early(key, core.hurried)
 
 
-def _hurry(key: LinkKey, how: Callable[..., Breaker]) -> bool:
+def _probe_early(key: LinkKey, how: Callable[..., Breaker]) -> bool:
     known = get(key)
     if known.state is not BreakerState.OPEN:
         return False
@@ -362,7 +362,7 @@ def ping(node_id: str) -> tuple[Outcome | None, str]:
     """Ask a member for an answer; return the outcome and the error message."""
     node = cluster_selectors.member(node_id)
     if node is None:
-        return Outcome.UNTRUSTED, f"{node_id} is no member any more."
+        return Outcome.UNTRUSTED, f"{node_id} is no longer a member."
     try:
         transport.ping(cluster_transport.client(node))
     except cluster_transport.PeerError as error:

@@ -317,7 +317,7 @@ def upload_members() -> list[str]:
     return [node.node_id for node in _others()]
 
 
-def tell_ended(upload_id: str) -> None:
+def announce_ended(upload_id: str) -> None:
     """Tell the members that an upload has ended.
 
     Those that do not answer are told again by `settle`.
@@ -333,7 +333,7 @@ def tell_ended(upload_id: str) -> None:
         uploads.settle_ended(upload_id, untold=silent)
 
 
-def hear_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> None:
+def record_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> None:
     """Note that an upload has ended on another node."""
     try:
         commit.run(lambda: uploads.end_upload(upload_id, UploadOutcome(outcome), result))
@@ -356,7 +356,7 @@ def drop_stale() -> None:
         # A node that does not know its own upload may have lost its disk; then keep what is here.
         if answer and "ended" in answer:
             ended = answer["ended"]
-            hear_ended(upload.upload_id, ended["outcome"], ended["result"])
+            record_ended(upload.upload_id, ended["outcome"], ended["result"])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -412,7 +412,7 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
     stored = commit_upload(
         bucket=upload.bucket, entry=entry, condition=completion.condition, end=end
     )
-    tell_ended(upload.upload_id)
+    announce_ended(upload.upload_id)
     return stored
 
 
@@ -456,7 +456,7 @@ def completed_before(
         return None
     if not here.is_confirmed:
         _confirm(here)
-        tell_ended(upload_id)
+        announce_ended(upload_id)
     return dict(here.result)
 
 
@@ -502,13 +502,13 @@ def abort_upload(*, upload: MultipartUpload) -> None:
     ended = gather_parts(upload.upload_id).ended
     if ended is not None:
         if ended.get("is_confirmed", True):
-            hear_ended(upload.upload_id, ended["outcome"], ended["result"])
+            record_ended(upload.upload_id, ended["outcome"], ended["result"])
         raise NoSuchUpload
     members = upload_members()
     commit.run(
         lambda: storage.end_upload(upload.upload_id, UploadOutcome.ABORTED, {}, untold=members)
     )
-    tell_ended(upload.upload_id)
+    announce_ended(upload.upload_id)
 
 
 def settle() -> None:
@@ -522,7 +522,7 @@ def settle() -> None:
         after = pending[-1].pk
         for ended in pending:
             if ended.is_confirmed or _is_confirmed_now(ended):
-                tell_ended(ended.upload_id)
+                announce_ended(ended.upload_id)
 
 
 def _is_confirmed_now(ended: EndedUpload) -> bool:

@@ -59,12 +59,12 @@ LIMIT_MAX = 1000
 
 
 # Taken by batches that are being applied or wait for the database.
-_places = threading.BoundedSemaphore(settings.RS3GW_APPLY_QUEUE_MAX)
+_apply_slots = threading.BoundedSemaphore(settings.RS3GW_APPLY_QUEUE_MAX)
 
 
 def _busy() -> HttpResponse:
     REFUSED.inc()
-    message = "This node has as many batches to apply as it takes at once. Send less, later."
+    message = "This node is applying too many batches. Retry later with smaller ones."
     response = JsonResponse({"code": "Busy", "message": message}, status=429)
     response["Retry-After"] = str(RETRY_AFTER_SECONDS)
     return response
@@ -87,12 +87,12 @@ def events(request: HttpRequest) -> HttpResponse:
     """Apply a batch of events and answer with the result of each."""
     if request.method != "POST":
         return refuse(405, "MethodNotAllowed", "Send a batch with POST.")
-    if not _places.acquire(blocking=False):
+    if not _apply_slots.acquire(blocking=False):
         return _busy()
     try:
         return _apply(request)
     finally:
-        _places.release()
+        _apply_slots.release()
 
 
 def _apply(request: HttpRequest) -> HttpResponse:
@@ -262,20 +262,20 @@ def _give_blob(request: HttpRequest, sha256: str) -> HttpResponseBase:
 def upload(request: HttpRequest, upload_id: str) -> HttpResponse:
     """Return an upload as this node knows it (GET), or note that it has ended (POST)."""
     if request.method == "POST":
-        return _hear(request, upload_id)
+        return _record_ended(request, upload_id)
     found = multipart_uploads.describe(upload_id)
     if found is None:
         return refuse(404, "NoSuchUpload", "This node knows no such upload.")
     return JsonResponse(found)
 
 
-def _hear(request: HttpRequest, upload_id: str) -> HttpResponse:
+def _record_ended(request: HttpRequest, upload_id: str) -> HttpResponse:
     try:
-        told = json.loads(request.peer_body)  # type: ignore[attr-defined]
-        outcome, result = UploadOutcome(told["outcome"]), dict(told["result"])
+        message = json.loads(request.peer_body)  # type: ignore[attr-defined]
+        outcome, result = UploadOutcome(message["outcome"]), dict(message["result"])
     except (ValueError, KeyError, TypeError):
         return refuse(400, "MalformedRequest", "Send {'outcome': ..., 'result': {...}}.")
-    multipart_uploads.hear_ended(upload_id, outcome, result)
+    multipart_uploads.record_ended(upload_id, outcome, result)
     return JsonResponse({})
 
 

@@ -60,7 +60,7 @@ def ask(
     *,
     is_enough: Enough,
     timeout_seconds: float = ASK_TIMEOUT_SECONDS,
-    spares_failed: bool = True,
+    skips_failed: bool = True,
 ) -> Mapping[str, bytes]:
     """Ask members; return the answers by node id as soon as there are enough, or no more to come.
 
@@ -68,12 +68,12 @@ def ask(
         question: Sends one request and returns its answer; raises `PeerError`.
         is_enough: Returns whether these answers are enough. If none are needed, nobody is asked.
         timeout_seconds: Longest wait, > 0.
-        spares_failed: Leave out members that have just failed.
+        skips_failed: Leave out members that have just failed.
     """
     if is_enough({}):
         return {}
     asked = [
-        node for node in members if not (spares_failed and pusher.peer(node.node_id).is_cooling())
+        node for node in members if not (skips_failed and pusher.peer(node.node_id).is_skipped())
     ]
     poll = _Poll(len(asked))
     for node in asked:
@@ -85,7 +85,7 @@ def tell(members: Sequence[NodeInfo], message: Ask) -> None:
     """Send a message to members without waiting for them; failures are ignored."""
     poll = _Poll(len(members))
     for node in members:
-        if not pusher.peer(node.node_id).is_cooling():
+        if not pusher.peer(node.node_id).is_skipped():
             deadline = clock.monotonic() + ASK_TIMEOUT_SECONDS
             _pool.submit(_ask_one, poll, node, message, deadline)
 

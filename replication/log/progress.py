@@ -107,7 +107,7 @@ def _blocked_because(found: CommonProgress, snapshot: cluster_selectors.Snapshot
     if on_the_way:
         return f"{', '.join(on_the_way)} is joining"
     if found.silent:
-        return f"{', '.join(found.silent)} has not said how far it is"
+        return f"{', '.join(found.silent)} has not reported its progress"
     if found.ahead:
         return f"changes of {', '.join(found.ahead)} are on their way"
     return next((reason for blocker in blockers if (reason := blocker())), "")
@@ -149,13 +149,13 @@ def save_reported(node: NodeInfo, section: Mapping[str, object]) -> bool:
     if not node.is_member or not incarnation or section.get("actor") != node.actor:
         return False
     frontiers, settled = _numbers(section.get("frontiers")), _numbers(section.get("settled"))
-    word = (node.actor, incarnation, frontiers, settled)
+    report = (node.actor, incarnation, frontiers, settled)
     with _lock:
         at, known = _saved.get(node.node_id, (float("-inf"), None))
         now = clock.monotonic()
-        if known == word or now - at < STORE_INTERVAL_SECONDS:
+        if known == report or now - at < STORE_INTERVAL_SECONDS:
             return False
-        _saved[node.node_id] = (now, word)
+        _saved[node.node_id] = (now, report)
     MemberFrontier.objects.update_or_create(
         node_id=node.node_id,
         actor=node.actor,
@@ -217,7 +217,7 @@ def is_rejoining() -> bool:
     return rows.fetch_one(_OPEN_EVICTION, (identity.load().node_id,)) is not None
 
 
-def is_at_work() -> bool:
+def is_active_member() -> bool:
     """Return whether this node is an active, registered member."""
     own = cluster_selectors.self_info()
     return own.is_member and own.lifecycle == Lifecycle.ACTIVE

@@ -107,7 +107,7 @@ def refresh(bucket: Bucket, key: str, *, is_enough: polling.Enough | None = None
     for batch in theirs.values():
         if batch.events:
             backfill.join(batch)
-    _give_back(bucket, key, theirs)
+    _read_repair(bucket, key, theirs)
 
 
 def _is_majority(answers: Collection[str]) -> bool:
@@ -116,7 +116,7 @@ def _is_majority(answers: Collection[str]) -> bool:
     return cluster_selectors.electorate().is_reached([*own, *answers])
 
 
-def _give_back(bucket: Bucket, key: str, theirs: Mapping[str, Batch]) -> None:
+def _read_repair(bucket: Bucket, key: str, theirs: Mapping[str, Batch]) -> None:
     """Send the asked members what they lack, before anybody reads it here."""
     batch = state_of(bucket, key)
     digest, data = digest_of(batch), encode_batch(batch)

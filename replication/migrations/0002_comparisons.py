@@ -17,7 +17,7 @@ class Migration(migrations.Migration):
                 ('peer', models.CharField(max_length=63)),
                 ('bucket', models.CharField(blank=True, default='', help_text='Empty for all.', max_length=63)),
                 ('state', models.CharField(choices=[('waiting', 'Waiting'), ('running', 'Running'), ('done', 'Done'), ('failed', 'Failed'), ('cancelled', 'Cancelled')], default='waiting', max_length=9)),
-                ('is_dry_run', models.BooleanField(default=False, verbose_name='only looks')),
+                ('is_dry_run', models.BooleanField(default=False, verbose_name='dry run')),
                 ('asked_by', models.CharField(blank=True, default='', max_length=150)),
                 ('is_cancelled', models.BooleanField(default=False, verbose_name='asked to end')),
                 ('created_at', models.DateTimeField()),

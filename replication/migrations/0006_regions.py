@@ -38,7 +38,7 @@ class Migration(migrations.Migration):
                 ('region', models.CharField(max_length=63)),
                 ('bucket', models.CharField(blank=True, default='', help_text='Empty for all.', max_length=63)),
                 ('rule', models.CharField(blank=True, default='', help_text='Empty for all.', max_length=63)),
-                ('is_dry_run', models.BooleanField(default=False, verbose_name='only looks')),
+                ('is_dry_run', models.BooleanField(default=False, verbose_name='dry run')),
                 ('state', models.CharField(choices=[('running', 'Running'), ('paused', 'Paused'), ('cancelled', 'Cancelled'), ('done', 'Done')], default='running', max_length=9)),
                 ('wish', models.CharField(default='run', max_length=6)),
                 ('run', models.PositiveIntegerField(default=1)),
@@ -232,12 +232,12 @@ class Migration(migrations.Migration):
         migrations.AddField(
             model_name='bucketreplicationconfig',
             name='forwards',
-            field=models.BooleanField(default=False, help_text='What other regions wrote goes there too: for the middle of a chain.', verbose_name='forward other regions'),
+            field=models.BooleanField(default=False, help_text='Also send objects that came from other regions, as in a chain of regions.', verbose_name='forward other regions'),
         ),
         migrations.AddField(
             model_name='bucketreplicationconfig',
             name='is_paused',
-            field=models.BooleanField(default=False, help_text='What it matches waits, and is sent afterwards.', verbose_name='paused'),
+            field=models.BooleanField(default=False, help_text='Changes wait until the rule is resumed.', verbose_name='paused'),
         ),
         migrations.AddField(
             model_name='bucketreplicationconfig',
@@ -297,7 +297,7 @@ class Migration(migrations.Migration):
         migrations.AddField(
             model_name='lane',
             name='bytes_saved',
-            field=models.BigIntegerField(default=0, help_text='What compression kept off the link.'),
+            field=models.BigIntegerField(default=0, help_text='Bytes saved by compression.'),
         ),
         migrations.AddField(
             model_name='lane',
@@ -312,7 +312,7 @@ class Migration(migrations.Migration):
         migrations.AddField(
             model_name='replicationregion',
             name='creates_buckets',
-            field=models.BooleanField(default=True, help_text='Make a bucket there that a rule leads to and that is missing.'),
+            field=models.BooleanField(default=True, help_text='Create the destination bucket of a rule if it is missing.'),
         ),
         migrations.AddField(
             model_name='replicationregion',
@@ -352,7 +352,7 @@ class Migration(migrations.Migration):
         migrations.AlterField(
             model_name='replicationregion',
             name='kind',
-            field=models.CharField(choices=[('rs3gw', 'Another rs3gw region'), ('s3', 'An S3 endpoint of any make')], default='rs3gw', max_length=8),
+            field=models.CharField(choices=[('rs3gw', 'Another rs3gw region'), ('s3', 'An S3 endpoint of any provider')], default='rs3gw', max_length=8),
         ),
         migrations.AlterField(
             model_name='replicationregion',

@@ -26,7 +26,7 @@ class BucketReplicationConfig(models.Model):
     )
     is_enabled = models.BooleanField("enabled", default=True)
     is_paused = models.BooleanField(
-        "paused", default=False, help_text="What it matches waits, and is sent afterwards."
+        "paused", default=False, help_text="Changes wait until the rule is resumed."
     )
     filter = models.JSONField(default=dict, blank=True)
     delete_markers = models.BooleanField(
@@ -45,7 +45,7 @@ class BucketReplicationConfig(models.Model):
     forwards = models.BooleanField(
         "forward other regions",
         default=False,
-        help_text="What other regions wrote goes there too: for the middle of a chain.",
+        help_text="Also send objects that came from other regions, as in a chain of regions.",
     )
     on_exit = models.CharField(
         "objects that no longer match",

@@ -14,7 +14,7 @@ class LinkTraffic(models.TextChoices):
 
 class LinkState(models.TextChoices):
     CLOSED = "closed", "Sending"
-    OPEN = "open", "Left alone"
+    OPEN = "open", "Not sending"
     HALF_OPEN = "half_open", "Being probed"
 
 

@@ -94,7 +94,7 @@ class Lane(models.Model):
     left_out = models.BigIntegerField(default=0, db_default=0, editable=False)
     waiting_since = models.DateTimeField(null=True, editable=False)
     pause = models.JSONField(null=True, editable=False)
-    bytes_saved = models.BigIntegerField(default=0, help_text="What compression kept off the link.")
+    bytes_saved = models.BigIntegerField(default=0, help_text="Bytes saved by compression.")
 
     class Meta:
         ordering = ["destination_kind", "destination", "shard"]

@@ -6,7 +6,7 @@ from django.db import models
 
 class RegionKind(models.TextChoices):
     RS3GW = "rs3gw", "Another rs3gw region"
-    S3 = "s3", "An S3 endpoint of any make"
+    S3 = "s3", "An S3 endpoint of any provider"
 
 
 class Addressing(models.TextChoices):
@@ -59,7 +59,7 @@ class ReplicationRegion(models.Model):
         "bucket names", max_length=7, choices=Addressing.choices, default=Addressing.PATH
     )
     creates_buckets = models.BooleanField(
-        default=True, help_text="Make a bucket there that a rule leads to and that is missing."
+        default=True, help_text="Create the destination bucket of a rule if it is missing."
     )
     is_enabled = models.BooleanField("enabled", default=True)
     pause = models.JSONField(

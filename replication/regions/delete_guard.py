@@ -84,16 +84,16 @@ def _screen(
     hold = hold_of(bucket, region)
     now = clock.now()
     watch = core.at(watch_of(hold), limits, now)
-    taking = _taking(bucket, deletes, before=hlc.pack(int(watch.began_at * 1000)))
-    if not taking:
+    destructive = _destructive(bucket, deletes, before=hlc.pack(int(watch.began_at * 1000)))
+    if not destructive:
         return set()
     watch, passes = core.admit(
-        watch, len(taking), limits, now=now, objects=lambda: live(bucket).count()
+        watch, len(destructive), limits, now=now, objects=lambda: live(bucket).count()
     )
     if not passes:
-        _set_aside(hold, taking)
+        _set_aside(hold, destructive)
     save(hold, watch)
-    return set() if passes else {(event.actor, event.seq) for event in taking}
+    return set() if passes else {(event.actor, event.seq) for event in destructive}
 
 
 def hold_of(bucket: Bucket, region: str, *, is_outgoing: bool = False) -> DeleteHold:
@@ -117,7 +117,7 @@ def live(bucket: Bucket) -> QuerySet[ObjectVersion]:
     return ObjectVersion.objects.filter(bucket=bucket, is_latest=True, state=ObjectState.LIVE)
 
 
-def _taking(
+def _destructive(
     bucket: Bucket, deletes: Sequence[ReplicationEvent], *, before: int
 ) -> list[ReplicationEvent]:
     """Return the deletes that would remove an object older than `before`."""
@@ -132,14 +132,14 @@ def _taking(
     keys = {key for key, _ in versions}
     dots = {(actor, seq) for _, _, actor, seq in rows}
 
-    def takes(event: ReplicationEvent) -> bool:
+    def is_destructive(event: ReplicationEvent) -> bool:
         if decided_hlc(entries.placing_of(event)):
             # This removes only the copy, not a later write to its key.
             return (event.actor, event.seq) in dots
         is_marker = event.kind == EventKind.PUT_DELETE_MARKER
         return (event.key, event.version_id) in versions or (is_marker and event.key in keys)
 
-    return list(filter(takes, deletes))
+    return list(filter(is_destructive, deletes))
 
 
 def _set_aside(hold: DeleteHold, events: Sequence[ReplicationEvent]) -> None:
@@ -230,20 +230,20 @@ def _screen_sent(
     hold = hold_of(bucket, region, is_outgoing=True)
     now = clock.now()
     watch = core.at(watch_of(hold), limits, now)
-    taking = _taking_sent(bucket, deletes, since=hlc.pack(int(watch.began_at * 1000)))
-    if not limits.count or not taking:
+    destructive = _destructive_sent(bucket, deletes, since=hlc.pack(int(watch.began_at * 1000)))
+    if not limits.count or not destructive:
         return set()
     watch, passes = core.admit(
-        watch, len(taking), limits, now=now, objects=lambda: live(bucket).count()
+        watch, len(destructive), limits, now=now, objects=lambda: live(bucket).count()
     )
     if not passes:
-        begin_hold(hold, [event.key for event in taking])
-        hold.held += len(taking)
+        begin_hold(hold, [event.key for event in destructive])
+        hold.held += len(destructive)
     save(hold, watch)
-    return set() if passes else {_dot(event) for event in taking}
+    return set() if passes else {_dot(event) for event in destructive}
 
 
-def _taking_sent(
+def _destructive_sent(
     bucket: Bucket, deletes: Sequence[ReplicationEvent], *, since: int
 ) -> list[ReplicationEvent]:
     """Return the deletes of objects that were not written since a moment."""

@@ -78,7 +78,7 @@ def settle() -> None:
             # Comparisons may have tried the same deletes again.
             hold.held = _parked(hold).count() or hold.held
             hold.save(update_fields=["held"])
-        _tell(hold)
+        _publish(hold)
 
 
 def _end(hold: DeleteHold) -> None:
@@ -178,12 +178,12 @@ def _write_again(bucket: Bucket, event: ReplicationEvent) -> bool:
     fresh = replace(entry, row_id=None, origin_node=identity.load().node_id)
     seen = event.context.with_dot(event.actor, event.seq)
     stored = versions.write_entry(fresh, stamp=stamp, inline=None, seen=seen)
-    told = entries.entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
-    outbox.append(told, shard=shard, position=position)
+    rewritten = entries.entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
+    outbox.append(rewritten, shard=shard, position=position)
     return True
 
 
-def _tell(hold: DeleteHold) -> None:
+def _publish(hold: DeleteHold) -> None:
     assert hold.held_since is not None
     value = {
         "node": hold.node_id,

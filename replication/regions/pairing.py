@@ -125,9 +125,9 @@ def join_region(text: str, *, author: str = "") -> ReplicationRegion:
     body = json.dumps(asked).encode()
     try:
         response = client.request("POST", PAIR_PATH, body=body, timeout_seconds=ASK_SECONDS)
-        told = json.loads(response.body)
-        key = secretbox.unseal_with(token.secret, str(told["key"]), purpose=PURPOSE).decode()
-        endpoints = [str(endpoint) for endpoint in told["endpoints"]]
+        message = json.loads(response.body)
+        key = secretbox.unseal_with(token.secret, str(message["key"]), purpose=PURPOSE).decode()
+        endpoints = [str(endpoint) for endpoint in message["endpoints"]]
     except cluster_transport.PeerRefused as error:
         raise ControlError(f"{token.region} refuses: {error.message}") from None
     except cluster_transport.PeerError as error:
@@ -135,7 +135,7 @@ def join_region(text: str, *, author: str = "") -> ReplicationRegion:
     except (ValueError, KeyError, TypeError):
         raise ControlError(f"{token.region} sent an unreadable answer.") from None
     _save(token.region, endpoints[:ENDPOINTS_MAX], key, author)
-    share_agreements.receive_offer(token.region, {"shares": told.get("shares")})
+    share_agreements.receive_offer(token.region, {"shares": message.get("shares")})
     return ReplicationRegion.objects.get(name=token.region)
 
 

@@ -122,7 +122,7 @@ def refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:
         return "retry", f"{own} does not share {share} with {region_name}"
     value = event.payload.get("value")
     if value is not None and not isinstance(value, dict):
-        return "parked", "its value is no object"
+        return "parked", "its value is not an object"
     scope, name = core.inside(scope, name, own=own)
     why = core.refusal(scope, name, value, registers.read(scope, name))
     return ("parked", why) if why else ("", "")

@@ -33,7 +33,7 @@ def copies(request: HttpRequest) -> HttpResponse:
         question = json.loads(request.peer_body)  # type: ignore[attr-defined]
         return JsonResponse(remote_index.answer(sender_of(request).region, question))
     except (KeyError, TypeError, ValueError, RecursionError, AttributeError) as error:
-        return problem(400, MalformedQuestion(f"This is no comparison: {error!r}"))
+        return problem(400, MalformedQuestion(f"The comparison is malformed: {error!r}"))
 
 
 class MalformedPairing(Rs3gwError):
@@ -51,10 +51,10 @@ def pair(request: HttpRequest) -> HttpResponse:
         return JsonResponse({"endpoints": pairing.own_endpoints()})
     invite_id = request.peer.scope.partition(":")[2]  # type: ignore[attr-defined]
     try:
-        told = json.loads(request.peer_body)  # type: ignore[attr-defined]
-        region, endpoints = str(told["region"]), [str(each) for each in told["endpoints"]]
+        message = json.loads(request.peer_body)  # type: ignore[attr-defined]
+        region, endpoints = str(message["region"]), [str(each) for each in message["endpoints"]]
         accepted = pairing.accept_region(
-            invite_id, region=region, endpoints=endpoints, shares=told.get("shares")
+            invite_id, region=region, endpoints=endpoints, shares=message.get("shares")
         )
         return JsonResponse(accepted)
     except (ValueError, KeyError, TypeError):
@@ -84,12 +84,12 @@ def next_key(request: HttpRequest) -> HttpResponse:
 def shares(request: HttpRequest) -> HttpResponse:
     """Record the settings that a paired region offers to share; answer this region's offer."""
     try:
-        told = json.loads(request.peer_body)  # type: ignore[attr-defined]
+        message = json.loads(request.peer_body)  # type: ignore[attr-defined]
     except ValueError:
-        told = None
-    if not isinstance(told, dict):
+        message = None
+    if not isinstance(message, dict):
         return problem(400, MalformedPairing())
-    return JsonResponse(share_agreements.receive_offer(sender_of(request).region, told))
+    return JsonResponse(share_agreements.receive_offer(sender_of(request).region, message))
 
 
 class BadCanary(Rs3gwError):

@@ -70,7 +70,7 @@ TRACE_PATH = "/_cluster/trace"
 REGION_SECONDS_MAX = 3.0
 ADDRESS_SECONDS_MAX = 1.5
 THREADS_MAX = 16
-STRANGER = "it is not an rs3gw region, and cannot be asked"
+NOT_RS3GW = "it is not an rs3gw region, and cannot be asked"
 Json = Mapping[str, Any]
 UNREADABLE = "its answer cannot be read: it may run another version"
 
@@ -242,10 +242,10 @@ class RegionPoll:
 
     def __init__(self, questions: Mapping[str, Json]) -> None:
         self._asked: dict[str, Future[Json]] = {}
-        self._strangers: dict[str, Json | str] = {}
+        self._s3_regions: dict[str, Json | str] = {}
         for region in ReplicationRegion.objects.filter(name__in=questions):
             if region.kind != RegionKind.RS3GW:
-                self._strangers[region.name] = STRANGER
+                self._s3_regions[region.name] = NOT_RS3GW
                 continue
             destination = routing.destination_of(region)
             body = json.dumps(questions[region.name]).encode()
@@ -254,7 +254,7 @@ class RegionPoll:
     def answers(self) -> dict[str, Json | str]:
         """Return the answer of each region, or in words why there is none."""
         wait(self._asked.values(), timeout=REGION_SECONDS_MAX)
-        return self._strangers | {name: _settled(f) for name, f in self._asked.items()}
+        return self._s3_regions | {name: _settled(f) for name, f in self._asked.items()}
 
 
 def _settled(future: "Future[Json]") -> Json | str:
@@ -412,7 +412,7 @@ def _member(node_id: str, looks: Mapping[str, Json]) -> Answer:
 def _answer(name: str, said: Json | str) -> Answer:
     """Parse the answer of a node or region, which may be malformed."""
     if isinstance(said, str):
-        return Answer(name=name, problem=said, can_answer=said != STRANGER)
+        return Answer(name=name, problem=said, can_answer=said != NOT_RS3GW)
     try:
         served = said["served"]
         return Answer(name=name, served=None if served is None else Served.from_json(served))

@@ -243,7 +243,7 @@ def _ask(
         lambda client: client.request("GET", path, timeout_seconds=ASK_SECONDS).body,
         is_enough=is_enough,
         timeout_seconds=ASK_SECONDS,
-        spares_failed=False,
+        skips_failed=False,
     )
     found = {}
     for node_id, data in answers.items():

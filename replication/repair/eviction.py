@@ -191,7 +191,7 @@ def _hear_evicted(teller: NodeInfo, evicted: dict[str, list[object]]) -> None:
 
 def _hear_own(incarnation: int, reason: str, teller: NodeInfo) -> None:
     own = cluster_selectors.self_info()
-    if not progress.is_at_work() or incarnation > own.incarnation:
+    if not progress.is_active_member() or incarnation > own.incarnation:
         return
     if incarnation <= _rejoined(own.node_id) or progress.is_rejoining():
         return
@@ -202,7 +202,7 @@ def _hear_own(incarnation: int, reason: str, teller: NodeInfo) -> None:
 
 def go_on_joining() -> None:
     """Begin to join again, if this node was told to and has not begun."""
-    if progress.is_rejoining() and progress.is_at_work():
+    if progress.is_rejoining() and progress.is_active_member():
         try:
             joining.join()
         except ClusterConflict as error:

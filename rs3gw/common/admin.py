@@ -144,7 +144,7 @@ class Rs3gwModelAdmin(_ModelAdmin):
         self, request: HttpRequest, default_choices: Any = None
     ) -> list[tuple[str, str]]:
         """Give the empty choice of actions a label."""
-        return super().get_action_choices(request, [("", "With those that are chosen …")])
+        return super().get_action_choices(request, [("", "Choose an action …")])
 
     def changelist_view(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None

@@ -31,7 +31,7 @@ def refusal_of(address: str, allowed: Collection[str]) -> str:
         return f"{address} is not an IP address"
     ip = _ipv4_in(found) or found
     if ip.is_unspecified or ip.is_multicast or str(ip) == "255.255.255.255":
-        return f"{ip} is no address of a single machine"
+        return f"{ip} is not a unicast address"
     if ip.is_loopback and LOOPBACK not in allowed:
         return f"{ip} is this machine itself"
     if (ip.is_link_local or ip in _METADATA) and LINK_LOCAL not in allowed:

@@ -17,7 +17,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 
 Row = tuple[Any, ...]
 # The SQLite driver's error for invalid UTF-8.
-_NO_TEXT = "Could not decode to UTF-8"
+_INVALID_UTF8 = "Could not decode to UTF-8"
 # PostgreSQL's snapshot changes with every commit.
 _SNAPSHOT = "SELECT CAST(txid_current_snapshot() AS text)"
 
@@ -74,7 +74,7 @@ def fetch_all(statement: str, parameters: Sequence[Any]) -> list[Row]:
             slow.execute(statement, parameters)
             return list(slow.fetchall())
     except (sqlite3.OperationalError, OperationalError) as error:
-        return _fetch_torn(statement, parameters, error)
+        return _fetch_invalid_utf8(statement, parameters, error)
 
 
 def fetch_in(statement: str, parameters: Sequence[Any], wanted: Sequence[Any]) -> list[Row]:
@@ -108,20 +108,20 @@ def fetch_one(statement: str, parameters: Sequence[Any]) -> Row | None:
             found: Row | None = slow.fetchone()
             return found
     except (sqlite3.OperationalError, OperationalError) as error:
-        return next(iter(_fetch_torn(statement, parameters, error)), None)
+        return next(iter(_fetch_invalid_utf8(statement, parameters, error)), None)
 
 
-def _fetch_torn(statement: str, parameters: Sequence[Any], error: Exception) -> list[Row]:
+def _fetch_invalid_utf8(statement: str, parameters: Sequence[Any], error: Exception) -> list[Row]:
     """Repeat a query that failed on invalid UTF-8, with surrogates; raise any other error again.
 
     The caller can then find the damaged row by its checksum.
     """
-    if _NO_TEXT not in str(error) or not statement.startswith("SELECT"):
+    if _INVALID_UTF8 not in str(error) or not statement.startswith("SELECT"):
         raise error
     raw: sqlite3.Connection = own_connection().connection
     raw.text_factory = lambda data: data.decode(errors="surrogateescape")
     try:
-        return raw.execute(_marked(statement), parameters).fetchall()
+        return raw.execute(_with_qmarks(statement), parameters).fetchall()
     finally:
         raw.text_factory = str
 
@@ -170,19 +170,19 @@ def _run(
     if not raw.in_transaction and not statement.startswith("SELECT"):
         return None
     try:
-        return run(raw, _marked(statement), parameters)
+        return run(raw, _with_qmarks(statement), parameters)
     except sqlite3.Error:
         with wrapper.wrap_database_errors:
             raise
 
 
 @lru_cache(maxsize=512)
-def _marked(statement: str) -> str:
+def _with_qmarks(statement: str) -> str:
     """Return a statement as SQLite's driver wants it, with `?` for each parameter."""
     return statement.replace("%s", "?").replace("%%", "%")
 
 
-class _Onlooker:
+class _CommitObserver:
     """A SQLite connection that never writes, so its `data_version` reflects every commit."""
 
     def __init__(self) -> None:
@@ -190,7 +190,7 @@ class _Onlooker:
         self._path = ""
         self._connection: sqlite3.Connection | None = None
 
-    def look(self, path: str) -> object:
+    def data_version(self, path: str) -> object:
         """Return a number that changes with each commit of others."""
         with self._lock:
             if self._connection is None or self._path != path:
@@ -202,7 +202,7 @@ class _Onlooker:
             return path, id(self._connection), version
 
 
-_onlooker = _Onlooker()
+_observer = _CommitObserver()
 
 
 def mark() -> object | None:
@@ -218,4 +218,4 @@ def mark() -> object | None:
             cursor.execute(_SNAPSHOT)
             return str(cursor.fetchone()[0])
     name = str(connection.settings_dict["NAME"])
-    return None if connection.is_in_memory_db() else _onlooker.look(name)
+    return None if connection.is_in_memory_db() else _observer.data_version(name)

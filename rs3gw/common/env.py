@@ -22,8 +22,8 @@ TRUE_WORDS = frozenset({"1", "true", "yes", "on"})
 FALSE_WORDS = frozenset({"0", "false", "no", "off"})
 DURATION_UNITS_SECONDS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 # Variables of the remote command line.
-_OF_CLIENTS = ("RS3GW_URL", "RS3GW_TOKEN")
-_OF_A_SERVICE = re.compile(r"_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP)")
+_CLIENT_VARIABLES = ("RS3GW_URL", "RS3GW_TOKEN")
+_KUBERNETES_SERVICE = re.compile(r"_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP)")
 _DURATION = re.compile(r"^(\d+(?:\.\d+)?)\s*(ms|s|m|h|d)?$")
 
 Asked = ParamSpec("Asked")
@@ -69,7 +69,7 @@ def readings() -> tuple[Reading, ...]:
 
 def unknown() -> dict[str, str]:
     """Return variables that no setting reads, each with the likely name or ""."""
-    known = {name + end for name in (*_readings, *_OF_CLIENTS) for end in ("", "_FILE")}
+    known = {name + end for name in (*_readings, *_CLIENT_VARIABLES) for end in ("", "_FILE")}
     found = {
         name: get_close_matches(name, known, n=1, cutoff=0.8)
         for name, value in sorted(os.environ.items())
@@ -80,23 +80,23 @@ def unknown() -> dict[str, str]:
 
 def _is_of_kubernetes(name: str, value: str) -> bool:
     """Return whether Kubernetes has set a variable to announce a service."""
-    return bool(_OF_A_SERVICE.search(name)) or value.startswith(("tcp://", "udp://"))
+    return bool(_KUBERNETES_SERVICE.search(name)) or value.startswith(("tcp://", "udp://"))
 
 
-def _kept(
+def _recorded(
     read: Callable[Concatenate[str, Asked], Read],
 ) -> Callable[Concatenate[str, Asked], Read]:
     """Make a helper record the value that it reads."""
     kind = read.__name__.removeprefix("env")
 
     @functools.wraps(read)
-    def noting(name: str, /, *args: Asked.args, **kwargs: Asked.kwargs) -> Read:
+    def record(name: str, /, *args: Asked.args, **kwargs: Asked.kwargs) -> Read:
         value = read(name, *args, **kwargs)
         shown = bool(value) if kind == "secret" else value
         _readings[name] = Reading(name, kind, shown, _origin_of(name))
         return value
 
-    return noting
+    return record
 
 
 def _origin_of(name: str) -> str:
@@ -132,7 +132,7 @@ def raw(name: str) -> str | None:
         raise SettingError(f"{name}_FILE", file_name, f"the file cannot be read: {error}") from None
 
 
-@_kept
+@_recorded
 def envstr(name: str, default: str = "", *, pattern: str = "", allowed: str = "") -> str:
     """Return text that matches the whole of `pattern`, when one is given."""
     value = raw(name)
@@ -143,7 +143,7 @@ def envstr(name: str, default: str = "", *, pattern: str = "", allowed: str = ""
     return value
 
 
-@_kept
+@_recorded
 def envsecret(name: str, *, bytes_min: int = 16) -> str:
     """Return a secret of at least `bytes_min` bytes, or "" when it is not set."""
     value = raw(name)
@@ -152,7 +152,7 @@ def envsecret(name: str, *, bytes_min: int = 16) -> str:
     return value or ""
 
 
-@_kept
+@_recorded
 def envbool(name: str, *, default: bool = False) -> bool:
     """Return a truth value: true/false, yes/no, on/off, 1/0."""
     value = raw(name)
@@ -164,7 +164,7 @@ def envbool(name: str, *, default: bool = False) -> bool:
     return word in TRUE_WORDS
 
 
-@_kept
+@_recorded
 def envint(name: str, default: int, *, minimum: int, maximum: int) -> int:
     """Return a whole number in [minimum, maximum]."""
     value = raw(name)
@@ -180,7 +180,7 @@ def envint(name: str, default: int, *, minimum: int, maximum: int) -> int:
     return number
 
 
-@_kept
+@_recorded
 def envfloat(name: str, default: float, *, minimum: float, maximum: float) -> float:
     """Return a number in [minimum, maximum], such as 0.5."""
     value = raw(name)
@@ -192,7 +192,7 @@ def envfloat(name: str, default: float, *, minimum: float, maximum: float) -> fl
     return float(value)
 
 
-@_kept
+@_recorded
 def envduration(name: str, default_seconds: float, *, minimum: float, maximum: float) -> float:
     """Return seconds, from a number of seconds or a number with ms, s, m, h or d."""
     value = raw(name)
@@ -211,7 +211,7 @@ def parse_duration(text: str) -> float | None:
     return float(match[1]) * DURATION_UNITS_SECONDS[match[2] or "s"] if match else None
 
 
-@_kept
+@_recorded
 def envsize(name: str, default_bytes: int, *, minimum: int, maximum: int) -> int:
     """Return bytes, from a number or a number with KiB, MiB, GiB or TiB (or their first letter)."""
     value = raw(name)
@@ -224,7 +224,7 @@ def envsize(name: str, default_bytes: int, *, minimum: int, maximum: int) -> int
     return size_bytes
 
 
-@_kept
+@_recorded
 def envlist(name: str, *, pattern: str = ".+", allowed: str = "") -> list[str]:
     """Return a comma-separated list without empty items; each matches `pattern`."""
     items = [item.strip() for item in (raw(name) or "").split(",") if item.strip()]
@@ -234,7 +234,7 @@ def envlist(name: str, *, pattern: str = ".+", allowed: str = "") -> list[str]:
     return items
 
 
-@_kept
+@_recorded
 def envchoice(name: str, default: str, choices: Collection[str]) -> str:
     """Return one of `choices`, compared in lower case."""
     value = (raw(name) or default).strip().lower()

@@ -17,7 +17,7 @@ VARIABLE = "RS3GW_ENV_FILE"
 _LINE = re.compile(r"(?:export\s+)?([A-Za-z_]\w*)\s*=(.*)", re.ASCII)
 _QUOTES = ("'", '"')
 # Shell syntax: a trailing comment, command substitution, `${name}` or an escape.
-_OF_A_SHELL = re.compile(r"""\s#|\$\(|\$\{|`|\\[\\$"'`#&;()<>| ]""")
+_SHELL_SYNTAX = re.compile(r"""\s#|\$\(|\$\{|`|\\[\\$"'`#&;()<>| ]""")
 
 
 def load(name: str) -> None:
@@ -77,7 +77,7 @@ def _value(number: int, name: str, text: str) -> str:
             f"quote belongs to the value, put all of it in single quotes; a value of several lines "
             f"goes into a file of its own, {name}_FILE, and a comment on a line of its own"
         )
-    if found := _OF_A_SHELL.search(text):
+    if found := _SHELL_SYNTAX.search(text):
         raise ValueError(
             f"line {number}: {found[0].strip()} in the value of {name} means something to a shell, "
             f"but no shell reads this file. If it belongs to the value, put all of the value in "

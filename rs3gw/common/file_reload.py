@@ -62,7 +62,7 @@ class Renewed(Generic[T]):
         try:
             self._made = (self._make(),)
         except Rs3gwError as error:
-            logger.error("%s: what was read last stays in use: %s", names, error)  # noqa: TRY400
+            logger.error("%s: keeping the previous contents: %s", names, error)  # noqa: TRY400
         else:
             logger.info("%s: read again", names)
 

@@ -56,10 +56,10 @@ def in_supervisor(module: str, value: T) -> T:
     name = module, type(value).__name__
     assert name not in _objects, name
     _objects[name] = value
-    return cast("T", _StandIn(name))
+    return cast("T", _Proxy(name))
 
 
-class _StandIn:
+class _Proxy:
     def __init__(self, name: tuple[str, str]) -> None:
         self._name = name
 

@@ -29,7 +29,7 @@ class StopSignals:
 
     def __init__(self) -> None:
         self.asked = threading.Event()
-        self.insisted = threading.Event()
+        self.forced = threading.Event()
 
     def install(self) -> None:
         """Install the signal handlers; call it in the main thread."""
@@ -37,7 +37,7 @@ class StopSignals:
             signal.signal(number, self.receive)
 
     def receive(self, number: int = signal.SIGTERM, frame: FrameType | None = None) -> None:
-        (self.insisted if self.asked.is_set() else self.asked).set()
+        (self.forced if self.asked.is_set() else self.asked).set()
 
     def wait(self) -> None:
         """Wait until the process is asked to stop."""

@@ -20,7 +20,7 @@ class Undo:
     value: str
 
 
-def say_done(request: HttpRequest, text: str, undo: Undo | None = None) -> None:
+def show_success(request: HttpRequest, text: str, undo: Undo | None = None) -> None:
     """Show a message as plain text on the next page, with an Undo button if there is an `undo`."""
     if undo is None:
         messages.success(request, text)

@@ -11,7 +11,9 @@ from django.utils.safestring import SafeString
 
 _SPACE = " "
 _SIGNS = {" ": "·", "\n": "\\n", "\r": "\\r", "\t": "\\t"}
-_TURNS = frozenset("\u061c\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069")
+_DIRECTION_MARKS = frozenset(
+    "\u061c\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069"
+)
 _HIDDEN_KINDS = frozenset({"Cc", "Cs", "Zl", "Zp"})
 
 
@@ -37,7 +39,12 @@ def _is_hidden(character: str) -> bool:
     if character.isascii():
         return not character.isprintable()
     kind = unicodedata.category(character)
-    return character in _TURNS or kind in _HIDDEN_KINDS or kind == "Zs" or character == "\ufeff"
+    return (
+        character in _DIRECTION_MARKS
+        or kind in _HIDDEN_KINDS
+        or kind == "Zs"
+        or character == "\ufeff"
+    )
 
 
 def _mark(character: str) -> SafeString:

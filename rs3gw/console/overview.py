@@ -287,7 +287,7 @@ def _pressure() -> str:
     """Return what applications notice of nodes that are behind, "" for nothing."""
     waiting = backlog.current()
     felt = decide(waiting, backlog.default_limits())
-    if not felt.is_felt:
+    if not felt.exceeds_soft_limit:
         return ""
     age = format_duration(waiting.age_seconds)
     lack = f"A node is missing {waiting.events:,} changes, the oldest {age} old. "

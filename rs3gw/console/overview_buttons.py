@@ -13,7 +13,7 @@ from replication.log import bandwidth, failures, operator_actions
 from replication.models import Delivery, Lane
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import back, page
-from rs3gw.common.undo import Undo, say_done
+from rs3gw.common.undo import Undo, show_success
 
 # For each action: the function applied to each lane, the success message, and the undo action.
 LINK_ACTIONS: dict[str, tuple[Callable[[Lane], None], str, str]] = {
@@ -46,7 +46,7 @@ def change_link(request: HttpRequest, action: str) -> HttpResponse:
     undo = None
     if reverse_action:
         undo = Undo(reverse("admin:link", args=[reverse_action]), "link", named)
-    say_done(request, said.format(destination), undo)
+    show_success(request, said.format(destination), undo)
     return back(request)
 
 
@@ -67,7 +67,9 @@ def change_limit(request: HttpRequest, action: str) -> HttpResponse:
     except Rs3gwError as error:
         messages.error(request, error.message)
     else:
-        say_done(request, said, Undo(reverse("admin:limit", args=[reverse_action]), "limit", named))
+        show_success(
+            request, said, Undo(reverse("admin:limit", args=[reverse_action]), "limit", named)
+        )
     return back(request)
 
 

@@ -24,7 +24,7 @@ NODE_TONES = {
 
 
 # A failing link is still tried until its circuit breaker opens.
-STILL_TRIED = failures.ShutLink(why="it does not answer", blocked="")
+STILL_TRIED = failures.BlockedLink(why="it does not answer", blocked="")
 
 
 def link_facts(
@@ -36,7 +36,7 @@ def link_facts(
         return status.lane.destination_kind, status.lane.destination
 
     ordered = sorted(statuses, key=link_of)
-    shut, paused = failures.shut_links(), pauses.current()
+    shut, paused = failures.blocked_links(), pauses.current()
     found = [
         _link(*key, list(group), shut.get(key, STILL_TRIED))
         for key, group in groupby(ordered, key=link_of)
@@ -50,7 +50,7 @@ def link_facts(
 
 
 def _link(
-    kind: str, destination: str, group: Sequence[replication.LaneStatus], shut: failures.ShutLink
+    kind: str, destination: str, group: Sequence[replication.LaneStatus], shut: failures.BlockedLink
 ) -> LinkFacts:
     sums = replication.summarise(list(group))
     lanes = [status.lane for status in group]

@@ -24,7 +24,7 @@ from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob
 from replication.regions.importing import imports
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import back, page, respond
-from rs3gw.common.undo import Undo, say_done
+from rs3gw.common.undo import Undo, show_success
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.console.core.acts import Act
 
@@ -357,5 +357,5 @@ def act(request: HttpRequest, action: str) -> HttpResponse:
         return back(request, "admin:work")
     said, reverse_action = SAID[action]
     undo = Undo(reverse("admin:work-action", args=[reverse_action or action]), "work", work_id)
-    say_done(request, said.format(changed.title), undo if reverse_action else None)
+    show_success(request, said.format(changed.title), undo if reverse_action else None)
     return back(request, "admin:work")

@@ -98,6 +98,6 @@ def _ask(nodes: Sequence[NodeInfo], target: str, items: Sequence[Item] = ()) -> 
         return client.request("POST", path, body=body, timeout_seconds=ASK_SECONDS).body
 
     answers = polling.ask(
-        nodes, question, is_enough=lambda _: False, timeout_seconds=ASK_SECONDS, spares_failed=False
+        nodes, question, is_enough=lambda _: False, timeout_seconds=ASK_SECONDS, skips_failed=False
     )
     return {node_id: json.loads(text) for node_id, text in answers.items()}

@@ -204,7 +204,7 @@ def apply_backpressure(request: S3Request, operation: str) -> None:
     if not waiting.events:
         return
     pressure = decide(waiting, request.settings.backpressure)
-    if pressure.is_felt:
+    if pressure.exceeds_soft_limit:
         request.lag_seconds = f"{waiting.age_seconds:.1f}"
     if operation not in DELAYED:
         return

@@ -15,11 +15,11 @@ from rs3gw.common import clock
 from rs3gw.server.protocol import Request, WsgiApp
 
 
-class Door(enum.Enum):
+class Outcome(enum.Enum):
     """The decision about a request. RUN holds a slot until `release`; EXEMPT needs none."""
 
-    FREE = enum.auto()
-    IN = enum.auto()
+    EXEMPT = enum.auto()
+    RUN = enum.auto()
     WAIT = enum.auto()
     SHED = enum.auto()
 
@@ -27,7 +27,7 @@ class Door(enum.Enum):
 class Waiter(Protocol):
     """A queued connection; `outcome` is set when it leaves the queue."""
 
-    door: Door | None
+    outcome: Outcome | None
     waits_since: float
 
 
@@ -69,33 +69,33 @@ class Admission:
     def waiting_count(self) -> int:
         return len(self._waiting)
 
-    def ask(self, waiter: Waiter, request: Request) -> Door:
+    def admit(self, waiter: Waiter, request: Request) -> Outcome:
         """Decide about a request; after WAIT, the caller must call `queue`."""
         if not self.config.is_limited(request):
-            return Door.FREE
+            return Outcome.EXEMPT
         with self._lock:
-            door, waiter.door = waiter.door, None
-            return door or self._decide()
+            outcome, waiter.outcome = waiter.outcome, None
+            return outcome or self._decide()
 
     def queue(self, waiter: Waiter) -> bool:
         """Queue a connection; return False if a slot became free or the queue is full by now."""
         with self._lock:
-            door = self._decide()
-            if door is not Door.WAIT:
-                waiter.door = door
+            outcome = self._decide()
+            if outcome is not Outcome.WAIT:
+                waiter.outcome = outcome
                 return False
             waiter.waits_since = clock.monotonic()
             self._waiting.append(waiter)
             return True
 
-    def leave(self) -> Waiter | None:
+    def release(self) -> Waiter | None:
         """Release a slot; return the queued connection that gets it."""
         with self._lock:
             if not self._waiting:
                 self._running -= 1
                 return None
             waiter = self._waiting.popleft()
-            waiter.door = Door.IN
+            waiter.outcome = Outcome.RUN
             return waiter
 
     def take_overdue(self) -> list[Waiter]:
@@ -105,17 +105,17 @@ class Admission:
         with self._lock:
             while self._waiting and self._waiting[0].waits_since < oldest:
                 waiter = self._waiting.popleft()
-                waiter.door = Door.SHED
+                waiter.outcome = Outcome.SHED
                 overdue.append(waiter)
         for _ in overdue:
             self.config.on_shed("waited")
         return overdue
 
-    def _decide(self) -> Door:
+    def _decide(self) -> Outcome:
         if self._running < self.config.running_max:
             self._running += 1
-            return Door.IN
+            return Outcome.RUN
         if len(self._waiting) < self.config.waiting_max:
-            return Door.WAIT
+            return Outcome.WAIT
         self.config.on_shed("full")
-        return Door.SHED
+        return Outcome.SHED

@@ -20,7 +20,7 @@ class ServerConfig(AppConfig):
         from rs3gw.server import background, resealing
 
         assert rs3gw.celery.app
-        background.follow_celery()
+        background.connect_celery_signals()
         register(resealing.check, Tags.database)
         register(check_names, "server")
         # This is the last app. The garbage collector need not scan what is loaded by now.
@@ -32,7 +32,7 @@ def check_names(app_configs: Any, **_: Any) -> list[CheckMessage]:
     """Warn of RS3GW_* variables that this release does not read, such as misspelled ones."""
     return [
         Warning(
-            f"{name} is no setting of this release, and has no effect.",
+            f"{name} is not a setting of this release, and has no effect.",
             hint=f"Did you mean {likely}?" if likely else "docs/settings.md names all settings.",
             id="server.W002",
         )

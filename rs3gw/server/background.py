@@ -7,7 +7,7 @@ from celery.signals import worker_init, worker_shutting_down
 from django.conf import settings
 
 from rs3gw.common import identity, shared, stopping
-from rs3gw.server import entry, tables
+from rs3gw.server import tables, token_startup
 from rs3gw.server.broker import EmbeddedBroker
 
 
@@ -18,8 +18,8 @@ def prepare() -> EmbeddedBroker | None:
     Raises:
         Rs3gwError: The web process has not prepared the node in time, or cannot.
     """
-    if entry.is_outside():
-        entry.wait_for_entry()
+    if token_startup.must_join():
+        token_startup.wait_for_join()
     # A supervisor has checked the tables already; that loads all migrations.
     if not shared.has_supervisor():
         tables.wait_for_tables()
@@ -31,7 +31,7 @@ def prepare() -> EmbeddedBroker | None:
     return broker
 
 
-def follow_celery() -> None:
+def connect_celery_signals() -> None:
     """Hook into the start and shutdown of `celery -A rs3gw worker`."""
     worker_init.connect(_prepare_worker)
     worker_shutting_down.connect(_stop)

@@ -24,7 +24,7 @@ from rs3gw.server import background
 
 logger = logging.getLogger(__name__)
 PULSE = "pulse"
-REST_SECONDS_MAX = 30.0
+IDLE_SECONDS_MAX = 30.0
 
 
 class _Tick:
@@ -36,9 +36,9 @@ class _Tick:
         self._arguments: Mapping[str, Any] = entry.get("kwargs", {})
         self._interval_seconds: float = entry["schedule"]
         self._expires_seconds: float = entry["options"]["expires"]
-        self._is_begun = threading.Lock()
-        self._rests_at: object | None = None
-        self._rested_at = 0.0
+        self._running = threading.Lock()
+        self._idle_mark: object | None = None
+        self._idle_since = 0.0
         self.due_at: float = clock.monotonic() + self._interval_seconds
 
     def begin(self, threads: ThreadPoolExecutor, now: float) -> None:
@@ -47,35 +47,35 @@ class _Tick:
         if self.due_at <= now:
             # The process was suspended; skip the missed runs.
             self.due_at = now + self._interval_seconds
-        if not self._is_begun.acquire(blocking=False):
+        if not self._running.acquire(blocking=False):
             return
         try:
             threads.submit(self._run, now)
         except RuntimeError:
-            logger.exception("no thread for %s; it is tried again", self._task.name)
-            self._is_begun.release()
+            logger.exception("cannot start a thread for %s; retrying later", self._task.name)
+            self._running.release()
 
-    def _run(self, begun_at: float) -> None:
+    def _run(self, submitted_at: float) -> None:
         try:
-            if clock.monotonic() - begun_at < self._expires_seconds:
+            if clock.monotonic() - submitted_at < self._expires_seconds:
                 request_ids.begin(task=self._task.name)
-                self._work(begun_at)
+                self._work(submitted_at)
         except Exception:
             logger.exception("%s failed", self._task.name)
         finally:
             request_ids.end()
             database.release_connections()
-            self._is_begun.release()
+            self._running.release()
 
     def _work(self, now: float) -> None:
         mark = None
-        if self._rests_at is not None and now - self._rested_at < REST_SECONDS_MAX:
+        if self._idle_mark is not None and now - self._idle_since < IDLE_SECONDS_MAX:
             mark = database.mark()
-            if mark == self._rests_at:
+            if mark == self._idle_mark:
                 return
         mark = mark or database.mark()
-        rests = self._task(**self._arguments) is True
-        self._rests_at, self._rested_at = (mark if rests else None), now
+        is_idle = self._task(**self._arguments) is True
+        self._idle_mark, self._idle_since = (mark if is_idle else None), now
 
 
 class Beat:

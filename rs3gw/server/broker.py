@@ -20,7 +20,7 @@ from rs3gw.server.supervisor import die_with_parent
 logger = logging.getLogger(__name__)
 START_SECONDS = 10.0
 WATCH_SECONDS = 0.5
-REST_SECONDS_MAX = 10.0
+BACKOFF_SECONDS_MAX = 10.0
 MEMORY_MAX = "64mb"
 
 
@@ -92,7 +92,7 @@ class EmbeddedBroker:
         command += ["--unixsocketperm", "600", "--save", "", "--appendonly", "no"]
         command += ["--maxmemory", MEMORY_MAX, "--maxmemory-policy", "allkeys-lru"]
         command += ["--dir", str(self._socket.parent), "--loglevel", "warning", "--hz", "5"]
-        self._process = subprocess.Popen(  # noqa: S603  (our own words)
+        self._process = subprocess.Popen(  # noqa: S603  (no user input)
             command, stdin=subprocess.DEVNULL, preexec_fn=die_with_parent
         )
         self._pid_file.write_text(str(self._process.pid))
@@ -109,7 +109,7 @@ class EmbeddedBroker:
                 process.wait()
 
     def _watch(self) -> None:
-        rest_seconds = 0.0
+        backoff_seconds = 0.0
         while not self._stopping.is_set():
             if self._answers():
                 # Another worker of this node has started one.
@@ -123,9 +123,9 @@ class EmbeddedBroker:
                 return
             logger.warning("the embedded broker ended; it is started again")
             lived_seconds = clock.monotonic() - started
-            rest_seconds = (
+            backoff_seconds = (
                 WATCH_SECONDS
                 if lived_seconds > 10
-                else min(REST_SECONDS_MAX, max(WATCH_SECONDS, rest_seconds * 2))
+                else min(BACKOFF_SECONDS_MAX, max(WATCH_SECONDS, backoff_seconds * 2))
             )
-            self._stopping.wait(rest_seconds)
+            self._stopping.wait(backoff_seconds)

@@ -20,12 +20,12 @@ from rs3gw.server.protocol import ClientGoneError
 logger = logging.getLogger(__name__)
 RECEIVE_BYTES_MAX = 256 * 1024
 # Decryption may add the rest of an earlier TLS record to the received bytes.
-ROOM_BYTES = 32 * 1024
+TLS_OVERHANG_BYTES = 32 * 1024
 DISCARD_BYTES = 64 * 1024
 SENDFILE_BYTES = 16 * 1024 * 1024
 
 
-class NothingYetError(BlockingIOError):
+class IncompleteRecordError(BlockingIOError):
     """Only a part of a TLS handshake or record has arrived."""
 
 
@@ -37,7 +37,7 @@ class Buffers(threading.local):
     """A receive buffer for each thread."""
 
     def __init__(self) -> None:
-        self.view = memoryview(bytearray(RECEIVE_BYTES_MAX + ROOM_BYTES))
+        self.view = memoryview(bytearray(RECEIVE_BYTES_MAX + TLS_OVERHANG_BYTES))
 
 
 buffers = Buffers()
@@ -55,12 +55,12 @@ class Channel:
     Attributes:
         is_ready: The TLS handshake, if any, is complete.
         is_ended: The client has closed its side of TLS.
-        facts: Additional WSGI variables for the requests of this connection.
+        environ: Additional WSGI variables for the requests of this connection.
     """
 
     is_ready = True
     is_ended = False
-    facts: Mapping[str, Any] = MappingProxyType({})
+    environ: Mapping[str, Any] = MappingProxyType({})
 
     def __init__(self, sock: socket.socket, send_timeout_seconds: float) -> None:
         self.socket = sock
@@ -69,7 +69,7 @@ class Channel:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, _timeval(send_timeout_seconds))
 
     def receive(
-        self, timeout_seconds: float, size_bytes: int, *, is_hurried: bool = False
+        self, timeout_seconds: float, size_bytes: int, *, nonblocking: bool = False
     ) -> memoryview:
         """Receive up to `size_bytes` into this thread's buffer; empty if the client has closed.
 
@@ -80,7 +80,7 @@ class Channel:
             self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _timeval(timeout_seconds))
             self._receive_timeout_seconds = timeout_seconds
         view = buffers.view
-        flags = socket.MSG_DONTWAIT if is_hurried else 0
+        flags = socket.MSG_DONTWAIT if nonblocking else 0
         return view[: self.socket.recv_into(view, size_bytes, flags)]
 
     def send(self, data: bytes, *, more: bool = False) -> None:
@@ -88,7 +88,7 @@ class Channel:
         try:
             self.socket.sendall(data, socket.MSG_MORE if more else 0)
         except OSError as error:
-            raise ClientGoneError("the client does not take its answer") from error
+            raise ClientGoneError("the client stopped reading the response") from error
 
     def send_now(self, data: bytes) -> None:
         """Send as much as the socket takes without blocking."""
@@ -101,7 +101,7 @@ class Channel:
             count = min(SENDFILE_BYTES, end - position)
             sent = os.sendfile(self.socket.fileno(), source, position, count)
             if not sent:
-                raise EOFError("the file is shorter than what was promised of it")
+                raise EOFError("the file is shorter than its announced length")
             position += sent
 
     def begin_close(self) -> bool:

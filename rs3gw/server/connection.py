@@ -8,8 +8,8 @@ from http import HTTPStatus
 from typing import Any
 
 from rs3gw.common import clock
-from rs3gw.server.admission import Admission, Door
-from rs3gw.server.channel import RECEIVE_BYTES_MAX, Channel, HandshakeError, NothingYetError
+from rs3gw.server.admission import Admission, Outcome
+from rs3gw.server.channel import RECEIVE_BYTES_MAX, Channel, HandshakeError, IncompleteRecordError
 from rs3gw.server.exchange import Exchange
 from rs3gw.server.file_slice import FileSlice
 from rs3gw.server.parser import RequestParser
@@ -26,7 +26,7 @@ logger = logging.getLogger(__name__)
 HEAD_RECEIVE_BYTES = 32 * 1024
 
 
-class Verdict(enum.Enum):
+class NextStep(enum.Enum):
     """What the listener does with a connection after a thread has served it.
 
     PARK waits for input in the selector, AGAIN for a thread, and QUEUE for an admission slot.
@@ -37,10 +37,10 @@ class Verdict(enum.Enum):
     AGAIN = enum.auto()
     QUEUE = enum.auto()
     CLOSE = enum.auto()
-    CLOSE_GENTLY = enum.auto()
+    LINGERING_CLOSE = enum.auto()
 
 
-class Host:
+class ListenerState:
     """The part of a listener that its connections use.
 
     Attributes:
@@ -60,10 +60,10 @@ class Connection:
 
     Attributes:
         waits_since: When it began to wait for a request, its headers or a slot (monotonic seconds).
-        door: The admission decision that was made while its request was queued.
+        outcome: The admission decision that was made while its request was queued.
     """
 
-    door: Door | None = None
+    outcome: Outcome | None = None
 
     def __init__(
         self, channel: Channel, peer: tuple[str, int], base: dict[str, Any], limits: ServerLimits
@@ -95,33 +95,33 @@ class Connection:
         except OSError:
             logger.debug("the connection has ended already", exc_info=True)
 
-    def serve(self, app: WsgiApp, host: Host) -> Verdict:
+    def serve(self, app: WsgiApp, listener: ListenerState) -> NextStep:
         """Answer requests for as long as they follow each other quickly."""
         turn_ends = clock.monotonic() + self.limits.turn_seconds
         try:
             while True:
-                request = self._next_request(host)
-                if isinstance(request, Verdict):
+                request = self._next_request(listener)
+                if isinstance(request, NextStep):
                     return request
-                verdict = self._admit_and_answer(app, request, host)
-                if verdict is not None:
-                    return verdict
-                if not host.ready.empty() and clock.monotonic() > turn_ends:
-                    return self._rest()
+                step = self._admit_and_answer(app, request, listener)
+                if step is not None:
+                    return step
+                if not listener.ready.empty() and clock.monotonic() > turn_ends:
+                    return self._end_turn()
         except BadRequestError as error:
             return self.refuse(error.status)
         except HandshakeError:
-            return Verdict.CLOSE_GENTLY
+            return NextStep.LINGERING_CLOSE
         except OSError:
-            return Verdict.CLOSE
+            return NextStep.CLOSE
 
-    def _rest(self) -> Verdict:
+    def _end_turn(self) -> NextStep:
         # The selector does not report data that was already read from the socket.
         parser = self._parser
         has_more = parser.requests or parser.failure or self._channel.is_ended
-        return Verdict.AGAIN if has_more else Verdict.PARK
+        return NextStep.AGAIN if has_more else NextStep.PARK
 
-    def _next_request(self, host: Host) -> Request | Verdict:
+    def _next_request(self, listener: ListenerState) -> Request | NextStep:
         """Return the next request whose head is complete, or what to do without one."""
         parser = self._parser
         while not parser.requests or not parser.requests[0].is_head_complete:
@@ -132,12 +132,12 @@ class Connection:
                 data = self._channel.receive(
                     self.limits.linger_seconds,
                     HEAD_RECEIVE_BYTES,
-                    is_hurried=not host.ready.empty(),
+                    nonblocking=not listener.ready.empty(),
                 )
             except BlockingIOError:
-                return Verdict.PARK
+                return NextStep.PARK
             if not data:
-                return Verdict.CLOSE
+                return NextStep.CLOSE
             parser.feed(data)
             if not was_inside:
                 self.waits_since = clock.monotonic()
@@ -148,28 +148,30 @@ class Connection:
             raise parser.failure
         return request
 
-    def _admit_and_answer(self, app: WsgiApp, request: Request, host: Host) -> Verdict | None:
+    def _admit_and_answer(
+        self, app: WsgiApp, request: Request, listener: ListenerState
+    ) -> NextStep | None:
         """Answer, queue or reject one request; return None if the next one may follow."""
-        host.answered_count += 1
-        admission = host.admission
-        door = Door.FREE if admission is None else admission.ask(self, request)
-        if door is Door.WAIT:
-            return Verdict.QUEUE
+        listener.answered_count += 1
+        admission = listener.admission
+        outcome = Outcome.EXEMPT if admission is None else admission.admit(self, request)
+        if outcome is Outcome.WAIT:
+            return NextStep.QUEUE
         keeps_alive = request.keeps_alive
-        if door is Door.SHED:
+        if outcome is Outcome.SHED:
             assert admission is not None
             app, keeps_alive = admission.config.shed_app, keeps_alive and request.is_complete
-        facts = self._channel.facts
-        base = {**self._base, **facts} if facts else self._base
+        environ = self._channel.environ
+        base = {**self._base, **environ} if environ else self._base
         try:
             exchange = Exchange(self, request, keeps_alive=keeps_alive)
-            keeps_alive = exchange.run(app, base, host)
+            keeps_alive = exchange.run(app, base, listener)
             if not keeps_alive or not (request.is_complete or self._drain(request)):
-                is_quiet = request.is_complete and self._parser.failure is None
-                return Verdict.CLOSE if is_quiet else Verdict.CLOSE_GENTLY
+                is_fully_read = request.is_complete and self._parser.failure is None
+                return NextStep.CLOSE if is_fully_read else NextStep.LINGERING_CLOSE
         finally:
-            if door is Door.IN and admission and (waiter := admission.leave()):
-                host.ready.put(waiter)
+            if outcome is Outcome.RUN and admission and (waiter := admission.release()):
+                listener.ready.put(waiter)
         self._parser.requests.popleft()
         self.waits_since = clock.monotonic()
         return None
@@ -188,7 +190,7 @@ class Connection:
                 return False
             try:
                 data = self._channel.receive(left_seconds, RECEIVE_BYTES_MAX)
-            except NothingYetError:
+            except IncompleteRecordError:
                 continue
             except BlockingIOError:
                 return False
@@ -207,7 +209,7 @@ class Connection:
         started = clock.monotonic()
         try:
             data = self._channel.receive(pause_seconds, RECEIVE_BYTES_MAX)
-        except NothingYetError:
+        except IncompleteRecordError:
             return
         except BlockingIOError:
             raise BodyCutOffError("the body stopped arriving") from None
@@ -230,9 +232,9 @@ class Connection:
         try:
             self._channel.send_file(part, length)
         except (BlockingIOError, ConnectionError) as error:
-            raise ClientGoneError("the client does not take its answer") from error
+            raise ClientGoneError("the client stopped reading the response") from error
 
-    def refuse(self, status: int) -> Verdict:
+    def refuse(self, status: int) -> NextStep:
         """Send an HTTP error without calling the application."""
         phrase = HTTPStatus(status).phrase
         body = f"{status} {phrase}\n".encode()
@@ -240,20 +242,20 @@ class Connection:
             f"HTTP/1.1 {status} {phrase}\r\nContent-Type: text/plain\r\n"
             f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
         )
-        return self.say_last(head.encode() + body)
+        return self.send_final(head.encode() + body)
 
-    def give_up(self) -> Verdict:
+    def time_out(self) -> NextStep:
         """End a connection after a timeout; an incomplete request gets a 408."""
-        return self.refuse(408) if self._parser.is_inside_head else Verdict.CLOSE
+        return self.refuse(408) if self._parser.is_inside_head else NextStep.CLOSE
 
-    def say_last(self, data: bytes) -> Verdict:
+    def send_final(self, data: bytes) -> NextStep:
         """Send a short final response without blocking."""
         try:
             self._channel.send_now(data)
         except OSError:
             logger.debug("a refusal did not arrive", exc_info=True)
-            return Verdict.CLOSE
-        return Verdict.CLOSE_GENTLY
+            return NextStep.CLOSE
+        return NextStep.LINGERING_CLOSE
 
     def begin_close(self) -> bool:
         self.waits_since = clock.monotonic()

@@ -197,7 +197,7 @@ class Exchange:
             if chunk:
                 self._write(chunk, only_length)
         if not self._is_head_sent:
-            self._client.send(self._compose(only_length))
+            self._client.send(self._response_head(only_length))
         if self._is_chunked:
             self._client.send(b"0\r\n\r\n")
         elif self._left_bytes:
@@ -205,7 +205,7 @@ class Exchange:
             self._keeps_alive = False
 
     def _send_file(self, part: FileSlice) -> None:
-        head = self._compose(part.length)
+        head = self._response_head(part.length)
         length = part.length if self._left_bytes is None else min(part.length, self._left_bytes)
         if self._is_chunked or not length:
             self._client.send(head)
@@ -221,7 +221,7 @@ class Exchange:
             self._keeps_alive = False
 
     def _write(self, chunk: bytes, only_length: int | None = None) -> None:
-        head = b"" if self._is_head_sent else self._compose(only_length)
+        head = b"" if self._is_head_sent else self._response_head(only_length)
         if self._left_bytes is not None:
             if len(chunk) > self._left_bytes:
                 chunk = chunk[: self._left_bytes]
@@ -234,7 +234,7 @@ class Exchange:
         if head or chunk:
             self._client.send(head + chunk)
 
-    def _compose(self, length: int | None) -> bytes:
+    def _response_head(self, length: int | None) -> bytes:
         """Return the answer's head; `length` is the body's where it is known without a header."""
         if not self._status:
             raise AssertionError("the application gave no status")
@@ -252,7 +252,7 @@ class Exchange:
                 self._keeps_alive = self._keeps_alive and value.lower() != "close"
         self._frame(lines, declared, length)
         lines.append(_server_and_date(int(clock.now())))
-        has_more = not self._request.is_complete and self._has_much_to_come()
+        has_more = not self._request.is_complete and self._cannot_drain()
         if not self._keeps_alive or has_more:
             self._keeps_alive = False
             lines.append("Connection: close")
@@ -282,7 +282,7 @@ class Exchange:
             self._is_chunked = True
             lines.append("Transfer-Encoding: chunked")
 
-    def _has_much_to_come(self) -> bool:
+    def _cannot_drain(self) -> bool:
         """Return whether the unread rest of the body is too large to drain."""
         request = self._request
         if self._awaits_continue:

@@ -36,7 +36,7 @@ class FileSlice:
         while position < end:
             data = os.pread(self.file.fileno(), min(READ_BYTES, end - position), position)
             if not data:
-                raise EOFError("the file is shorter than what was promised of it")
+                raise EOFError("the file is shorter than its announced length")
             position += len(data)
             yield data
 

@@ -18,14 +18,14 @@ from rs3gw.common.errors import SealError, SettingError
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts import users as accounts_users
 from rs3gw.s3.models import AccessKey
-from rs3gw.server import entry, resealing, tables
+from rs3gw.server import resealing, tables, token_startup
 from rs3gw.storage import clock_shards, s3_bodies
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 
 logger = logging.getLogger(__name__)
 KEYS_SHOWN_MAX = 5
 ADMIN_USER = "admin"
-SETTINGS_ABOUT_OTHERS = ("RS3GW_CLUSTER_SEED_NODES", "RS3GW_CLUSTER_ADVERTISE_ADDR")
+CLUSTER_SETTINGS = ("RS3GW_CLUSTER_SEED_NODES", "RS3GW_CLUSTER_ADVERTISE_ADDR")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,11 +53,11 @@ def prepare() -> FirstStart:
     Raises:
         IdentityError: Data directory, settings and database do not belong together.
         SettingError: The settings name other nodes, and leave open whether to join them.
-        StillOutside: The node must join first, or it would seal secrets with the wrong key.
+        NotJoined: The node must join first, or it would seal secrets with the wrong key.
     """
-    if entry.is_outside():
-        raise entry.StillOutside
-    _refuse_to_forget_others()
+    if token_startup.must_join():
+        raise token_startup.NotJoined
+    _refuse_accidental_standalone()
     settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
     tables.ensure_tables()
     node = identity.ensure()
@@ -65,7 +65,7 @@ def prepare() -> FirstStart:
     admin_user, admin_password = _ensure_admin()
     made = FirstStart(node_id=node.node_id, admin_user=admin_user, admin_password=admin_password)
     if _has_access_key():
-        _tell_of_another_secret()
+        _warn_of_changed_secret()
         return made
     if keys_of_region := _keys_of_region():
         return replace(made, keys_of_region=keys_of_region)
@@ -77,7 +77,7 @@ def prepare() -> FirstStart:
     return replace(made, access_key=key.access_key_id, secret_key=secret)
 
 
-def _refuse_to_forget_others() -> None:
+def _refuse_accidental_standalone() -> None:
     """Refuse to start an empty standalone node whose settings name a cluster.
 
     A node that joined by token keeps its membership in the data directory. After losing its disk,
@@ -86,7 +86,7 @@ def _refuse_to_forget_others() -> None:
     is_chosen = env.is_set("RS3GW_CLUSTER_ENABLED")
     if settings.RS3GW_CLUSTER_ENABLED or is_chosen or identity.path().exists():
         return
-    named = [name for name in SETTINGS_ABOUT_OTHERS if env.is_set(name)]
+    named = [name for name in CLUSTER_SETTINGS if env.is_set(name)]
     if named:
         raise SettingError(
             "RS3GW_CLUSTER_ENABLED",
@@ -134,7 +134,7 @@ def _has_access_key() -> bool:
     return keys.exists()
 
 
-def _tell_of_another_secret() -> None:
+def _warn_of_changed_secret() -> None:
     """Warn if RS3GW_INIT_SECRET_KEY differs from the secret of the existing key."""
     name, secret = settings.RS3GW_INIT_ACCESS_KEY, settings.RS3GW_INIT_SECRET_KEY
     if not name or not secret:
@@ -168,9 +168,9 @@ def _keys_of_region() -> str:
         usable = [name for name, is_enabled in known.items() if is_enabled]
         shown = ", ".join(sorted(usable)[:KEYS_SHOWN_MAX]) or "none is enabled"
         more = f" and {len(usable) - KEYS_SHOWN_MAX} more" if len(usable) > KEYS_SHOWN_MAX else ""
-        return f"The access keys of the region {region} count on this node too: {shown}{more}."
+        return f"The access keys of the region {region} work on this node too: {shown}{more}."
     if grant.is_kept(settings.RS3GW_DATA_DIR):
-        return f"The access keys of the region {region} count on this node too."
+        return f"The access keys of the region {region} work on this node too."
     first = min(config.advertise_addr, *seeds)
     if settings.RS3GW_INIT_ACCESS_KEY or first == config.advertise_addr:
         return ""

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from rs3gw.common import clock, shared
 from rs3gw.server.admission import Admission
 from rs3gw.server.channel import Channel
-from rs3gw.server.connection import Connection, Host, Verdict
+from rs3gw.server.connection import Connection, ListenerState, NextStep
 from rs3gw.server.exchange import base_environ
 from rs3gw.server.protocol import ServerLimits, WsgiApp
 from rs3gw.server.tls import Encryption
@@ -26,7 +26,7 @@ logger = logging.getLogger(__name__)
 BACKLOG = 1024
 SWEEP_SECONDS_MAX = 5.0
 CLOSING_CONNECTIONS_MAX = 256
-ACCEPT_REST_SECONDS = 0.05
+ACCEPT_RETRY_SECONDS = 0.05
 # How long a process leaves a new connection to one that has fewer.
 YIELD_SECONDS = 0.005
 POLL_SECONDS = 0.01
@@ -64,7 +64,7 @@ class ListenerConfig:
     on_thread_end: Callable[[], None] = _nothing
 
 
-class Listener(Host):
+class Listener(ListenerState):
     """One port of the server."""
 
     def __init__(self, config: ListenerConfig) -> None:
@@ -79,7 +79,7 @@ class Listener(Host):
         self._yielded: tuple[float, int] | None = None
         self._accepted = shared.numbers()
         self.ready = queue.SimpleQueue()
-        self._served: queue.SimpleQueue[tuple[Connection, Verdict]] = queue.SimpleQueue()
+        self._served: queue.SimpleQueue[tuple[Connection, NextStep]] = queue.SimpleQueue()
         self._parked: set[Connection] = set()
         self._busy: set[Connection] = set()
         self._closing: set[Connection] = set()
@@ -116,9 +116,9 @@ class Listener(Host):
         """Keep serving, but close each connection after its next response."""
         self.is_closing = True
 
-    def stop(self, drain_seconds: float, hurried: threading.Event | None = None) -> None:
+    def stop(self, drain_seconds: float, abort: threading.Event | None = None) -> None:
         """Stop accepting, wait for running requests until `drain_seconds` or `abort`, and close."""
-        hurried = hurried or threading.Event()
+        abort = abort or threading.Event()
         with self._lock:
             if self._stopping.is_set():
                 return
@@ -127,7 +127,7 @@ class Listener(Host):
         deadline = clock.monotonic() + drain_seconds
         self._wake()
         self._threads[0].join(drain_seconds + JOIN_SECONDS)
-        while self._busy and clock.monotonic() < deadline and not hurried.is_set():
+        while self._busy and clock.monotonic() < deadline and not abort.is_set():
             clock.sleep(POLL_SECONDS)
         with self._lock:
             for connection in self._busy:
@@ -204,9 +204,9 @@ class Listener(Host):
             else:
                 selector.unregister(connection)
                 self._parked.discard(connection)
-                self._hand_over(connection)
+                self._dispatch(connection)
 
-    def _hand_over(self, connection: Connection) -> None:
+    def _dispatch(self, connection: Connection) -> None:
         with self._lock:
             self._busy.add(connection)
         # Each thread has buffers and a database connection, so it starts only when it is needed.
@@ -257,7 +257,7 @@ class Listener(Host):
         except OSError:
             # Usually the process is out of file descriptors; retry in a moment.
             logger.exception("a connection cannot be accepted")
-            clock.sleep(ACCEPT_REST_SECONDS)
+            clock.sleep(ACCEPT_RETRY_SECONDS)
             return False
         self._accepted[0] += 1
         limits = self._config.limits
@@ -268,7 +268,7 @@ class Listener(Host):
             return True
         connection = Connection(channel, peer[:2], self._base, limits)
         if sum(self._open_counts) >= limits.connections_max:
-            self._dismiss(selector, connection, connection.say_last(BUSY))
+            self._close_connection(selector, connection, connection.send_final(BUSY))
         else:
             self._park(selector, connection)
             self.open_count()
@@ -278,12 +278,12 @@ class Listener(Host):
         selector.register(connection, selectors.EVENT_READ, connection)
         self._parked.add(connection)
 
-    def _dismiss(
-        self, selector: selectors.BaseSelector, connection: Connection, verdict: Verdict
+    def _close_connection(
+        self, selector: selectors.BaseSelector, connection: Connection, step: NextStep
     ) -> None:
         self.open_count()
-        is_gentle = verdict is Verdict.CLOSE_GENTLY and not self._stopping.is_set()
-        if len(self._closing) >= CLOSING_CONNECTIONS_MAX or not is_gentle:
+        lingers = step is NextStep.LINGERING_CLOSE and not self._stopping.is_set()
+        if len(self._closing) >= CLOSING_CONNECTIONS_MAX or not lingers:
             connection.close()
         elif connection.begin_close():
             selector.register(connection, selectors.EVENT_READ, connection)
@@ -295,11 +295,11 @@ class Listener(Host):
         """Take back the connections that the threads have served."""
         self._wake_out.recv(4096)
         while not self._served.empty():
-            connection, verdict = self._served.get()
-            if verdict is Verdict.PARK:
+            connection, step = self._served.get()
+            if step is NextStep.PARK:
                 self._park(selector, connection)
             else:
-                self._dismiss(selector, connection, verdict)
+                self._close_connection(selector, connection, step)
 
     def _sweep(self, selector: selectors.BaseSelector) -> None:
         """Reject or close the connections that have timed out."""
@@ -311,7 +311,7 @@ class Listener(Host):
         for connection in [c for c in self._parked if c.is_overdue]:
             selector.unregister(connection)
             self._parked.discard(connection)
-            self._dismiss(selector, connection, connection.give_up())
+            self._close_connection(selector, connection, connection.time_out())
 
     # --- the worker threads ------------------------------------------------------------------
 
@@ -324,20 +324,20 @@ class Listener(Host):
 
     def _serve(self, connection: Connection) -> None:
         try:
-            verdict = connection.serve(self._config.app, self)
+            step = connection.serve(self._config.app, self)
         except Exception:
             logger.exception("a connection failed")
-            verdict = Verdict.CLOSE
-        if verdict is Verdict.QUEUE and self.admission and self.admission.queue(connection):
+            step = NextStep.CLOSE
+        if step is NextStep.QUEUE and self.admission and self.admission.queue(connection):
             return
-        if verdict in (Verdict.AGAIN, Verdict.QUEUE):
+        if step in (NextStep.AGAIN, NextStep.QUEUE):
             self.ready.put(connection)
             return
         with self._lock:
             self._busy.discard(connection)
-            is_over = verdict is Verdict.CLOSE or self._stopping.is_set()
+            is_over = step is NextStep.CLOSE or self._stopping.is_set()
             if not is_over:
-                self._served.put((connection, verdict))
+                self._served.put((connection, step))
         if is_over:
             self.open_count()
             connection.close()
@@ -364,10 +364,10 @@ class HttpServer:
         for listener in self.listeners:
             listener.retire()
 
-    def stop(self, drain_seconds: float, hurried: threading.Event | None = None) -> None:
+    def stop(self, drain_seconds: float, abort: threading.Event | None = None) -> None:
         """Drain and stop every listener; `abort` ends the wait."""
         threads = [
-            threading.Thread(target=listener.stop, args=(drain_seconds, hurried))
+            threading.Thread(target=listener.stop, args=(drain_seconds, abort))
             for listener in self.listeners
         ]
         for thread in threads:

@@ -48,7 +48,7 @@ class RequestParser:
         """Parse received bytes; an error is stored in `failure`."""
         if self.failure is not None:
             return
-        self._events.unheard_bytes += len(data)
+        self._events.unparsed_bytes += len(data)
         try:
             self._parser.feed_data(data)
         except httptools.HttpParserUpgrade as error:
@@ -59,7 +59,7 @@ class RequestParser:
         except httptools.HttpParserError:
             self.failure = BadRequestError(400)
         # Limits the memory for an endless head, trailer or chunk header.
-        if self._events.unheard_bytes > self._limits.head_bytes_max:
+        if self._events.unparsed_bytes > self._limits.head_bytes_max:
             self.failure = self.failure or BadRequestError(431)
 
     def _ignore_upgrade(self, rest: bytes) -> None:
@@ -81,7 +81,7 @@ class _Events:
     def __init__(self, requests: deque[Request], limits: ServerLimits) -> None:
         self.parser: Any = None
         self.is_muted = False
-        self.unheard_bytes = 0
+        self.unparsed_bytes = 0
         self._requests = requests
         self._limits = limits
         self._head_bytes = 0
@@ -102,7 +102,7 @@ class _Events:
     def on_header(self, name: bytes, value: bytes) -> None:
         if self.is_muted:
             return
-        self.unheard_bytes = 0
+        self.unparsed_bytes = 0
         self._head_bytes += len(name) + len(value) + 4
         if self._head_bytes > self._limits.head_bytes_max:
             raise BadRequestError(431)
@@ -120,7 +120,7 @@ class _Events:
     def on_headers_complete(self) -> None:
         if self.is_muted:
             return
-        self.unheard_bytes = 0
+        self.unparsed_bytes = 0
         request = self._requests[-1]
         request.method = self.parser.get_method()
         request.version = self.parser.get_http_version()
@@ -143,12 +143,12 @@ class _Events:
         request.is_head_complete = True
 
     def on_body(self, data: bytes) -> None:
-        self.unheard_bytes = 0
+        self.unparsed_bytes = 0
         request = self._requests[-1]
         request.body.append(data)
         request.body_bytes += len(data)
 
     def on_message_complete(self) -> None:
         if not self.is_muted:
-            self.unheard_bytes = 0
+            self.unparsed_bytes = 0
             self._requests[-1].is_complete = True

@@ -60,7 +60,7 @@ SHARING = (
     "storage.conflictvalue.entry",
 )
 # These fields hold text from clients, which may look like a sealed value.
-_FOREIGN = frozenset({"metadata", "tags"})
+_CLIENT_FIELDS = frozenset({"metadata", "tags"})
 
 
 @dataclass(slots=True)
@@ -221,6 +221,6 @@ def _renew(value: Any, purposes: Purposes, name: str = "") -> Any:
         key_id, key = keyring.renew(str(value["key_id"]), str(value["key"]))
         return {**value, "key_id": key_id, "key": key}
     return {
-        member: item if member in _FOREIGN else _renew(item, purposes, member)
+        member: item if member in _CLIENT_FIELDS else _renew(item, purposes, member)
         for member, item in value.items()
     }

@@ -21,8 +21,8 @@ logger = logging.getLogger(__name__)
 RESTART_SECONDS_MIN = 2.0
 # Tells a web process not to wait for its requests. A second SIGTERM cannot say that: systemd
 # signals all processes of a service, and then the supervisor does it again.
-HURRY = signal.SIGUSR1
-_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, HURRY)
+FORCE_STOP = signal.SIGUSR1
+_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, FORCE_STOP)
 _PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
 _libc = ctypes.CDLL(None)
 _is_stopping = shared.numbers()
@@ -133,7 +133,7 @@ class Supervisor:
                 self._on_hangup()
                 self._send(signal.SIGHUP)
             elif is_node_stopping():
-                self._send(HURRY)
+                self._send(FORCE_STOP)
             else:
                 _is_stopping[0] = True
 

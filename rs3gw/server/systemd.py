@@ -69,8 +69,8 @@ def _make_user() -> None:
         pwd.getpwnam(USER)
     except KeyError:
         home = ["--home-dir", str(DATA_DIR), "--no-create-home"]
-        words = ["useradd", "--system", *home, "--shell", "/usr/sbin/nologin", USER]
-        subprocess.run(words, check=True)  # noqa: S603  (our own words)
+        args = ["useradd", "--system", *home, "--shell", "/usr/sbin/nologin", USER]
+        subprocess.run(args, check=True)  # noqa: S603  (no user input)
 
 
 def _make_folder(folder: Path, mode: int, *, owner: str) -> None:

@@ -49,10 +49,10 @@ def wait_for_tables() -> None:
         TablesMissing: It has not for `WAIT_SECONDS_MAX`.
         TablesNewer: This release is older than the tables.
     """
-    if _are_there():
+    if _is_ready():
         return
     logger.info(
-        "waits until the web process has prepared the database, %.0f minutes at most",
+        "waiting for the web process to prepare the database, %.0f minutes at most",
         WAIT_SECONDS_MAX / 60,
     )
     # The pool would log every failed connection attempt.
@@ -60,7 +60,7 @@ def wait_for_tables() -> None:
     pool_logger.disabled = True
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
     try:
-        while not _are_there():
+        while not _is_ready():
             if clock.monotonic() > deadline:
                 raise TablesMissing
             clock.sleep(POLL_SECONDS)
@@ -68,7 +68,7 @@ def wait_for_tables() -> None:
         pool_logger.disabled = False
 
 
-def _are_there() -> bool:
+def _is_ready() -> bool:
     try:
         return not pending() and ClockShard.objects.exists()
     except DatabaseError:

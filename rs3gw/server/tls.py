@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Protocol
 
 from rs3gw.common.errors import SettingError
-from rs3gw.server.channel import Channel, HandshakeError, NothingYetError, buffers
+from rs3gw.server.channel import Channel, HandshakeError, IncompleteRecordError, buffers
 from rs3gw.server.file_slice import FileSlice
 from rs3gw.server.protocol import BadRequestError, ClientGoneError
 
@@ -103,71 +103,71 @@ class TlsChannel(Channel):
         send_timeout_seconds: float,
         context: ssl.SSLContext,
         *,
-        may_be_clear: bool = False,
+        allows_plaintext: bool = False,
     ) -> None:
         super().__init__(sock, send_timeout_seconds)
-        self._may_be_clear = may_be_clear
+        self._allows_plaintext = allows_plaintext
         self._context = context
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
         # Created at the client's first byte, so that a silent connection uses no memory.
         self._tls: ssl.SSLObject | None = None
-        self._is_clear = False
-        self._may_say_goodbye = False
+        self._is_plaintext = False
+        self._may_notify_close = False
 
     # --- receiving -------------------------------------------------------------------------------
 
     def receive(
-        self, timeout_seconds: float, size_bytes: int, *, is_hurried: bool = False
+        self, timeout_seconds: float, size_bytes: int, *, nonblocking: bool = False
     ) -> memoryview:
         """Return what has arrived and could be decrypted; empty when the client has closed.
 
         Raises:
-            NothingYetError: What has arrived is not yet readable.
+            IncompleteRecordError: What has arrived is not yet readable.
             BlockingIOError: Nothing came in time.
             BadRequestError: The client speaks something else than TLS.
             HandshakeError: The client breaks the protocol, or speaks none that we do.
         """
         if self.is_ended:
             return buffers.view[:0]
-        if self._is_clear:
-            return super().receive(timeout_seconds, size_bytes, is_hurried=is_hurried)
+        if self._is_plaintext:
+            return super().receive(timeout_seconds, size_bytes, nonblocking=nonblocking)
         size_bytes = min(size_bytes, RECEIVE_BYTES)
-        raw = super().receive(timeout_seconds, size_bytes, is_hurried=is_hurried)
+        raw = super().receive(timeout_seconds, size_bytes, nonblocking=nonblocking)
         if not raw:
-            self._may_say_goodbye = False
+            self._may_notify_close = False
             return raw
-        if self._tls is None and self._may_be_clear and raw[0] != _HANDSHAKE_RECORD:
-            self._is_clear = self.is_ready = True
+        if self._tls is None and self._allows_plaintext and raw[0] != _HANDSHAKE_RECORD:
+            self._is_plaintext = self.is_ready = True
             return raw
         tls = self._tls or self._begin(raw[0])
         self._incoming.write(raw)
         try:
             if not self.is_ready:
-                self._shake_hands(tls)
+                self._handshake(tls)
             return self._decrypt(tls)
         except ssl.SSLWantReadError:
             self._flush()
-            raise NothingYetError from None
+            raise IncompleteRecordError from None
         except ssl.SSLError as error:
             logger.debug("a client broke the protocol: %s", error)
-            self._may_say_goodbye = False
+            self._may_notify_close = False
             self._send_alert()
             raise HandshakeError(str(error)) from None
 
     def _begin(self, first_byte: int) -> ssl.SSLObject:
         if first_byte != _HANDSHAKE_RECORD:
-            self._is_clear = True
+            self._is_plaintext = True
             raise BadRequestError(400)
         self._tls = self._context.wrap_bio(self._incoming, self._outgoing, server_side=True)
         return self._tls
 
-    def _shake_hands(self, tls: ssl.SSLObject) -> None:
+    def _handshake(self, tls: ssl.SSLObject) -> None:
         tls.do_handshake()
         # Session tickets are in `_outgoing` now, and leave with the first answer.
-        self.is_ready = self._may_say_goodbye = True
+        self.is_ready = self._may_notify_close = True
         if self._context.verify_mode != ssl.CERT_NONE:
-            self.facts = {"wsgi.url_scheme": "https", PEER_CERTIFICATE: tls.getpeercert() or {}}
+            self.environ = {"wsgi.url_scheme": "https", PEER_CERTIFICATE: tls.getpeercert() or {}}
 
     def _decrypt(self, tls: ssl.SSLObject) -> memoryview:
         """Decrypt all complete records; raise `ssl.SSLWantReadError` if there are none."""
@@ -186,7 +186,7 @@ class TlsChannel(Channel):
     # --- sending ---------------------------------------------------------------------------------
 
     def send(self, data: bytes, *, more: bool = False) -> None:
-        if self._is_clear:
+        if self._is_plaintext:
             super().send(data, more=more)
             return
         view = memoryview(data)
@@ -197,7 +197,7 @@ class TlsChannel(Channel):
                 self._flush()
 
     def send_now(self, data: bytes) -> None:
-        if not self._is_clear:
+        if not self._is_plaintext:
             if not self.is_ready:
                 raise HandshakeError("the TLS handshake is not complete")
             self._encrypt(memoryview(data))
@@ -205,7 +205,7 @@ class TlsChannel(Channel):
         super().send_now(data)
 
     def send_file(self, part: FileSlice, length: int) -> None:
-        if self._is_clear:
+        if self._is_plaintext:
             super().send_file(part, length)
             return
         for piece in FileSlice(part.file, part.offset, length):
@@ -227,7 +227,7 @@ class TlsChannel(Channel):
             super().send(self._outgoing.read())
         except OSError:
             # A record was cut off, so the client would misread any further one.
-            self._may_say_goodbye = False
+            self._may_notify_close = False
             raise
 
     def _send_alert(self) -> None:
@@ -237,18 +237,18 @@ class TlsChannel(Channel):
     # --- the end ---------------------------------------------------------------------------------
 
     def begin_close(self) -> bool:
-        self._say_goodbye()
+        self._send_close_notify()
         return super().begin_close()
 
     def close(self) -> None:
         """Send close_notify and close the connection."""
-        self._say_goodbye()
+        self._send_close_notify()
         super().close()
 
-    def _say_goodbye(self) -> None:
-        if not self._may_say_goodbye or self._tls is None:
+    def _send_close_notify(self) -> None:
+        if not self._may_notify_close or self._tls is None:
             return
-        self._may_say_goodbye = False
+        self._may_notify_close = False
         # Do not wait for the client's close_notify.
         with contextlib.suppress(ssl.SSLError):
             self._tls.unwrap()

@@ -141,7 +141,7 @@ def _disk(rows: int) -> Check:
         title="Free disk space",
         verdict=Verdict.OK if is_enough else Verdict.FAILED,
         found=f"{format_bytes(free)} in {settings.RS3GW_DATA_DIR}, {format_bytes(needed)} needed",
-        advice="" if is_enough else "Make room first.",
+        advice="" if is_enough else "Free some disk space first.",
     )
 
 
@@ -151,16 +151,18 @@ def _region() -> Iterator[Check]:
         return
     try:
         peers = selectors.peers()
-        yield from map(_understanding, peers)
+        yield from map(_compatibility, peers)
         silence = clock.utcnow() - max((peer.last_seen for peer in peers), default=clock.utcnow())
         if silence > 2 * settings.RS3GW_HEARTBEAT_TIMEOUT:
-            yield _unknown(f"this node heard them {format_duration(silence.total_seconds())} ago")
+            yield _unknown(
+                f"the last heartbeat came {format_duration(silence.total_seconds())} ago"
+            )
         elif peers:
-            yield _absence(peers)
+            yield _downtime(peers)
     except IdentityError as error:
         yield _unknown(error.message)
     except DatabaseError:
-        yield _unknown("the tables of the older release do not tell this one")
+        yield _unknown("this release cannot read the older tables")
 
 
 def _unknown(why: str) -> Check:
@@ -173,21 +175,21 @@ def _unknown(why: str) -> Check:
     )
 
 
-def _understanding(peer: NodeInfo) -> Check:
+def _compatibility(peer: NodeInfo) -> Check:
     """Check that this release and a peer's have a protocol version in common."""
-    is_understood = bool(protocol.agreed(peer.protocol))
+    is_compatible = bool(protocol.agreed(peer.protocol))
     first = peer.node_id if protocol.is_older(peer.protocol) else "this node"
     return Check(
         name="peer",
         title=f"Release of {peer.node_id}",
-        verdict=Verdict.OK if is_understood else Verdict.FAILED,
+        verdict=Verdict.OK if is_compatible else Verdict.FAILED,
         found=release(peer.version, peer.commit),
-        meaning="" if is_understood else f"{VERSION} and that one cannot copy from each other.",
-        advice="" if is_understood else f"Upgrade {first} to a release between the two first.",
+        meaning="" if is_compatible else f"{VERSION} cannot replicate with that release.",
+        advice="" if is_compatible else f"Upgrade {first} to a release between the two first.",
     )
 
 
-def _absence(peers: list[NodeInfo]) -> Check:
+def _downtime(peers: list[NodeInfo]) -> Check:
     """Check what would be unavailable while this node restarts."""
     title = "Without this node"
     away = [peer for peer in peers if not peer.is_routable]
@@ -198,7 +200,7 @@ def _absence(peers: list[NodeInfo]) -> Check:
             verdict=Verdict.FAILED,
             found="; ".join(f"{peer.node_id} is {peer.state_in_words} as well" for peer in away),
             meaning=" ".join(peer.waits_because for peer in away).strip(),
-            advice="Wait until it is active. One that does not come back: remove it.",
+            advice="Wait until that node is active, or remove it if it is lost.",
         )
     outage = simulate(nodes=[selectors.self_info().node_id]).region
     lacking = [f"{name} refuses writes" for name in (*outage.refusing, *outage.degrading)[:5]]
@@ -211,6 +213,6 @@ def _absence(peers: list[NodeInfo]) -> Check:
         name="absence",
         title=title,
         verdict=Verdict.WARNING if lacking else Verdict.OK,
-        found="; ".join(lacking) or "the others go on with everything",
+        found="; ".join(lacking) or "the other nodes serve all requests",
         meaning="That ends when this node is back." if lacking else "",
     )

@@ -35,7 +35,7 @@ class NodeEncryption:
     def channel(self, sock: socket.socket, send_timeout_seconds: float) -> TlsChannel:
         context = certificates.own().get().serving
         is_optional = certificates.mode() is TlsMode.OPTIONAL
-        return TlsChannel(sock, send_timeout_seconds, context, may_be_clear=is_optional)
+        return TlsChannel(sock, send_timeout_seconds, context, allows_plaintext=is_optional)
 
 
 def open_ports(certificate: Certificate | None) -> HttpServer:
@@ -86,7 +86,7 @@ def reload_certificates(certificate: Certificate | None) -> None:
     try:
         certificate.reload()
     except Rs3gwError as error:
-        logger.error("the certificate stays the one that was read last: %s", error)  # noqa: TRY400
+        logger.error("keeping the previous certificate: %s", error)  # noqa: TRY400
     else:
         logger.info("the certificate was read again")
 
@@ -101,7 +101,7 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
 
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, on_sigterm)
-    signal.signal(supervisor.HURRY, lambda *_: signals.insisted.set())
+    signal.signal(supervisor.FORCE_STOP, lambda *_: signals.forced.set())
     signal.signal(signal.SIGHUP, lambda *_: reload_certificates(certificate))
     catch_up.start()
     process_metrics.start_reporting(number)
@@ -118,7 +118,7 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     if supervisor.is_node_stopping():
         retire(server, signals, tells_peers=number == 0)
     else:
-        server.stop(FINISH_SECONDS_MAX, signals.insisted)
+        server.stop(FINISH_SECONDS_MAX, signals.forced)
 
 
 def retire(server: HttpServer, signals: StopSignals, *, tells_peers: bool = True) -> None:
@@ -135,5 +135,5 @@ def retire(server: HttpServer, signals: StopSignals, *, tells_peers: bool = True
                 joining.say_stopping()
         except (DatabaseError, Rs3gwError):
             logger.exception("the other nodes were not told that this one stops")
-        signals.insisted.wait(max(0.0, quiet_at - clock.monotonic()))
-    server.stop(FINISH_SECONDS_MAX, signals.insisted)
+        signals.forced.wait(max(0.0, quiet_at - clock.monotonic()))
+    server.stop(FINISH_SECONDS_MAX, signals.forced)

@@ -73,7 +73,7 @@ class StagedBody:
             raise
         except OSError as error:
             self.discard()
-            raise StorageFull.because("The body cannot get its name", error) from error
+            raise StorageFull.because("The body cannot be moved into place", error) from error
         self.temporary = None
 
     def discard(self) -> None:

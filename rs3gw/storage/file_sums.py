@@ -142,7 +142,7 @@ def _sum_up(file: IO[bytes], sha256: str) -> BlockSums:
         digest.update(piece)
         summing.update(piece)
     if digest.hexdigest() != sha256:
-        raise OSError(errno.EIO, "its bytes have rotted")
+        raise OSError(errno.EIO, "its hash does not match")
     return summing.result()
 
 

@@ -32,12 +32,12 @@ from rs3gw.storage.errors import BodyDiffers, BodyStoreDown, BodyStoreRefused
 
 logger = logging.getLogger(__name__)
 CONNECT_SECONDS = 3.0
-SILENCE_SECONDS = 20.0
+READ_TIMEOUT_SECONDS = 20.0
 ATTEMPTS = 2
 CONNECTIONS = 64
 READ_BYTES = 512 * 1024
 RESUMES_MAX = 3
-TELL_SECONDS = 10.0
+LOG_INTERVAL_SECONDS = 10.0
 # Larger bodies are sent in parts: S3 takes 5 GiB in one request, and 10,000 parts.
 PART_BYTES = 64 * 2**20
 PARTS_MAX = 9000
@@ -69,7 +69,7 @@ class S3Endpoint:
         self._client = _client(place)
         self._address = place.url.rstrip("/") or f"aws:{place.signing_region}"
         self._capabilities: Capabilities | None = None
-        self._told_at = float("-inf")
+        self._logged_at = float("-inf")
 
     def __str__(self) -> str:
         return f"s3://{self._place.bucket}/{self._root}"
@@ -96,7 +96,7 @@ class S3Endpoint:
         """Store an object in one request, with its hash unless the endpoint refuses that."""
         digest = base64.b64encode(bytes.fromhex(sha256)).decode()
         answer: Mapping[str, Any]
-        with self._asked():
+        with self._translated_errors():
             if self._known().sha256:
                 try:
                     answer = self._client.put_object(**named, Body=body, ChecksumSHA256=digest)
@@ -123,7 +123,7 @@ class S3Endpoint:
         self, named: Mapping[str, str], file: IO[bytes], size_bytes: int, sha256: str
     ) -> tuple[Mapping[str, Any], str]:
         """Store a file in parts; return the last answer, and the entity tag it should have."""
-        with self._asked():
+        with self._translated_errors():
             upload_id = self._client.create_multipart_upload(**named)["UploadId"]
             upload = {**named, "UploadId": upload_id}
             parts, md5s, whole = [], [], hashlib.sha256()
@@ -176,7 +176,7 @@ class S3Endpoint:
             sent = replace(sent, etag=hashlib.file_digest(file, "md5").hexdigest())
         if is_proved(sent, shown):
             return
-        with self._asked():
+        with self._translated_errors():
             try:
                 looked = self._client.head_object(**self._named(sent.sha256))
             except ClientError as error:
@@ -229,7 +229,7 @@ class S3Endpoint:
 
     def find(self, sha256: str) -> Found | None:
         """Return size and age of a body, None when it is not there."""
-        with self._asked():
+        with self._translated_errors():
             try:
                 answer = self._client.head_object(**self._named(sha256))
             except ClientError as error:
@@ -248,7 +248,7 @@ class S3Endpoint:
         Returns:
             Its bytes (none if it is missing), and the problem if it is damaged.
         """
-        with self._asked():
+        with self._translated_errors():
             try:
                 answer = self._get(sha256, start, length)
             except ClientError as error:
@@ -273,7 +273,7 @@ class S3Endpoint:
         try:
             while length > 0:
                 try:
-                    with self._asked():
+                    with self._translated_errors():
                         chunk = stream.read(min(READ_BYTES, length))
                     if not chunk:
                         raise self._failure("a body ended early")
@@ -282,7 +282,7 @@ class S3Endpoint:
                     if resumes > RESUMES_MAX:
                         raise
                     stream.close()
-                    with self._asked():
+                    with self._translated_errors():
                         stream = self._get(sha256, start, length)["Body"]
                     continue
                 start, length = start + len(chunk), length - len(chunk)
@@ -291,7 +291,7 @@ class S3Endpoint:
             stream.close()
 
     def delete(self, sha256: str) -> None:
-        with self._asked():
+        with self._translated_errors():
             self._client.delete_object(**self._named(sha256))
 
     def names(self, after: str = "") -> Iterator[str]:
@@ -303,7 +303,7 @@ class S3Endpoint:
         )
         found = iter(pages)
         while True:
-            with self._asked():
+            with self._translated_errors():
                 page = next(found, None)
             if page is None:
                 return
@@ -312,7 +312,7 @@ class S3Endpoint:
     def abort_old_uploads(self, now: datetime) -> None:
         """Abort the uploads of processes that died, because their parts take space."""
         scope = {"Bucket": self._place.bucket, "Prefix": f"{self._root}bodies/"}
-        with self._asked():
+        with self._translated_errors():
             for upload in self._client.list_multipart_uploads(**scope).get("Uploads", []):
                 if (now - upload["Initiated"]).total_seconds() > UPLOAD_SECONDS_MAX:
                     self._client.abort_multipart_upload(
@@ -321,7 +321,7 @@ class S3Endpoint:
 
     def owner(self) -> str:
         """Return who has claimed the prefix, "" when nobody has."""
-        with self._asked():
+        with self._translated_errors():
             try:
                 answer = self._client.get_object(Bucket=self._place.bucket, Key=self.owner_key)
             except ClientError as error:
@@ -342,7 +342,7 @@ class S3Endpoint:
         return f"{self._root}owner"
 
     def keeps_versions(self) -> bool:
-        with self._asked():
+        with self._translated_errors():
             try:
                 answer = self._client.get_bucket_versioning(Bucket=self._place.bucket)
             except ClientError as error:
@@ -357,7 +357,7 @@ class S3Endpoint:
         return {"Bucket": self._place.bucket, "Key": key}
 
     @contextlib.contextmanager
-    def _asked(self) -> Iterator[None]:
+    def _translated_errors(self) -> Iterator[None]:
         try:
             yield
         except ClientError as error:
@@ -368,8 +368,8 @@ class S3Endpoint:
     def _failure(self, reason: str, *, is_refused: bool = False) -> BodyStoreDown:
         """Return the error for clients; operators read the reason in the log."""
         now = clock.monotonic()
-        if now - self._told_at > TELL_SECONDS:
-            self._told_at = now
+        if now - self._logged_at > LOG_INTERVAL_SECONDS:
+            self._logged_at = now
             logger.warning("bodies at %s cannot be used: %s", self, reason)
         return BodyStoreRefused(reason) if is_refused else BodyStoreDown(reason)
 
@@ -389,7 +389,7 @@ def _client(place: BodyEndpoint) -> Any:
                 "payload_signing_enabled": True,
             },
             connect_timeout=CONNECT_SECONDS,
-            read_timeout=SILENCE_SECONDS,
+            read_timeout=READ_TIMEOUT_SECONDS,
             retries={"total_max_attempts": ATTEMPTS, "mode": "standard"},
             max_pool_connections=CONNECTIONS,
             request_checksum_calculation="when_required",

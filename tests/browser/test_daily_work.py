@@ -228,7 +228,7 @@ def test_a_conflict_is_settled_and_that_is_undone(me, world):
     me.page.get_by_role("radio", name="us-east-1").press("Space")
     me.press("Keep it everywhere")
     me.press("Undo the decision")
-    me.sees("The one of eu-west-1 (decision undone)", "conflict")
+    me.sees("The version of eu-west-1 (decision undone)", "conflict")
 
 
 def test_a_secret_is_typed_once(me, world):

@@ -174,7 +174,7 @@ def test_a_node_that_joins_does_as_its_region_does_also_after_a_lost_disk(region
             new.start(**new.introduction)
             assert buckets_on(region, new) == ["photos"]
             assert settings_of(region, "follower") == shared
-            assert f"count on this node too: {keys[0]}." in new.log()
+            assert f"work on this node too: {keys[0]}." in new.log()
             new.stop()
             new.lose_disk()
             new.introduction["RS3GW_JOIN_TOKEN"] = token()

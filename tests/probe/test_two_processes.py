@@ -44,7 +44,11 @@ def run(tmp_path):
 
 def test_the_worker_waits_quietly_and_a_later_name_is_refused(run):
     worker, told = run("worker")
-    wait_until(lambda: "waits until" in told.read_text(), seconds=START_SECONDS, what="the wait")
+    wait_until(
+        lambda: "waiting for the web process" in told.read_text(),
+        seconds=START_SECONDS,
+        what="the wait",
+    )
     web, _ = run("serve", "--init")
     wait_until(lambda: "working" in told.read_text(), seconds=START_SECONDS, what="the worker")
     time.sleep(3)  # Its ticks have come by then.

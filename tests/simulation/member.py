@@ -80,7 +80,7 @@ class Member(Replica):
         self.copied.clear()
         self.disk.view[self.node_id] = Record(old.incarnation + 1, self.actor, is_member)
 
-    def is_at_work(self) -> bool:
+    def is_active_member(self) -> bool:
         """Return whether clients are served."""
         return self.record().is_member
 
@@ -418,4 +418,4 @@ class Member(Replica):
 
     def is_drained(self) -> bool:
         """Return whether all it has to send was delivered; nobody is left out."""
-        return self.is_at_work() and not self.disk.evicted and super().is_drained()
+        return self.is_active_member() and not self.disk.evicted and super().is_drained()

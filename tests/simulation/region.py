@@ -38,7 +38,7 @@ class Region(World):
 
     def at_work(self) -> list[str]:
         """Return the nodes that clients can use."""
-        return [name for name in self.up() if self.nodes[name].is_at_work()]
+        return [name for name in self.up() if self.nodes[name].is_active_member()]
 
     # --- upkeep ------------------------------------------------------------------------------
 
@@ -56,7 +56,7 @@ class Region(World):
             if node.disk.forgotten > forgotten:
                 self.trace(f"{name} forgets {node.disk.forgotten - forgotten} values")
                 self.count("forgotten")
-            if not node.is_at_work() and name not in self.copying:
+            if not node.is_active_member() and name not in self.copying:
                 self._begin_copy(name)
         self.after(KEEP_UP_SECONDS, lambda: self._keep_up(name))
 
@@ -69,9 +69,9 @@ class Region(World):
 
     def _hears(self, name: str, sender: str, said: dict) -> None:
         node = self.nodes[name]
-        was_at_work = node.is_at_work()
+        was_at_work = node.is_active_member()
         node.hear(sender, said, self.wall(name))
-        if was_at_work and not node.is_at_work():
+        if was_at_work and not node.is_active_member():
             self.trace(f"{name} hears from {sender} that it was evicted")
             self.count("told")
 
@@ -103,7 +103,7 @@ class Region(World):
         if not sources:
             return
         source = self.rng.choice(sources)
-        if not self.nodes[source].is_at_work():
+        if not self.nodes[source].is_active_member():
             return
         self.copies += 1
         self.copying[name] = self.copies
@@ -135,7 +135,7 @@ class Region(World):
         reached = [
             other for other in node.members() if other != source and self._reaches(name, other)
         ]
-        asked = [self.nodes[other] for other in reached if self.nodes[other].is_at_work()]
+        asked = [self.nodes[other] for other in reached if self.nodes[other].is_active_member()]
         node.finish_joining([from_node, *asked], self.wall(name))
         self.trace(f"{name} has joined, {len(node.disk.quarantine)} in quarantine")
         self.count("joined")
@@ -161,10 +161,10 @@ class Region(World):
         """Replace the disk of a node while all others are members, and let it join again."""
         node = self.nodes[name]
         others = [other for other in self.nodes.values() if other is not node]
-        is_whole = all(other.is_at_work() and not other.disk.evicted for other in others)
+        is_whole = all(other.is_active_member() and not other.disk.evicted for other in others)
         if name in self.down or not is_whole:
             return
-        if not node.is_at_work():
+        if not node.is_active_member():
             self.count("new disk while joining")
         for write in self.writes:
             if write.dot[0] == node.actor and not all(_has(other, write.dot) for other in others):

@@ -55,7 +55,7 @@ def keep_looking(region):
 
 def confirmed_writes_meet_every_majority(region):
     """Of any majority that is asked about a key, one member has its confirmed writes."""
-    members = [node for node in region.nodes.values() if node.is_at_work()]
+    members = [node for node in region.nodes.values() if node.is_active_member()]
     for done in region.writes:
         if done.outcome == "acknowledged":
             lacking = [node.node_id for node in members if not has_seen(node, done)]

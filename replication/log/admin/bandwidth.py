@@ -90,7 +90,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
     @admin.action(description="Apply the limit again now", permissions=["operate"])
     def bring_back(self, request: HttpRequest, queryset: QuerySet[BandwidthLimit]) -> None:
         self._lift(request, queryset, seconds=0)
-        messages.success(request, f"{len(queryset)} back.")
+        messages.success(request, f"Limits applied again: {len(queryset)}.")
 
     def _lift(
         self, request: HttpRequest, limits: QuerySet[BandwidthLimit], *, seconds: float

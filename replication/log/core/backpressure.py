@@ -68,25 +68,27 @@ class Pressure:
     """What happens to a write.
 
     Attributes:
-        is_felt: A soft limit is exceeded, so the answer has the header.
+        exceeds_soft_limit: A soft limit is exceeded, so the answer has the header.
         delay_seconds: How long the write is delayed; 0 to DELAY_SECONDS_MAX.
         is_refused: The write is refused before its body is read.
     """
 
-    is_felt: bool = False
+    exceeds_soft_limit: bool = False
     delay_seconds: float = 0.0
     is_refused: bool = False
 
 
 def decide(backlog: Backlog, limits: BackpressureLimits) -> Pressure:
     over = max(backlog.age_seconds / limits.hard_age_seconds, backlog.events / limits.hard_events)
-    is_felt = backlog.age_seconds > limits.soft_age_seconds or backlog.events > limits.soft_events
+    exceeds_soft_limit = (
+        backlog.age_seconds > limits.soft_age_seconds or backlog.events > limits.soft_events
+    )
     if over <= 1 or limits.policy is BackpressurePolicy.NONE:
-        return Pressure(is_felt=is_felt)
+        return Pressure(exceeds_soft_limit=exceeds_soft_limit)
     if limits.policy is BackpressurePolicy.REJECT:
-        return Pressure(is_felt=True, is_refused=True)
+        return Pressure(exceeds_soft_limit=True, is_refused=True)
     # The delay grows until the backlog is twice the hard limit.
-    return Pressure(is_felt=True, delay_seconds=DELAY_SECONDS_MAX * min(1.0, over - 1))
+    return Pressure(exceeds_soft_limit=True, delay_seconds=DELAY_SECONDS_MAX * min(1.0, over - 1))
 
 
 def limits_from_json(

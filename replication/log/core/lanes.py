@@ -130,7 +130,7 @@ def lane_back_off(attempt: int, rng: random.Random) -> float:
     return back_off_seconds(attempt, rng, cap=LANE_BACK_OFF_CAP_SECONDS)
 
 
-def busy_rest(asked_seconds: float, rng: random.Random) -> float:
+def busy_wait_seconds(asked_seconds: float, rng: random.Random) -> float:
     """Return the wait for a busy destination: a bit longer than it asks for."""
     asked = min(BUSY_SECONDS_MAX, max(BUSY_SECONDS_MIN, asked_seconds))
     return asked * (1 + rng.random() / 2)

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-WORDS_MAX = 500
+LINKS_MAX = 500
 NAME_CHARS_MAX = 63
 PROBLEM_CHARS_MAX = 200
 
@@ -44,18 +44,18 @@ class ReportedLink:
         return [getattr(self, name) for name in self.__dataclass_fields__]
 
 
-def links_from_json(told: object) -> list[ReportedLink]:
+def links_from_json(value: object) -> list[ReportedLink]:
     """Read the reports of another node.
 
     Raises:
         ValueError: They have another form, or are too many.
     """
-    if not isinstance(told, list) or len(told) > WORDS_MAX:
+    if not isinstance(value, list) or len(value) > LINKS_MAX:
         raise ValueError("expected a list of links")
-    return [_word(fields) for fields in told]
+    return [_reported_link(fields) for fields in value]
 
 
-def _word(fields: object) -> ReportedLink:
+def _reported_link(fields: object) -> ReportedLink:
     if not isinstance(fields, list) or len(fields) != len(ReportedLink.__dataclass_fields__):
         raise ValueError("a link is malformed")
     kind, destination, way, *numbers, problem = fields
@@ -94,20 +94,22 @@ def of_region(
         may_know: The regions that the asking region may know about. It never gets error messages.
     """
     found: dict[str, ReportedLink] = {}
-    for word in (word for words in nodes for word in words if word.kind == "region"):
-        if word.destination not in may_know:
+    for reported in (
+        reported for reports in nodes for reported in reports if reported.kind == "region"
+    ):
+        if reported.destination not in may_know:
             continue
         known = found.get(
-            word.destination, ReportedLink(kind="region", destination=word.destination)
+            reported.destination, ReportedLink(kind="region", destination=reported.destination)
         )
         order = list(Way)
-        found[word.destination] = replace(
+        found[reported.destination] = replace(
             known,
-            way=max(known.way, word.way, key=order.index),
-            waiting=known.waiting + word.waiting,
-            waiting_bytes=known.waiting_bytes + word.waiting_bytes,
-            lag_seconds=max(known.lag_seconds, word.lag_seconds),
-            rate_bytes_per_second=known.rate_bytes_per_second + word.rate_bytes_per_second,
-            parked=known.parked + word.parked,
+            way=max(known.way, reported.way, key=order.index),
+            waiting=known.waiting + reported.waiting,
+            waiting_bytes=known.waiting_bytes + reported.waiting_bytes,
+            lag_seconds=max(known.lag_seconds, reported.lag_seconds),
+            rate_bytes_per_second=known.rate_bytes_per_second + reported.rate_bytes_per_second,
+            parked=known.parked + reported.parked,
         )
     return [found[name] for name in sorted(found)]

@@ -31,7 +31,7 @@ class PeerHealth:
     def after_failure(self, now: float) -> "PeerHealth":
         return replace(self, failures=self.failures + 1, failed_at=now)
 
-    def is_resting(self, now: float) -> bool:
+    def is_backing_off(self, now: float) -> bool:
         """Return whether it has just failed, so others are asked first: for 1, 2, 4 ... 30 s."""
         if not self.failures:
             return False
@@ -58,7 +58,7 @@ def reading_order(
         is_holder = node_id in preferred
         place = preferred.index(node_id) if is_holder else len(preferred)
         return (
-            health.is_resting(now),
+            health.is_backing_off(now),
             not is_holder,
             _octave(health.latency_seconds),
             place,

@@ -84,11 +84,11 @@ def common_progress(
         others: The reports of the other registered members that are not evicted, including failed
             ones; None for a member that has reported nothing since it joined or got a new disk.
     """
-    silent = tuple(sorted(name for name, told in others.items() if told is None))
-    heard = {name: told for name, told in others.items() if told is not None}
-    everyone = [own, *heard.values()]
-    stable = VectorClock() if silent else _least([told.frontiers for told in everyone])
-    ahead = tuple(sorted(name for name, told in heard.items() if _is_ahead(told, own)))
+    silent = tuple(sorted(name for name, report in others.items() if report is None))
+    reported = {name: report for name, report in others.items() if report is not None}
+    everyone = [own, *reported.values()]
+    stable = VectorClock() if silent else _least([report.frontiers for report in everyone])
+    ahead = tuple(sorted(name for name, report in reported.items() if _is_ahead(report, own)))
     return CommonProgress(stable=stable, settled=_settled(everyone), silent=silent, ahead=ahead)
 
 
@@ -97,8 +97,8 @@ def _least(frontiers: Sequence[Mapping[int, int]]) -> VectorClock:
     return VectorClock({actor: min(known[actor] for known in frontiers) for actor in actors})
 
 
-def _is_ahead(told: MemberProgress, own: MemberProgress) -> bool:
-    return any(own.frontiers.get(a, 0) < told.frontiers.get(a, 0) for a in told.writers)
+def _is_ahead(report: MemberProgress, own: MemberProgress) -> bool:
+    return any(own.frontiers.get(a, 0) < report.frontiers.get(a, 0) for a in report.writers)
 
 
 def _settled(everyone: Sequence[MemberProgress]) -> dict[int, int]:
@@ -106,17 +106,17 @@ def _settled(everyone: Sequence[MemberProgress]) -> dict[int, int]:
 
     Only its own node logs a writer of this region; events of another region may be in any log.
     """
-    settled = {a: told.settled.get(a, 0) for told in everyone for a in told.writers}
-    for actor in {a for told in everyone for a in told.settled} - settled.keys():
-        settled[actor] = min(told.settled.get(actor, 0) for told in everyone)
+    settled = {a: report.settled.get(a, 0) for report in everyone for a in report.writers}
+    for actor in {a for report in everyone for a in report.settled} - settled.keys():
+        settled[actor] = min(report.settled.get(actor, 0) for report in everyone)
     return settled
 
 
 def remote_writers(everyone: Iterable[MemberProgress]) -> frozenset[int]:
     """Return the writers of other regions that members report."""
     known = list(everyone)
-    ours = {actor for told in known for actor in told.writers}
-    return frozenset({actor for told in known for actor in told.settled} - ours)
+    ours = {actor for report in known for actor in report.writers}
+    return frozenset({actor for report in known for actor in report.settled} - ours)
 
 
 def forgettable(

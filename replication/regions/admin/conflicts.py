@@ -151,7 +151,7 @@ def places(record: ConflictRecord) -> list[dict[str, str]]:
         story = summarise(trace(Question(bucket=record.bucket.name, key=record.key)))
     except Rs3gwError as error:
         return [{"name": record.bucket.name, "text": error.message, "tone": "bad"}]
-    labels = {side.write: f"The one of {side.label}" for side in sides(record)}
+    labels = {side.write: f"The version of {side.label}" for side in sides(record)}
     if record.settled_order:
         _, actor, seq = record.settled_order
         labels[f"{actor}.{seq}"] = "What was decided" if record.settled_by else "The later write"

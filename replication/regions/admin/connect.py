@@ -19,7 +19,7 @@ from replication.regions.region_writes import S3Options
 from rs3gw.common.admin import secret_page
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import page, respond
-from rs3gw.common.undo import Undo, say_done
+from rs3gw.common.undo import Undo, show_success
 
 ADD = "replication.add_replicationregion"
 # Below the list of regions, so that the navigation highlights that entry.
@@ -82,13 +82,13 @@ class ConnectForm(forms.Form):
         choices=Addressing.choices, initial=Addressing.PATH, required=False, label="Bucket names"
     )
     creates_buckets = forms.BooleanField(
-        required=False, initial=True, label="Make buckets there that are missing"
+        required=False, initial=True, label="Create missing buckets"
     )
     bucket = forms.CharField(
         required=False,
         max_length=63,
         label="Bucket to try",
-        help_text="Needed where the keys may not make one. The test leaves nothing in it.",
+        help_text="Needed if the key cannot create buckets. The test leaves nothing in it.",
     )
 
     def secrets(self, tried: connecting.RegionDraft | None) -> connecting.RegionDraft:
@@ -98,7 +98,7 @@ class ConnectForm(forms.Form):
         token = given.get("token", "").strip() or before.token
         return connecting.RegionDraft(token=token, options=S3Options(secret_key=secret_key))
 
-    def wish(self, secrets: connecting.RegionDraft) -> connecting.RegionDraft:
+    def draft(self, secrets: connecting.RegionDraft) -> connecting.RegionDraft:
         given = self.cleaned_data
         if given["kind"] != RegionKind.S3:
             return connecting.RegionDraft(token=secrets.token)
@@ -130,19 +130,19 @@ def connect(request: HttpRequest) -> HttpResponse:
     if typed.token or typed.options.secret_key:
         context |= {"tried": typed.seal(), "has_token": bool(typed.token)}
     if form.is_valid():
-        wish = form.wish(typed)
+        draft = form.draft(typed)
         try:
-            if "save" in request.POST and tried is not None and tried.found and wish == tried:
+            if "save" in request.POST and tried is not None and tried.found and draft == tried:
                 return _saved(request, tried)
-            context |= _outcome(wish, connecting.try_region(wish))
+            context |= _outcome(draft, connecting.try_region(draft))
             context["has_changed"] = "save" in request.POST
         except Rs3gwError as error:
             form.add_error(None, error.message)
     return respond(request, "replication/connect.html", context)
 
 
-def _saved(request: HttpRequest, wish: connecting.RegionDraft) -> HttpResponse:
-    region = connecting.add_region(wish, author=request.user.get_username())
+def _saved(request: HttpRequest, draft: connecting.RegionDraft) -> HttpResponse:
+    region = connecting.add_region(draft, author=request.user.get_username())
     if region.kind == RegionKind.RS3GW:
         # The pairing key can be tested only now that both regions have it.
         run_region_test(region, author=request.user.get_username())
@@ -151,11 +151,11 @@ def _saved(request: HttpRequest, wish: connecting.RegionDraft) -> HttpResponse:
     return HttpResponseRedirect(url)
 
 
-def _outcome(wish: connecting.RegionDraft, checks: list[Check]) -> dict[str, Any]:
+def _outcome(draft: connecting.RegionDraft, checks: list[Check]) -> dict[str, Any]:
     verdict = worst(check.verdict for check in checks)
     return {
-        "tried": replace(wish, found=tuple(check.to_json() for check in checks)).seal(),
-        "has_token": bool(wish.token),
+        "tried": replace(draft, found=tuple(check.to_json() for check in checks)).seal(),
+        "has_token": bool(draft.token),
         "verdict": verdict.value,
         "limits": [check for check in checks if check.verdict != Verdict.OK],
         "checks": [(check, *VERDICTS[check.verdict]) for check in checks],
@@ -173,7 +173,7 @@ def invite(request: HttpRequest) -> HttpResponse:
         "title": "Pairing token",
         "intro": "Enter it within 24 hours on the page “Connect a region” of a node in the other "
         "region. Both regions know each other then.",
-        "values": [("Token, good for one region", token)],
+        "values": [("Token (single use)", token)],
         "continue_url": reverse("admin:replication_replicationregion_changelist"),
     }
     return secret_page(request, admin.site, context)
@@ -195,13 +195,13 @@ def steer(request: HttpRequest, name: str, action: str) -> HttpResponse:
         if action == "pause":
             pauses.pause([region], author=author)
             undo = Undo(reverse("admin:resume"), "regions", name)
-            say_done(request, f"Paused all links to {name}; changes wait.", undo)
+            show_success(request, f"Paused all links to {name}; changes wait.", undo)
         elif action == "resume":
             pauses.resume([region], author=author)
-            say_done(request, f"Resumed the links to {name}.")
+            show_success(request, f"Resumed the links to {name}.")
         else:
             pairing.rotate_pairing_key(region, author=author)
-            say_done(request, f"Changed the key shared with {name}.")
+            show_success(request, f"Changed the key shared with {name}.")
     except Rs3gwError as error:
         messages.error(request, error.message)
     url = reverse("admin:replication_replicationregion_change", args=[region.pk])

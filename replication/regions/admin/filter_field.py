@@ -132,15 +132,15 @@ class FilterField(forms.Field):
             if isinstance(value, str) and len(value) > TEXT_CHARS_MAX:
                 raise ValueError("it is too long")
             if isinstance(value, str) and "\\u0000" in value:
-                raise ValueError("PostgreSQL keeps no text with a character of value zero")
+                raise ValueError("it contains a NUL character")
             given = json.loads(value or "{}") if isinstance(value, str) else value or {}
             return ReplicationFilter.from_json(given).to_json()
         except BadCondition as error:
             raise ValidationError(str(error)) from None
         except json.JSONDecodeError as error:
-            raise ValidationError(f"This is no JSON: {error}.") from None
+            raise ValidationError(f"This is not valid JSON: {error}.") from None
         except (ValueError, TypeError, AttributeError, RecursionError) as error:
-            raise ValidationError(f"This filter cannot be: {error}.") from None
+            raise ValidationError(f"This filter is invalid: {error}.") from None
 
     def has_changed(self, initial: Any, data: Any) -> bool:
         try:

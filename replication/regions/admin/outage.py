@@ -43,7 +43,7 @@ def judge(found: Outage, regions: Sequence[RegionOutage]) -> Verdict:
         return Verdict("warn", "No majority would be left to decide anything")
     if found.single.bodies:
         return Verdict(
-            "warn", f"Work goes on, with one copy left of {found.single.bodies:,} bodies"
+            "warn", f"Service continues, with one copy left of {found.single.bodies:,} bodies"
         )
     if regions:
         worst = max(regions, key=lambda region: region.missing_seconds)

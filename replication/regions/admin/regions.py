@@ -131,7 +131,7 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
         label="This region shares",
         help_text=(
             " ".join(f"{share.capitalize()}: {meaning}." for share, meaning in MEANINGS.items())
-            + " What both regions choose is that of both; when that ends, each keeps what it has. "
+            + " A setting is shared while both regions choose it; afterwards each keeps a copy. "
             "Regions of rs3gw nodes cannot be shared: a pairing key belongs to two regions."
         ),
     )
@@ -231,7 +231,7 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
             },
         ),
         ("What both regions share", {"fields": ["shares", "their_shares", "received"]}),
-        ("What this node knows of it", {"fields": ["limits", "tested", "checks"]}),
+        ("Connection test from this node", {"fields": ["limits", "tested", "checks"]}),
     ]
     list_display = ["name", "label", "kind", "status", "tested", "addresses", "priority"]
     list_filter = ["is_enabled", "kind"]
@@ -260,7 +260,7 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
         moment = f"{test.tested_at:%Y-%m-%d %H:%M} UTC"
         return format_html("{} {}", badge(word, tone), moment)
 
-    @admin.display(description="Done differently here")
+    @admin.display(description="Limits of the endpoint")
     def limits(self, region: ReplicationRegion) -> SafeString:
         known = EndpointCapabilities.objects.filter(endpoint__in=region.endpoints)
         rows = [
@@ -268,7 +268,7 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
             for row in known.order_by("endpoint")
             for sentence in row.capabilities().limits()
         ]
-        nothing = "Nothing that is known. The connection test finds out what the endpoint can do."
+        nothing = "None known. The connection test finds out what the endpoint can do."
         return table(["Endpoint", "What is done differently", "Found out"], rows, nothing)
 
     @admin.display(description="What was found")
@@ -289,7 +289,7 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
     def their_shares(self, region: ReplicationRegion) -> str:
         return ", ".join(sharing_service.sharing_with(region.name).their_shares) or "nothing yet"
 
-    @admin.display(description="What came from there")
+    @admin.display(description="Received from that region")
     def received(self, region: ReplicationRegion) -> SafeString:
         rows = [
             (

@@ -35,7 +35,7 @@ from rs3gw.common.admin import ServiceModelAdmin, badge, long_text
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import DurationField, RateField
 from rs3gw.common.pages import back
-from rs3gw.common.undo import Undo, say_done
+from rs3gw.common.undo import Undo, show_success
 from rs3gw.common.units import format_duration
 from rs3gw.storage import selectors
 
@@ -142,7 +142,7 @@ class ListedRules(_ModelAdmin):
             done = "Paused {}; its changes wait." if action == "pause" else "Resumed {}."
             reverse_action = "resume" if action == "pause" else "pause"
             url = reverse(f"admin:{_NAME}_steer", args=[rule_id, reverse_action])
-            say_done(request, done.format(rule.name), Undo(url, "rule", rule.name))
+            show_success(request, done.format(rule.name), Undo(url, "rule", rule.name))
         except Rs3gwError as error:
             messages.error(request, error.message)
         return back(request, f"admin:{_NAME}_changelist")

@@ -96,7 +96,7 @@ def act(request: HttpRequest) -> HttpResponse:
     """Copy the object to a region once more, or try again what is stuck."""
     form = ActForm(request.POST)
     if not form.is_valid():
-        messages.error(request, "Name the object that is meant.")
+        messages.error(request, "Enter a bucket and a key.")
         return HttpResponseRedirect(trace_url("", ""))
     asked = form.cleaned_data
     try:

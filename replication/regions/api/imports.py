@@ -27,7 +27,7 @@ class ImportOptionsSerializer(Serializer):
         required=False,
         help_text="Its name there; the same as here when left out.",
     )
-    has_versions = serializers.BooleanField(default=False, help_text="Bring all versions.")
+    has_versions = serializers.BooleanField(default=False, help_text="Import all versions.")
     reads_through = serializers.BooleanField(
         default=True, help_text="Fetch a key that has not arrived when it is asked for."
     )

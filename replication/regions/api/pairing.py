@@ -81,9 +81,9 @@ class SharingSerializer(SharesSerializer):
     """Two regions share the settings that both have chosen."""
 
     their_shares = serializers.ListField(
-        child=serializers.CharField(), help_text="What the other region said last."
+        child=serializers.CharField(), help_text="What the other region offers to share."
     )
-    received = ReceivedSerializer(many=True, help_text="Its regions and rules, as they stand here.")
+    received = ReceivedSerializer(many=True, help_text="Its regions and rules, and their state.")
     problem = serializers.CharField(
         default="", help_text="Why the other region has not heard of the change."
     )

@@ -226,7 +226,7 @@ class TriedRegionSerializer(Serializer):
         default="", allow_blank=True, max_length=63, help_text="A bucket there to try it with."
     )
 
-    def wish(self) -> connecting.RegionDraft:
+    def draft(self) -> connecting.RegionDraft:
         given = dict(self.validated_data)
         if "token" in given:
             return connecting.RegionDraft(token=given["token"])
@@ -255,7 +255,7 @@ class TryRegionView(APIView):
         """Try a region out as replication would use it; nothing is saved."""
         form = TriedRegionSerializer(data=request.data)
         form.is_valid(raise_exception=True)
-        checks = connecting.try_region(form.wish())
+        checks = connecting.try_region(form.draft())
         verdict: Verdict = worst(check.verdict for check in checks)
         return Response(TrySerializer({"verdict": verdict.value, "checks": checks}).data)
 

@@ -42,7 +42,7 @@ def work() -> bool:
     Returns:
         Whether the next round should follow at once.
     """
-    if not progress.is_at_work():
+    if not progress.is_active_member():
         return False
     held_deletes.settle()
     begin_resyncs()

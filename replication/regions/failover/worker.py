@@ -67,7 +67,7 @@ def _start(name: str, work: Callable[[], None]) -> None:
 
 
 def _is_acting() -> bool:
-    return progress.is_at_work() and is_ours("failover")
+    return progress.is_active_member() and is_ours("failover")
 
 
 def _follow(region: str) -> None:

@@ -15,10 +15,10 @@ from replication.log.errors import DestinationRefused, EventRefused
 from replication.models import ReplicationRegion
 from replication.regions import pairing_keys, region_rows
 from replication.regions.core.shared_settings import Share
-from replication.regions.s3_endpoints.capabilities import Knowledge
+from replication.regions.s3_endpoints.capabilities import KnownCapabilities
 from replication.regions.s3_endpoints.endpoint import Access, first_that_answers, open_client
 from replication.regions.s3_endpoints.errors import code_of, is_absent
-from replication.regions.s3_endpoints.uploads import There
+from replication.regions.s3_endpoints.uploads import RemoteKey
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.models import Bucket
 
@@ -42,7 +42,7 @@ class Place:
     region: str
     access: Access
     client: Any
-    knowledge: Knowledge
+    knowledge: KnownCapabilities
     creates_buckets: bool
     is_shared: bool = False
 
@@ -58,8 +58,8 @@ class Place:
         """Return a client without retries, for requests that are not idempotent."""
         return open_client(replace(self.access, attempts=1))
 
-    def at(self, bucket: str, key: str) -> There:
-        return There(
+    def at(self, bucket: str, key: str) -> RemoteKey:
+        return RemoteKey(
             client=self.client,
             knowledge=self.knowledge,
             region=self.region,
@@ -103,7 +103,7 @@ def connect(region: ReplicationRegion, bucket: str) -> Place:
         region=region.name,
         access=access,
         client=client,
-        knowledge=Knowledge(client, access.endpoint),
+        knowledge=KnownCapabilities(client, access.endpoint),
         creates_buckets=region.creates_buckets,
         is_shared=bool(region.home or pairing_keys.partners(Share.REGIONS)),
     )
@@ -177,7 +177,9 @@ def make(place: Place, name: str) -> str:
                 return location
             if code_of(error) not in LOCATION_CODES:
                 raise
-            to_try += [one for one in _told_locations(place, error) if one not in (*tried, *to_try)]
+            to_try += [
+                one for one in _suggested_locations(place, error) if one not in (*tried, *to_try)
+            ]
         else:
             if location != place.knowledge.now.location:
                 place.knowledge.learn(location=location)
@@ -198,14 +200,14 @@ def _locations(place: Place) -> list[str]:
     return list(dict.fromkeys([signed if known is None else known, signed, ""]))
 
 
-def _told_locations(place: Place, error: ClientError) -> list[str]:
+def _suggested_locations(place: Place, error: ClientError) -> list[str]:
     """Return the locations that an endpoint names itself, or that are in its host name."""
     headers = error.response.get("ResponseMetadata", {}).get("HTTPHeaders", {})
-    told = [headers.get("x-amz-bucket-region", ""), error.response["Error"].get("Region", "")]
+    suggested = [headers.get("x-amz-bucket-region", ""), error.response["Error"].get("Region", "")]
     with contextlib.suppress(ClientError):
         for bucket in place.client.list_buckets().get("Buckets", [])[:BUCKETS_ASKED]:
             answer = place.client.get_bucket_location(Bucket=bucket["Name"])
-            told.append(answer.get("LocationConstraint") or "")
+            suggested.append(answer.get("LocationConstraint") or "")
     host = urlsplit(place.address).hostname or ""
     in_name = _REGION_IN_HOST.search(host)
-    return [*filter(None, told), *([in_name[1]] if in_name else [])]
+    return [*filter(None, suggested), *([in_name[1]] if in_name else [])]

@@ -33,19 +33,19 @@ PLAIN_ENCRYPTION = "AES256"
 T = TypeVar("T")
 # Detection is not repeated within this time, even if requests keep failing.
 PAUSE_SECONDS = 60.0
-_looking: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
-_looked_at: dict[tuple[str, str, bool], float] = {}
+_detection_locks: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
+_detected_at: dict[tuple[str, str, bool], float] = {}
 
 
-class Fails(Exception):
+class CheckFailed(Exception):
     """The endpoint lacks a feature, or returned a wrong result."""
 
 
-class Trials:
+class FeatureTests:
     """Tests the features of an endpoint in one of its buckets.
 
     Each method stores its result in `found` under a field name of `Capabilities`, and raises
-    `Fails` if the feature is missing.
+    `CheckFailed` if the feature is missing.
     """
 
     def __init__(self, client: Any, bucket: str) -> None:
@@ -55,7 +55,7 @@ class Trials:
         self._bucket = bucket
         self._written: set[str] = set()
 
-    def find_out(self, *, has_parts: bool) -> dict[str, Any]:
+    def detect(self, *, has_parts: bool) -> dict[str, Any]:
         """Test all features that affect uploads; `has_parts` uploads more than 10 MiB.
 
         Raises:
@@ -66,7 +66,7 @@ class Trials:
             self.named("plain")
             self._client.put_object(**self.named("plain"), Body=CANARY)
             for trial in [*trials, *([self.uneven_parts] if has_parts else [])]:
-                with contextlib.suppress(Fails):
+                with contextlib.suppress(CheckFailed):
                     trial()
         finally:
             self.clean_up()
@@ -92,7 +92,7 @@ class Trials:
         named, kept = self.named("tags"), [{"Key": "canary", "Value": "yes"}]
         self.found["tags"] = False
         if not self._takes(self._client.put_object, **named, Body=CANARY, Tagging="canary=yes"):
-            raise Fails("the endpoint refuses objects with tags")
+            raise CheckFailed("the endpoint refuses objects with tags")
         try:
             answer = self._client.get_object_tagging(**named)
         except ClientError as error:
@@ -100,7 +100,7 @@ class Trials:
                 raise
             answer = {}
         if answer.get("TagSet") != kept:
-            raise Fails("tags that are written with an object are not kept")
+            raise CheckFailed("tags that are written with an object are not kept")
         self.found["tags"] = True
 
     def checksums(self) -> None:
@@ -110,7 +110,7 @@ class Trials:
             self._client.put_object, **self.named("sum"), Body=CANARY, ChecksumSHA256=digest
         )
         if not self.found["sha256"]:
-            raise Fails("the endpoint refuses x-amz-checksum-sha256")
+            raise CheckFailed("the endpoint refuses x-amz-checksum-sha256")
 
     def metadata(self) -> None:
         """Write an object with more metadata than Amazon S3 takes, and see how it comes back."""
@@ -123,7 +123,7 @@ class Trials:
             self._client.put_object(**named, Body=CANARY, Metadata={METADATA_NAME: text})
         found = self._client.head_object(**named)["Metadata"]
         if {name.lower(): value for name, value in found.items()} != {METADATA_NAME: text}:
-            raise Fails("metadata is not kept, so copies could not be recognised")
+            raise CheckFailed("metadata is not kept, so copies could not be recognised")
         self.found["metadata_bytes"] = LONG_METADATA_BYTES if has_room else METADATA_BYTES
         self.found["keeps_metadata_case"] = METADATA_NAME in found
 
@@ -135,7 +135,7 @@ class Trials:
             if not is_unsupported(error):
                 raise
             self.found["versioning"] = False
-            raise Fails("the endpoint has no versions") from None
+            raise CheckFailed("the endpoint has no versions") from None
         self.found["versioning"] = True
         return str(answer.get("Status", ""))
 
@@ -145,7 +145,7 @@ class Trials:
         Some endpoints do so only for uploads in parts, or for objects with this encryption.
 
         Raises:
-            Fails: Other bytes come back than were written.
+            CheckFailed: Other bytes come back than were written.
         """
         named, md5 = self.named("tag"), md5_of(CANARY)
         is_asked = encryption == PLAIN_ENCRYPTION
@@ -154,7 +154,7 @@ class Trials:
             tag = self._client.put_object(**named, **sealed, Body=CANARY).get("ETag", "")
             found = self._client.get_object(**named)["Body"].read(len(CANARY) + 1)
             if found != CANARY:
-                raise Fails("other bytes come back than were written")
+                raise CheckFailed("other bytes come back than were written")
             part, whole = self._upload([CANARY], "part-tag", **sealed)
         finally:
             self.clean_up()
@@ -165,7 +165,7 @@ class Trials:
         bodies = [bytes(size) for size in (PART_BYTES, PART_BYTES + 1, 1)]
         self.found["uneven_parts"] = self._takes(self._upload, bodies=bodies, name="uneven")
         if not self.found["uneven_parts"]:
-            raise Fails("all parts but the last must have one size")
+            raise CheckFailed("all parts but the last must have one size")
 
     def _upload(self, bodies: Sequence[bytes], name: str, **how: str) -> tuple[str, str]:
         """Upload a test object in parts; return the entity tags of the first part and the whole."""
@@ -179,7 +179,7 @@ class Trials:
             ]
             listed = self._client.list_parts(**upload).get("Parts", [])
             if len(listed) != len(tags):
-                raise Fails("parts that have arrived are not listed")
+                raise CheckFailed("parts that have arrived are not listed")
             parts = [{"PartNumber": number, "ETag": tag} for number, tag in enumerate(tags, 1)]
             done = self._client.complete_multipart_upload(
                 **upload, MultipartUpload={"Parts": parts}
@@ -202,14 +202,14 @@ class Trials:
                 self._client.delete_object(Bucket=self._bucket, **named)
 
 
-class Knowledge:
+class KnownCapabilities:
     """The known capabilities of an endpoint, stored under its URL."""
 
     def __init__(self, client: Any, endpoint: str) -> None:
         self._client = client
         self._endpoint = endpoint
         self.now: Capabilities = capabilities.read(endpoint)
-        self._telling: set[tuple[str, str]] = set()
+        self._has_md5_tags: set[tuple[str, str]] = set()
 
     def learn(self, **found: Any) -> None:
         """Store what an answer has shown."""
@@ -221,21 +221,21 @@ class Knowledge:
         try:
             return attempt()
         except ClientError as error:
-            if not is_refusal(error) or not self.look_again(bucket, seen):
+            if not is_refusal(error) or not self.detect_again(bucket, seen):
                 raise
         return attempt()
 
-    def look_again(self, bucket: str, seen: Capabilities, *, has_parts: bool = False) -> bool:
+    def detect_again(self, bucket: str, seen: Capabilities, *, has_parts: bool = False) -> bool:
         """Detect the capabilities again; return whether they differ from `seen`."""
         place = (self._endpoint, bucket, has_parts)
-        with _looking[self._endpoint]:
+        with _detection_locks[self._endpoint]:
             self.now = capabilities.read(self._endpoint)
-            last = _looked_at.get(place, float("-inf"))
+            last = _detected_at.get(place, float("-inf"))
             if self.now != seen or clock.monotonic() - last < PAUSE_SECONDS:
                 return self.now != seen
-            _looked_at[place] = clock.monotonic()
+            _detected_at[place] = clock.monotonic()
             try:
-                self.learn(**Trials(self._client, bucket).find_out(has_parts=has_parts))
+                self.learn(**FeatureTests(self._client, bucket).detect(has_parts=has_parts))
             except ClientError:
                 # Not even a plain object can be written, so this says nothing about features.
                 return False
@@ -245,19 +245,19 @@ class Knowledge:
         """Return whether entity tags in a bucket say nothing about the bytes; try it if unknown."""
         if bucket in self.now.opaque_tag_buckets:
             return True
-        if (bucket, encryption) in self._telling:
+        if (bucket, encryption) in self._has_md5_tags:
             return False
         try:
-            is_opaque = Trials(self._client, bucket).has_opaque_tags(encryption)
-        except (Fails, ClientError):
+            is_opaque = FeatureTests(self._client, bucket).has_opaque_tags(encryption)
+        except (CheckFailed, ClientError):
             return False
         if is_opaque:
             self.note_opaque_tags(bucket)
         else:
-            self._telling.add((bucket, encryption))
+            self._has_md5_tags.add((bucket, encryption))
         return is_opaque
 
-    def look_at_tags_again(self, bucket: str) -> None:
+    def recheck_entity_tags(self, bucket: str) -> None:
         """Find out whether entity tags in a bucket are MD5 sums by now."""
         others = tuple(name for name in self.now.opaque_tag_buckets if name != bucket)
         self.learn(opaque_tag_buckets=others)

@@ -19,9 +19,9 @@ from replication.regions.s3_endpoints.buckets import Place
 from replication.regions.s3_endpoints.capabilities import (
     CANARY,
     CANARY_KEY,
-    Fails,
-    Knowledge,
-    Trials,
+    CheckFailed,
+    FeatureTests,
+    KnownCapabilities,
 )
 from replication.regions.s3_endpoints.endpoint import Access, open_client
 from replication.regions.s3_endpoints.errors import code_of, is_absent, translated
@@ -35,7 +35,7 @@ TEST_SECONDS = 60.0
 NOT_TRIED = "not tried: the checks before it took too long"
 
 
-class Checks(Trials):
+class Checks(FeatureTests):
     """The checks of one bucket at one endpoint; what they find out about the endpoint is stored.
 
     After the deadline, in monotonic seconds, nothing more is tried. Only the first bucket is tried
@@ -80,7 +80,7 @@ class Checks(Trials):
         if buckets.is_there(self._place, self._bucket):
             return f"{self._bucket} is there"
         if not self._place.creates_buckets:
-            raise Fails(f"{self._bucket} is missing and may not be made")
+            raise CheckFailed(f"{self._bucket} is missing and may not be made")
         location = buckets.make(self._place, self._bucket)
         self._has_made_bucket = True
         return f"{self._bucket} can be made" + (f" in {location}" if location else "")
@@ -101,7 +101,7 @@ class Checks(Trials):
                     found, verdict, meaning, advice = action() or outcome, Verdict.OK, "", ""
             except (PeerError, EventRefused) as error:
                 found = error.message
-            except Fails as error:
+            except CheckFailed as error:
                 found = str(error)
         self.checks.append(
             Check(
@@ -127,12 +127,12 @@ class Checks(Trials):
         data = answer["Body"].read(CANARY_BYTES + 1)
         took_seconds = clock.monotonic() - started
         if data != self._body:
-            raise Fails("other bytes came back than were written")
+            raise CheckFailed("other bytes came back than were written")
         is_plain = answer["ETag"].strip('"') == md5_of(data)
         if not is_plain:
             self._place.knowledge.note_opaque_tags(self._bucket)
         elif self._bucket in self._place.knowledge.now.opaque_tag_buckets:
-            self._place.knowledge.look_at_tags_again(self._bucket)
+            self._place.knowledge.recheck_entity_tags(self._bucket)
         return _rate(CANARY_BYTES, took_seconds) + ("" if is_plain else ", entity tags are not MD5")
 
     def _metadata(self) -> str:
@@ -146,7 +146,7 @@ class Checks(Trials):
     def _checksums(self) -> str:
         try:
             self.checksums()
-        except Fails:
+        except CheckFailed:
             return "SHA-256 is refused, so MD5 is compared"
         return "SHA-256 is compared there"
 
@@ -168,7 +168,7 @@ class Checks(Trials):
                 )
         status = self.versioning()
         if status != "Enabled":
-            raise Fails(f"{status.lower() or 'off'} in {self._bucket}")
+            raise CheckFailed(f"{status.lower() or 'off'} in {self._bucket}")
         return f"kept in {self._bucket}"
 
     def _object_lock(self) -> str:
@@ -180,7 +180,7 @@ class Checks(Trials):
             return "off"
         rule = answer.get("ObjectLockConfiguration", {}).get("Rule")
         if rule:
-            raise Fails(f"every new object of {self._bucket} is locked for a while")
+            raise CheckFailed(f"every new object of {self._bucket} is locked for a while")
         return "on, without a lock for every object"
 
     def _delete(self) -> str:
@@ -192,7 +192,7 @@ class Checks(Trials):
             if is_absent(error):
                 return "gone"
             raise
-        raise Fails("the object is still there")
+        raise CheckFailed("the object is still there")
 
 
 Otherwise = tuple[Verdict, str, str]
@@ -304,7 +304,7 @@ def check_region(
                 region="",
                 access=access,
                 client=client,
-                knowledge=Knowledge(client, access.endpoint),
+                knowledge=KnownCapabilities(client, access.endpoint),
                 creates_buckets=creates_buckets,
             )
     deadline = clock.monotonic() + TEST_SECONDS

@@ -26,7 +26,7 @@ from rs3gw.storage.core.upload_check import Content, parse_content
 
 # The largest size of a mark, including its field names.
 NOTES_BYTES_MAX = 400
-ASIDE_BYTES_MAX = 4096
+SIDECAR_BYTES_MAX = 4096
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,12 +36,12 @@ class Mark:
     Attributes:
         identity: The source version; None if rs3gw did not write the object.
         content: What was sent, if the source's entity tag and size do not tell.
-        aside: Key of the sidecar object; "" if the mark is in the copy's metadata.
+        sidecar: Key of the sidecar object; "" if the mark is in the copy's metadata.
     """
 
     identity: Identity | None = None
     content: Content | None = None
-    aside: str = ""
+    sidecar: str = ""
 
     def to_metadata(self) -> dict[str, str]:
         assert self.identity is not None
@@ -63,10 +63,12 @@ def read(client: Any, named: Mapping[str, str], answer: Mapping[str, Any]) -> Ma
     metadata = {name.lower(): text for name, text in answer.get("Metadata", {}).items()}
     if IDENTITY_NAME in metadata or _size_of(metadata) + NOTES_BYTES_MAX <= METADATA_BYTES:
         return _mark_of(metadata)
-    aside = aside_key(named["Key"], tag_of(answer))
+    sidecar = aside_key(named["Key"], tag_of(answer))
     try:
-        found = client.get_object(Bucket=named["Bucket"], Key=aside)["Body"].read(ASIDE_BYTES_MAX)
-        return _mark_of(json.loads(found), aside)
+        found = client.get_object(Bucket=named["Bucket"], Key=sidecar)["Body"].read(
+            SIDECAR_BYTES_MAX
+        )
+        return _mark_of(json.loads(found), sidecar)
     except ClientError as error:
         if not is_absent(error):
             raise
@@ -76,11 +78,11 @@ def read(client: Any, named: Mapping[str, str], answer: Mapping[str, Any]) -> Ma
     return Mark()
 
 
-def _mark_of(notes: Mapping[str, Any], aside: str = "") -> Mark:
+def _mark_of(notes: Mapping[str, Any], sidecar: str = "") -> Mark:
     return Mark(
         identity=parse_identity(str(notes.get(IDENTITY_NAME, ""))),
         content=parse_content(str(notes.get(CONTENT_NAME, ""))),
-        aside=aside,
+        sidecar=sidecar,
     )
 
 
@@ -88,7 +90,7 @@ def tag_of(answer: Mapping[str, Any]) -> str:
     return str(answer.get("ETag", "")).strip('"')
 
 
-def write_aside(client: Any, named: Mapping[str, str], etag: str, mark: Mark) -> str:
+def write_sidecar(client: Any, named: Mapping[str, str], etag: str, mark: Mark) -> str:
     """Write the sidecar of an object with this entity tag; return the sidecar's key."""
     key = aside_key(named["Key"], etag)
     body = json.dumps(mark.to_metadata()).encode()
@@ -96,8 +98,8 @@ def write_aside(client: Any, named: Mapping[str, str], etag: str, mark: Mark) ->
     return key
 
 
-def remove_aside(client: Any, named: Mapping[str, str], mark: Mark) -> None:
+def remove_sidecar(client: Any, named: Mapping[str, str], mark: Mark) -> None:
     """Delete the sidecar of a deleted object; a leftover one does no harm."""
-    if mark.aside:
+    if mark.sidecar:
         with contextlib.suppress(ClientError):
-            client.delete_object(Bucket=named["Bucket"], Key=mark.aside)
+            client.delete_object(Bucket=named["Bucket"], Key=mark.sidecar)

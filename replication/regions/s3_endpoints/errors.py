@@ -39,7 +39,7 @@ ACCESS_HINTS = {
     "PermanentRedirect": "the bucket lies at another endpoint or in another region",
     "ExpiredToken": "the credentials have expired",
 }
-_ELSEWHERE = "it sends requests elsewhere: name that endpoint instead"
+_ELSEWHERE = "it redirects requests: name that endpoint instead"
 REDIRECTS = frozenset({301, 302, 303, 307, 308})
 DENIED = "the access key may not do this"
 ABSENT_CODES = frozenset({"404", "NoSuchKey", "NotFound", "NoSuchVersion"})
@@ -140,7 +140,7 @@ def translated(address: str) -> Iterator[None]:
 
 
 # Transient errors.
-_PASSING = {
+_TRANSIENT = {
     KeyClaimed: Cause.KEY_BUSY,
     BodyMissing: Cause.BODY_MISSING,
     EntryDamaged: Cause.BODY_BROKEN,
@@ -176,7 +176,7 @@ def result_of(error: Exception) -> Result | None:
         return Result("retry", tell(cause, error.message), failure=error)
     if isinstance(error, PeerError | Halted):
         return None
-    for kind, cause in _PASSING.items():
+    for kind, cause in _TRANSIENT.items():
         if isinstance(error, kind):
             return Result("retry", tell(cause, error))
     if isinstance(error, EventRefused):

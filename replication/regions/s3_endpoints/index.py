@@ -32,9 +32,9 @@ from replication.regions.core.s3_endpoint import (
 from replication.regions.s3_endpoints.buckets import Place, is_missing
 from replication.regions.s3_endpoints.copy_marks import Mark
 from replication.regions.s3_endpoints.errors import translated
-from replication.regions.s3_endpoints.keys import found_of, has_tags, look_at, stays
+from replication.regions.s3_endpoints.keys import found_of, has_tags, head_or_none, stays
 from replication.regions.s3_endpoints.outgoing import event_of, identity_of
-from replication.regions.s3_endpoints.uploads import Look, There
+from replication.regions.s3_endpoints.uploads import RemoteKey, RemoteObject
 from rs3gw.common import hlc
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
@@ -45,7 +45,7 @@ LISTED_MAX = 1000
 Q = TypeVar("Q")
 T = TypeVar("T")
 # Stands for an object that this node may not read.
-STRANGE = Look(mark=Mark(), content=Content())
+UNREADABLE = RemoteObject(mark=Mark(), content=Content())
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +60,7 @@ class Copy:
     bucket: str
     incarnation: str
 
-    def at(self, key: str) -> There:
+    def at(self, key: str) -> RemoteKey:
         return self.place.at(self.bucket, key)
 
 
@@ -240,7 +240,7 @@ def _wanted(source: Bucket, originals: Sequence[Original]) -> Iterator[_Wanted]:
                 yield _Wanted(some, original, entry)
 
 
-def _differs(copy: Copy, source: Bucket, one: _Wanted, shown: Look | None) -> bool:
+def _differs(copy: Copy, source: Bucket, one: _Wanted, shown: RemoteObject | None) -> bool:
     """Return whether sending a key would change what is there; `shown` is None for nothing."""
     found = None
     if shown is not None:
@@ -251,16 +251,16 @@ def _differs(copy: Copy, source: Bucket, one: _Wanted, shown: Look | None) -> bo
     return is_lacking(wanted, found)
 
 
-def _look(copy: Copy, key: str) -> Look | None:
+def _look(copy: Copy, key: str) -> RemoteObject | None:
     try:
         with translated(copy.place.address):
-            return look_at(copy.at(key))
+            return head_or_none(copy.at(key))
     except EventRefused:
-        return STRANGE
+        return UNREADABLE
     except DestinationRefused as error:
         if error.outcome is not Outcome.CONFIG_ERROR:
             raise
-        return STRANGE
+        return UNREADABLE
 
 
 def _left_there(copy: Copy, keys: Sequence[str]) -> list[Item]:

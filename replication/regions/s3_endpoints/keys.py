@@ -42,7 +42,7 @@ from replication.regions.s3_endpoints.outgoing import (
     outgoing,
     takes_long,
 )
-from replication.regions.s3_endpoints.uploads import Look, There
+from replication.regions.s3_endpoints.uploads import RemoteKey, RemoteObject
 from rs3gw.common import clock, hlc
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import Entry
@@ -61,7 +61,7 @@ NOT_OURS = (
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Errand:
+class KeyUpdate:
     """A key to synchronise.
 
     Attributes:
@@ -91,14 +91,14 @@ class Certainty(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Brought:
+class Synced:
     """The outcome for a key. An uncertain one is checked again later."""
 
     sent_bytes: int
     certainty: Certainty
 
 
-def bring(place: buckets.Place, errand: Errand, is_over: Callable[[], bool]) -> Brought:
+def sync_key(place: buckets.Place, update: KeyUpdate, is_over: Callable[[], bool]) -> Synced:
     """Update the copy of a key to its local state.
 
     `is_over` says whether the time of this turn is used up.
@@ -109,32 +109,32 @@ def bring(place: buckets.Place, errand: Errand, is_over: Callable[[], bool]) -> 
         EventRefused: It cannot be done; a person must act.
         ClientError: The region refused.
     """
-    there = place.at(errand.rule.target_bucket, new_key(errand.key, errand.rule))
-    sent_bytes, ready = _prepare(place, there, errand, is_over)
+    remote = place.at(update.rule.target_bucket, new_key(update.key, update.rule))
+    sent_bytes, ready = _prepare(place, remote, update, is_over)
     started = clock.monotonic()
     with contextlib.ExitStack() as stack:
         is_claimed = True
         try:
             stack.enter_context(
-                quorum_reads.claimed(errand.bucket, errand.key, purpose=place.region)
+                quorum_reads.claimed(update.bucket, update.key, purpose=place.region)
             )
         except ReadRefused:
             is_claimed = False
-        more_bytes, step = _settle(place, there, errand, ready)
+        more_bytes, step = _settle(place, remote, update, ready)
     is_claimed = is_claimed and clock.monotonic() - started < SURE_SECONDS
     certainty = Certainty.SURE if is_claimed else Certainty.UNCLAIMED
     if step is Step.WAIT:
         certainty = Certainty.OVERTAKEN
-    elif is_claimed and place.is_shared and _is_contended(errand, step):
+    elif is_claimed and place.is_shared and _is_contended(update, step):
         certainty = Certainty.CONTENDED
-    return Brought(sent_bytes + more_bytes, certainty)
+    return Synced(sent_bytes + more_bytes, certainty)
 
 
-def _is_contended(errand: Errand, step: Step) -> bool:
+def _is_contended(update: KeyUpdate, step: Step) -> bool:
     """Return whether another region may have changed the key since it was looked at."""
     if step is Step.DELETE:
         return True
-    entry = selectors.find_entry(errand.bucket, errand.key) if step is Step.COPY else None
+    entry = selectors.find_entry(update.bucket, update.key) if step is Step.COPY else None
     age_ms = 0 if entry is None else clock.now_ms() - hlc.physical_ms(entry.hlc)
     return entry is not None and age_ms < CONTENDED_SECONDS * 1000
 
@@ -143,110 +143,110 @@ def _is_contended(errand: Errand, step: Step) -> bool:
 class _Ready:
     """A version that is ready to send; `complete` finishes its multipart upload."""
 
-    made: Outgoing
+    prepared: Outgoing
     complete: Callable[[], None] | None = None
 
 
 def _prepare(
-    place: buckets.Place, there: There, errand: Errand, is_over: Callable[[], bool]
+    place: buckets.Place, remote: RemoteKey, update: KeyUpdate, is_over: Callable[[], bool]
 ) -> tuple[int, _Ready | None]:
     """Do the slow work before the key is claimed: transform the body and upload parts."""
-    rule, source = errand.rule, errand.bucket
-    entry = selectors.find_entry(source, errand.key)
-    known = there.knowledge.now
-    if entry is None or not takes_long(entry, rule, known) or not _is_meant(errand, entry):
+    rule, source = update.rule, update.bucket
+    entry = selectors.find_entry(source, update.key)
+    known = remote.knowledge.now
+    if entry is None or not takes_long(entry, rule, known) or not _matches_rule(update, entry):
         return 0, None
-    found, _ = _look(there, errand, entry)
+    found, _ = _look(remote, update, entry)
     if next_step(identity_of(entry, rule), found) is not Step.COPY:
         return 0, None
-    made = outgoing(source, entry, rule, known)
-    if not made.pieces:
-        return 0, _Ready(made)
+    prepared = outgoing(source, entry, rule, known)
+    if not prepared.pieces:
+        return 0, _Ready(prepared)
     sent_bytes, complete = buckets.or_create(
-        place, there.bucket, source, lambda: uploads.put_pieces(there, made, rule, is_over)
+        place, remote.bucket, source, lambda: uploads.put_pieces(remote, prepared, rule, is_over)
     )
-    return sent_bytes, _Ready(made, complete)
+    return sent_bytes, _Ready(prepared, complete)
 
 
-def _is_meant(errand: Errand, entry: Entry) -> bool:
+def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
     """Return whether the rule matches the version that the key shows now."""
-    return errand.rule.filter.accepts(facts_of(event_of(errand.bucket, entry)))
+    return update.rule.filter.accepts(facts_of(event_of(update.bucket, entry)))
 
 
 def _settle(
-    place: buckets.Place, there: There, errand: Errand, ready: _Ready | None
+    place: buckets.Place, remote: RemoteKey, update: KeyUpdate, ready: _Ready | None
 ) -> tuple[int, Step]:
     """Update a key at the endpoint; return the bytes sent and the action taken."""
-    rule = errand.rule
+    rule = update.rule
     if rule.version_deletes:
-        for version_id in errand.gone_versions:
-            _drop_version(there, version_id)
-    entry = selectors.find_version(errand.bucket, errand.key)
-    found, mark = _look(there, errand, entry)
-    if entry is None and not _was_here(there, errand, found):
+        for version_id in update.gone_versions:
+            _drop_version(remote, version_id)
+    entry = selectors.find_version(update.bucket, update.key)
+    found, mark = _look(remote, update, entry)
+    if entry is None and not _was_here(remote, update, found):
         return 0, Step.NOTHING
     if entry is None or entry.is_delete_marker:
-        is_plain = entry is not None or not errand.bucket.versioning
+        is_plain = entry is not None or not update.bucket.versioning
         is_allowed = rule.delete_markers if is_plain else rule.version_deletes
-        return 0, _delete(place, there, found, mark) if is_allowed else Step.NOTHING
-    if not _is_meant(errand, entry):
-        is_leaving = rule.on_exit is OnExit.REMOVE and _is_own(there, errand, found)
-        return 0, _delete(place, there, found, mark) if is_leaving else Step.NOTHING
+        return 0, _delete(place, remote, found, mark) if is_allowed else Step.NOTHING
+    if not _matches_rule(update, entry):
+        is_leaving = rule.on_exit is OnExit.REMOVE and _is_own(remote, update, found)
+        return 0, _delete(place, remote, found, mark) if is_leaving else Step.NOTHING
     wanted = identity_of(entry, rule)
     step = next_step(wanted, found)
     if step is not Step.COPY:
-        uploads.give_up(there)
-        if step is Step.NOTHING and errand.has_new_tags:
-            made = outgoing(errand.bucket, entry, rule, there.knowledge.now)
-            _put_tags(there, made.headers.tags)
+        uploads.abort(remote)
+        if step is Step.NOTHING and update.has_new_tags:
+            prepared = outgoing(update.bucket, entry, rule, remote.knowledge.now)
+            _put_tags(remote, prepared.headers.tags)
         return 0, step
-    if errand.bucket.versioning and stays(wanted, found, rule):
+    if update.bucket.versioning and stays(wanted, found, rule):
         return 0, Step.NOTHING
-    sent_bytes = _copy(place, there, errand, entry, ready)
-    _forget_mark(there, errand, mark)
+    sent_bytes = _copy(place, remote, update, entry, ready)
+    _forget_mark(remote, update, mark)
     return sent_bytes, step
 
 
-def _forget_mark(there: There, errand: Errand, mark: Mark) -> None:
+def _forget_mark(remote: RemoteKey, update: KeyUpdate, mark: Mark) -> None:
     """Delete the sidecar of the copy that was just replaced."""
-    if mark.aside and not errand.bucket.versioning:
-        shown = look_at(there)
+    if mark.sidecar and not update.bucket.versioning:
+        shown = head_or_none(remote)
         # If the object has the same bytes as before, its sidecar has the same key.
-        if shown is not None and shown.mark.aside != mark.aside:
-            copy_marks.remove_aside(there.client, there.named(), mark)
+        if shown is not None and shown.mark.sidecar != mark.sidecar:
+            copy_marks.remove_sidecar(remote.client, remote.named(), mark)
 
 
-def _was_here(there: There, errand: Errand, found: Found | None) -> bool:
+def _was_here(remote: RemoteKey, update: KeyUpdate, found: Found | None) -> bool:
     """Return whether a key that is gone was in this bucket, not in an earlier one of its name.
 
     The copies of an earlier bucket stay, unless its keys were deleted one by one.
     """
-    is_told = errand.was_deleted or bool(rows.read_siblings(errand.bucket.pk, errand.key))
-    return is_told or _is_own(there, errand, found)
+    is_known = update.was_deleted or bool(rows.read_siblings(update.bucket.pk, update.key))
+    return is_known or _is_own(remote, update, found)
 
 
-def _is_own(there: There, errand: Errand, found: Found | None) -> bool:
+def _is_own(remote: RemoteKey, update: KeyUpdate, found: Found | None) -> bool:
     """Return whether this region wrote the object to this key; CopyObject copies marks too."""
-    passage = passage_of(errand.rule, settings.RS3GW_REGION)
-    place = place_of(passage.incarnation(str(errand.bucket.incarnation)), there.key)
+    passage = passage_of(update.rule, settings.RS3GW_REGION)
+    place = place_of(passage.incarnation(str(update.bucket.incarnation)), remote.key)
     return found is not None and found.identity is not None and found.identity.place == place
 
 
 def _copy(
-    place: buckets.Place, there: There, errand: Errand, entry: Entry, ready: _Ready | None
+    place: buckets.Place, remote: RemoteKey, update: KeyUpdate, entry: Entry, ready: _Ready | None
 ) -> int:
-    rule = errand.rule
-    if ready is None or not ready.made.identity.is_same_copy(identity_of(entry, rule)):
-        if takes_long(entry, rule, there.knowledge.now):
+    rule = update.rule
+    if ready is None or not ready.prepared.identity.is_same_copy(identity_of(entry, rule)):
+        if takes_long(entry, rule, remote.knowledge.now):
             raise Unfinished("a later version came in between")
-        ready = _Ready(outgoing(errand.bucket, entry, rule, there.knowledge.now))
+        ready = _Ready(outgoing(update.bucket, entry, rule, remote.knowledge.now))
     if ready.complete is not None:
         ready.complete()
         return 0
-    uploads.give_up(there)
-    made = ready.made
+    uploads.abort(remote)
+    prepared = ready.prepared
     return buckets.or_create(
-        place, there.bucket, errand.bucket, lambda: uploads.put_whole(there, made, rule)
+        place, remote.bucket, update.bucket, lambda: uploads.put_whole(remote, prepared, rule)
     )
 
 
@@ -257,35 +257,35 @@ def stays(wanted: Identity, found: Found | None, rule: Rule) -> bool:
     return found.identity.order_key() > wanted.order_key()
 
 
-def _delete(place: buckets.Place, there: There, found: Found | None, mark: Mark) -> Step:
+def _delete(place: buckets.Place, remote: RemoteKey, found: Found | None, mark: Mark) -> Step:
     """Delete what this region sent, unless something later is there; return what was done."""
-    uploads.give_up(there)
+    uploads.abort(remote)
     step = next_step(None, found)
     if step is Step.ASK:
         raise EventRefused(NOT_OURS, Cause.NOT_OURS)
     if step is Step.DELETE:
         client = place.client_asking_once()
         try:
-            client.delete_object(**there.named())
+            client.delete_object(**remote.named())
         except (BotocoreConnectionError, HTTPClientError):
             # The delete may have succeeded, and a second one would add a second delete marker.
-            if look_at(there) is not None:
-                client.delete_object(**there.named())
-        copy_marks.remove_aside(there.client, there.named(), mark)
+            if head_or_none(remote) is not None:
+                client.delete_object(**remote.named())
+        copy_marks.remove_sidecar(remote.client, remote.named(), mark)
     return step
 
 
-def _look(there: There, errand: Errand, entry: Entry | None) -> tuple[Found | None, Mark]:
+def _look(remote: RemoteKey, update: KeyUpdate, entry: Entry | None) -> tuple[Found | None, Mark]:
     """Return the remote object, None if there is none, and its mark."""
-    shown = look_at(there)
+    shown = head_or_none(remote)
     if shown is None:
         return None, Mark()
-    return found_of(there, errand.bucket, errand.key, shown, entry, errand.rule), shown.mark
+    return found_of(remote, update.bucket, update.key, shown, entry, update.rule), shown.mark
 
 
-def look_at(there: There) -> Look | None:
+def head_or_none(remote: RemoteKey) -> RemoteObject | None:
     try:
-        return uploads.look(there)
+        return uploads.head(remote)
     except ClientError as error:
         if is_absent(error):
             return None
@@ -293,27 +293,32 @@ def look_at(there: There) -> Look | None:
 
 
 def found_of(
-    there: There, bucket: Bucket, key: str, shown: Look, entry: Entry | None, rule: Rule
+    remote: RemoteKey,
+    bucket: Bucket,
+    key: str,
+    shown: RemoteObject,
+    entry: Entry | None,
+    rule: Rule,
 ) -> Found:
     """Compare a remote object with this node's index."""
     identity = shown.mark.identity
     return Found(
         identity=identity,
         is_known=identity is None or _is_known(bucket, key, identity),
-        is_intact=entry is None or _is_intact(there, shown, entry, rule),
+        is_intact=entry is None or _is_intact(remote, shown, entry, rule),
     )
 
 
-def _is_intact(there: There, shown: Look, entry: Entry, rule: Rule) -> bool:
+def _is_intact(remote: RemoteKey, shown: RemoteObject, entry: Entry, rule: Rule) -> bool:
     """Return whether a copy has the bytes that were sent; True for a copy of another version."""
     identity = shown.mark.identity
     if identity is None or (identity.actor, identity.seq) != (entry.actor, entry.seq):
         return True
-    sent = uploads.content_begun(there, identity) or shown.mark.content
+    sent = uploads.content_begun(remote, identity) or shown.mark.content
     sent = sent or content_of(entry, rule, identity.shape)
     if not difference(sent, shown.content):
         return True
-    if not there.knowledge.has_opaque_tags(there.bucket, shown.encryption):
+    if not remote.knowledge.has_opaque_tags(remote.bucket, shown.encryption):
         return False
     return not difference(sent, replace(shown.content, etag=""))
 
@@ -329,12 +334,12 @@ def _is_known(bucket: Bucket, key: str, identity: Identity) -> bool:
     return AppliedActor.objects.filter(actor=actor, frontier__gte=seq).exists()
 
 
-def _drop_version(there: There, version_id: str) -> None:
+def _drop_version(remote: RemoteKey, version_id: str) -> None:
     """Delete the copy of a version that was deleted for good here, if versions are kept there."""
-    if not there.knowledge.now.versioning:
+    if not remote.knowledge.now.versioning:
         return
     try:
-        versions = _versions_of(there)
+        versions = _versions_of(remote)
     except ClientError as error:
         if is_absent(error) or is_unsupported(error) or buckets.is_missing(error):
             return
@@ -342,45 +347,45 @@ def _drop_version(there: There, version_id: str) -> None:
     for version in versions:
         if version.get("VersionId", "null") == "null":
             continue
-        mark = uploads.look(there, version["VersionId"]).mark
+        mark = uploads.head(remote, version["VersionId"]).mark
         if mark.identity is not None and mark.identity.version_id == version_id:
-            there.client.delete_object(**there.named(), VersionId=version["VersionId"])
-            copy_marks.remove_aside(there.client, there.named(), mark)
+            remote.client.delete_object(**remote.named(), VersionId=version["VersionId"])
+            copy_marks.remove_sidecar(remote.client, remote.named(), mark)
 
 
-def _versions_of(there: There) -> list[Mapping[str, Any]]:
+def _versions_of(remote: RemoteKey) -> list[Mapping[str, Any]]:
     """Return the versions of a key; a listing has them before those of longer keys."""
-    pages = there.client.get_paginator("list_object_versions")
+    pages = remote.client.get_paginator("list_object_versions")
     found: list[Mapping[str, Any]] = []
-    for page in pages.paginate(Bucket=there.bucket, Prefix=there.key):
+    for page in pages.paginate(Bucket=remote.bucket, Prefix=remote.key):
         versions = page.get("Versions", [])
-        found += [version for version in versions if version["Key"] == there.key]
-        if any(version["Key"] != there.key for version in versions):
+        found += [version for version in versions if version["Key"] == remote.key]
+        if any(version["Key"] != remote.key for version in versions):
             break
     return found
 
 
-def _put_tags(there: There, tags: Mapping[str, str]) -> None:
+def _put_tags(remote: RemoteKey, tags: Mapping[str, str]) -> None:
     """Give the copy the tags that the version has here, if the region has tags."""
-    if has_tags(there, tags):
+    if has_tags(remote, tags):
         return
     try:
         if not tags:
-            there.client.delete_object_tagging(**there.named())
+            remote.client.delete_object_tagging(**remote.named())
             return
         pairs = [{"Key": name, "Value": text} for name, text in tags.items()]
-        there.client.put_object_tagging(**there.named(), Tagging={"TagSet": pairs})
+        remote.client.put_object_tagging(**remote.named(), Tagging={"TagSet": pairs})
     except ClientError as error:
         if not is_unsupported(error):
             raise
 
 
-def has_tags(there: There, tags: Mapping[str, str]) -> bool:
+def has_tags(remote: RemoteKey, tags: Mapping[str, str]) -> bool:
     """Return whether an object there has these tags, or can have none."""
-    if not there.knowledge.now.tags:
+    if not remote.knowledge.now.tags:
         return True
     try:
-        answer = there.client.get_object_tagging(**there.named())
+        answer = remote.client.get_object_tagging(**remote.named())
     except ClientError as error:
         if not is_unsupported(error):
             raise

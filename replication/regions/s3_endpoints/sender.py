@@ -24,7 +24,7 @@ from replication.regions.s3_endpoints import buckets, index
 from replication.regions.s3_endpoints.endpoint import ping
 from replication.regions.s3_endpoints.errors import Result, result_of, translated
 from replication.regions.s3_endpoints.index import Copy
-from replication.regions.s3_endpoints.keys import Certainty, Errand, bring
+from replication.regions.s3_endpoints.keys import Certainty, KeyUpdate, sync_key
 from replication.regions.s3_endpoints.unconfirmed import note
 from rs3gw.common import clock, stopping
 from rs3gw.storage import selectors
@@ -102,23 +102,25 @@ class S3Sender:
         try:
             with translated(self._place.address):
                 if not last.event.key:
-                    self._bring_bucket([parcel.event for parcel in group], last.rule, source)
+                    self._create_bucket([parcel.event for parcel in group], last.rule, source)
                     return Result("applied")
-                return self._bring(_errand(group, source, last.rule), is_over)
+                return self._sync_key(_update_of(group, source, last.rule), is_over)
         except Exception as error:
             result = result_of(error)
             if result is None:
                 raise
             return result
 
-    def _bring(self, errand: Errand, is_over: Callable[[], bool]) -> Result:
-        brought = bring(self._place, errand, is_over)
-        if brought.certainty is not Certainty.SURE:
-            is_optional = brought.certainty is Certainty.CONTENDED
-            note(self._place.region, errand.bucket.name, errand.key, is_optional=is_optional)
-        return Result("applied", sent_bytes=brought.sent_bytes)
+    def _sync_key(self, update: KeyUpdate, is_over: Callable[[], bool]) -> Result:
+        synced = sync_key(self._place, update, is_over)
+        if synced.certainty is not Certainty.SURE:
+            is_optional = synced.certainty is Certainty.CONTENDED
+            note(self._place.region, update.bucket.name, update.key, is_optional=is_optional)
+        return Result("applied", sent_bytes=synced.sent_bytes)
 
-    def _bring_bucket(self, events: Sequence[ReplicationEvent], rule: Rule, source: Bucket) -> None:
+    def _create_bucket(
+        self, events: Sequence[ReplicationEvent], rule: Rule, source: Bucket
+    ) -> None:
         """Make a new bucket there too. Its settings and its deletion are up to the region."""
         name = rule.target_bucket
         is_new = any(event.kind == EventKind.CREATE_BUCKET for event in events)
@@ -145,10 +147,10 @@ def _bucket_of(event: ReplicationEvent) -> Bucket | None:
     )
 
 
-def _errand(group: Sequence[Parcel], source: Bucket, rule: Rule) -> Errand:
+def _update_of(group: Sequence[Parcel], source: Bucket, rule: Rule) -> KeyUpdate:
     events = [parcel.event for parcel in group]
     gone = [e.version_id for e in events if e.kind == EventKind.DELETE_OBJECT_VERSION]
-    return Errand(
+    return KeyUpdate(
         bucket=source,
         key=events[0].key,
         rule=rule,

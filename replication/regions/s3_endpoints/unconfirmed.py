@@ -20,7 +20,7 @@ from replication.models import (
 )
 from replication.regions.s3_endpoints.buckets import Place, connect
 from replication.regions.s3_endpoints.errors import result_of, translated
-from replication.regions.s3_endpoints.keys import Certainty, Errand, bring
+from replication.regions.s3_endpoints.keys import Certainty, KeyUpdate, sync_key
 from replication.regions.s3_endpoints.outgoing import event_of
 from rs3gw.common import clock
 from rs3gw.storage import selectors
@@ -82,13 +82,13 @@ def look_again() -> int:
             Permission.SEND
         ):
             try:
-                confirmed += _look_at(region, rows)
+                confirmed += _recheck(region, rows)
             except PeerError as error:
                 logger.info("%s keys at %s wait: %s", len(rows), region.name, error.message)
     return confirmed
 
 
-def _look_at(region: ReplicationRegion, rows: Sequence[UnconfirmedKey]) -> int:
+def _recheck(region: ReplicationRegion, rows: Sequence[UnconfirmedKey]) -> int:
     found = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
     rules = by_rank(rule.to_rule() for rule in found.select_related("region"))
     if not rules:
@@ -98,7 +98,7 @@ def _look_at(region: ReplicationRegion, rows: Sequence[UnconfirmedKey]) -> int:
     deadline = clock.monotonic() + LOOK_SECONDS
     confirmed = 0
     for row in rows:
-        certainty = _look_at_key(place, rules, row, deadline)
+        certainty = _recheck_key(place, rules, row, deadline)
         confirmed += certainty is Certainty.SURE
         if certainty is Certainty.UNCLAIMED or clock.monotonic() > deadline:
             # No majority answers now, so the other keys can wait.
@@ -106,16 +106,16 @@ def _look_at(region: ReplicationRegion, rows: Sequence[UnconfirmedKey]) -> int:
     return confirmed
 
 
-def _look_at_key(
+def _recheck_key(
     place: Place, rules: Sequence[Rule], row: UnconfirmedKey, deadline: float
 ) -> Certainty:
-    errand = _errand_of(rules, row)
-    if errand is None:
+    update = _update_of(rules, row)
+    if update is None:
         row.delete()
         return Certainty.SURE
     try:
         with translated(place.address):
-            certainty = bring(place, errand, lambda: clock.monotonic() > deadline).certainty
+            certainty = sync_key(place, update, lambda: clock.monotonic() > deadline).certainty
     except Exception as error:
         result = result_of(error)
         if result is None:
@@ -129,11 +129,11 @@ def _look_at_key(
     elif certainty is Certainty.UNCLAIMED:
         _pause(row)
     elif not _postpone(row):
-        logger.warning("%s shows what this region does not know; it stays as it is", row)
+        logger.warning("%s has a version that this region does not know; keeping it", row)
     return certainty
 
 
-def _errand_of(rules: Sequence[Rule], row: UnconfirmedKey) -> Errand | None:
+def _update_of(rules: Sequence[Rule], row: UnconfirmedKey) -> KeyUpdate | None:
     """Return the update for an unconfirmed key; None if no rule sends it any more."""
     bucket = selectors.find_bucket(row.bucket)
     if bucket is None:
@@ -142,5 +142,5 @@ def _errand_of(rules: Sequence[Rule], row: UnconfirmedKey) -> Errand | None:
     facts = None if entry is None else facts_of(event_of(bucket, entry))
     for rule in rules:
         if rule.bucket == row.bucket and (facts is None or rule.filter.accepts(facts)):
-            return Errand(bucket=bucket, key=row.key, rule=rule, has_new_tags=True)
+            return KeyUpdate(bucket=bucket, key=row.key, rule=rule, has_new_tags=True)
     return None

@@ -21,7 +21,7 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import MomentField
 from rs3gw.common.pages import back, page, respond
-from rs3gw.common.undo import Undo, say_done
+from rs3gw.common.undo import Undo, show_success
 from rs3gw.common.units import format_duration
 
 CHANGE = "alerts.change_alertrule"
@@ -158,7 +158,7 @@ def mute(request: HttpRequest) -> HttpResponse:
         said, undo = f"Muted “{rule.title}” for {format_duration(wanted)}.", 0
     else:
         said, undo = f"Unmuted “{rule.title}”.", services.MUTE_SECONDS_DEFAULT
-    say_done(request, said, Undo(reverse("admin:alert-mute"), "mute", f"{rule.name}:{undo}"))
+    show_success(request, said, Undo(reverse("admin:alert-mute"), "mute", f"{rule.name}:{undo}"))
     return back(request, "admin:alerts")
 
 

@@ -44,7 +44,7 @@ RESTORED = (
 
 def start() -> HealingJob | None:
     """Return the open job or a new one; None without storage classes."""
-    if not StorageClass.objects.exists() or not progress.is_at_work():
+    if not StorageClass.objects.exists() or not progress.is_active_member():
         return None
     jobs = HealingJob.objects.filter(kind=JobKind.TIERS)
     # These jobs are frequent, and would push all others out of the history.
@@ -83,7 +83,7 @@ class _Run:
                 self._report(tier, f"Nothing is moved: {answers.why_incomplete()}.")
             elif not any(one.get("is_original") for one in answers.by_node.values()):
                 self._report(tier, RESTORED)
-            elif progress.is_at_work():
+            elif progress.is_active_member():
                 self.tiers[tier.uid] = tier
         # The classes whose endpoint has failed in this phase: a full one must still take deletes.
         self.failed: set[str] = set()

@@ -61,7 +61,7 @@ def ask(uid: str, *, seconds: float = ASK_SECONDS, **more: object) -> Answers:
         send,
         is_enough=lambda found: len(found) == len(peers),
         timeout_seconds=seconds,
-        spares_failed=False,
+        skips_failed=False,
     )
     by_node = {node: json.loads(text) for node, text in heard.items() if text}
     return Answers(

@@ -97,7 +97,7 @@ def prepare_databases(state: State, directory: Path) -> None:
 
 
 def _migrate(env: Mapping[str, str]) -> None:
-    done = subprocess.run(  # noqa: S603  (our own words)
+    done = subprocess.run(  # noqa: S603  (no user input)
         installation.command("migrate", "--verbosity", "0"),
         env=_clean_environment() | dict(env),
         capture_output=True,
@@ -141,8 +141,8 @@ def _start_databases(nodes: Sequence[dict[str, Any]]) -> None:
         postgres.initialise(directory)
         (directory / "postmaster.pid").unlink(missing_ok=True)
         port = int(node["env"]["RS3GW_DATABASE_URL"].rpartition(":")[2].partition("/")[0])
-        words = postgres.command(directory, port)
-        node["pids"] = {"postgres": _spawn(node, "postgres", words, dict(os.environ), raw=True)}
+        args = postgres.command(directory, port)
+        node["pids"] = {"postgres": _spawn(node, "postgres", args, dict(os.environ), raw=True)}
     for node in nodes:
         deadline = clock.monotonic() + READY_SECONDS
         while True:
@@ -156,15 +156,15 @@ def _start_databases(nodes: Sequence[dict[str, Any]]) -> None:
 
 
 def _spawn(
-    node: dict[str, Any], name: str, words: list[str], env: dict[str, str], *, raw: bool = False
+    node: dict[str, Any], name: str, args: list[str], env: dict[str, str], *, raw: bool = False
 ) -> int:
     """Start a process in its node's process group; the first one creates the group."""
     log_path = Path(node["data_dir"]) / f"{name}.log"
     log_path.parent.mkdir(parents=True, exist_ok=True)
     group = next((pid for pid in node["pids"].values() if process_state(pid)), 0)
-    command = words if raw else installation.command(*words)
+    command = args if raw else installation.command(*args)
     with log_path.open("ab") as log:
-        process = subprocess.Popen(  # noqa: S603  (our own words)
+        process = subprocess.Popen(  # noqa: S603  (no user input)
             command,
             env=env,
             stdin=subprocess.DEVNULL,

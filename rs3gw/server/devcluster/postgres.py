@@ -36,9 +36,9 @@ def initialise(directory: Path) -> None:
             # The server's user must be able to reach its directory.
             if not parent.stat().st_mode & 0o001:
                 parent.chmod(0o711)
-    words = [_program("initdb"), "-D", str(directory), "-U", "rs3gw", "-A", "trust"]
-    subprocess.run(  # noqa: S603  (our own words)
-        [*_as_ordinary_user(), *words, "-E", "UTF8", "--locale=C.UTF-8"],
+    args = [_program("initdb"), "-D", str(directory), "-U", "rs3gw", "-A", "trust"]
+    subprocess.run(  # noqa: S603  (no user input)
+        [*_as_ordinary_user(), *args, "-E", "UTF8", "--locale=C.UTF-8"],
         check=True,
         capture_output=True,
         cwd="/",
@@ -47,9 +47,9 @@ def initialise(directory: Path) -> None:
 
 def command(directory: Path, port: int) -> list[str]:
     """Return the server's command line: a TCP port on loopback, no Unix socket."""
-    words = [_program("postgres"), "-D", str(directory), "-c", f"port={port}"]
-    words += ["-c", f"listen_addresses={HOST}", "-c", "unix_socket_directories="]
-    return [*_as_ordinary_user(), *words]
+    args = [_program("postgres"), "-D", str(directory), "-c", f"port={port}"]
+    args += ["-c", f"listen_addresses={HOST}", "-c", "unix_socket_directories="]
+    return [*_as_ordinary_user(), *args]
 
 
 def url(port: int) -> str:

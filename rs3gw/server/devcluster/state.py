@@ -45,13 +45,13 @@ def _escaped(directory: Path) -> str:
 def _is_of(pid: int, data_dir: str) -> bool:
     """Return whether a process was started for a node's data directory."""
     try:
-        told = [Path(f"/proc/{pid}/{name}").read_bytes() for name in ("environ", "cmdline")]
+        contents = [Path(f"/proc/{pid}/{name}").read_bytes() for name in ("environ", "cmdline")]
     except OSError:
         return False
-    words = b"\0".join(told).split(b"\0")
+    args = b"\0".join(contents).split(b"\0")
     # How web and worker, the broker, and PostgreSQL name the directory.
     marks = (f"RS3GW_DATA_DIR={data_dir}", str(socket_path(Path(data_dir))), f"{data_dir}/postgres")
-    return any(word.strip().endswith(os.fsencode(mark)) for word in words for mark in marks)
+    return any(word.strip().endswith(os.fsencode(mark)) for word in args for mark in marks)
 
 
 def save(directory: Path, state: State) -> None:

@@ -99,7 +99,7 @@ def _preference(part: str) -> Rank:
         return _in_order(choices, _is_region if word == "region" else _is_type)
     match = _METADATA.fullmatch(part)
     if match is None:
-        raise BadRule(f"{part[:80]!r} is no preference. Use {WORDS}.")
+        raise BadRule(f"{part[:80]!r} is not a preference. Use {WORDS}.")
     return _by_metadata(match[2].lower(), is_greatest=match[1] == "greatest")
 
 

@@ -174,4 +174,4 @@ def _opened(cipher: AESGCM, salt: bytes, number: int, frame: bytes, *, is_last: 
     try:
         return cipher.decrypt(_nonce(salt, number), frame, _bound(is_last=is_last))
     except InvalidTag:
-        raise SealedBodyBroken(f"frame {number} is not what was sealed") from None
+        raise SealedBodyBroken(f"frame {number} is damaged or was altered") from None

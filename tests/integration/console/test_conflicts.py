@@ -73,7 +73,7 @@ def test_many_are_settled_by_rest(api, conflict, bucket):
     assert told == {"count": 3, "done": 2, "failed": [], "has_more": True}
     assert send(api, "post", "/api/conflicts/settle/", {"bucket": "none"}).status_code == 404
     refused = send(api, "post", "/api/conflicts/settle/", {"bucket": "photos", "rule": "x()"})
-    assert "no preference" in refused.json()["message"]
+    assert "not a preference" in refused.json()["message"]
 
 
 def test_the_strategy_of_a_bucket_is_set_by_rest(api, bucket):
@@ -146,7 +146,7 @@ def test_the_strategy_is_on_the_page_of_the_bucket(console, bucket):
     assert b"in force on 1 of 1 nodes" in console.get(path).content
     form = {"write": "", "read": "local", "degrade_after_seconds": 0}
     wrong = {**form, "conflict_resolution": "custom", "conflict_resolver": "import os"}
-    assert b"no preference" in console.post(path, wrong).content
+    assert b"not a preference" in console.post(path, wrong).content
     right = {**form, "conflict_resolution": "first_write_wins"}
     assert console.post(path, right).status_code == 302
     bucket.refresh_from_db()

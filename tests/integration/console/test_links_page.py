@@ -28,7 +28,7 @@ def act(console, link, action, **fields):
 
 def test_the_page_says_who_is_left_alone_and_why(console, refused):
     page = console.get(reverse("admin:replication_peerlink_changelist")).content.decode()
-    assert "Left alone" in page
+    assert "Not sending" in page
     assert "check secrets and pairing keys" in page
     assert "node-2 answered 401" in page
 

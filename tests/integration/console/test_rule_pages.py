@@ -77,7 +77,7 @@ def test_a_filter_is_written_in_lines_or_refused_with_the_reason(console, rule):
     for fields, reason in (
         ({**LINES, "filter-text": ["a/", "tier", ""]}, "name=value"),
         ({"filter": '{"x": 1}'}, "x is not known"),
-        ({"filter": "{"}, "no JSON"),
+        ({"filter": "{"}, "not valid JSON"),
     ):
         answer = console.post(url, form_of(rule, **fields))
         assert reason in answer.content.decode()

@@ -216,7 +216,7 @@ def test_a_body_that_is_renewed_waits_for_another_grace_period(at_endpoint, put)
 
 
 def test_an_endpoint_that_is_away_refuses_large_objects_only(at_endpoint, put, server, monkeypatch):
-    monkeypatch.setattr(s3_endpoint, "SILENCE_SECONDS", 1.0)
+    monkeypatch.setattr(s3_endpoint, "READ_TIMEOUT_SECONDS", 1.0)
     monkeypatch.setattr(s3_endpoint, "CONNECT_SECONDS", 1.0)
     s3_bodies._opened.cache_clear()
     entry = put("before")

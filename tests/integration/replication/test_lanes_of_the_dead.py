@@ -18,7 +18,7 @@ pytestmark = pytest.mark.django_db
 def lane(db):
     identity.ensure()
     clock_shards.init_clock()
-    lanes._free_lanes_of_the_dead.cache_clear()
+    lanes._free_leases_of_other_processes.cache_clear()
     return Lane.objects.create(destination_kind=DestinationKind.REGION, destination="west", shard=0)
 
 

@@ -106,7 +106,7 @@ def test_a_failed_member_is_left_alone_at_once():
         "data": "open",
         "control": "open",
     }
-    assert PeerPusher("node-2").is_cooling()
+    assert PeerPusher("node-2").is_skipped()
 
 
 def test_a_lane_rests_while_its_link_is_open(monkeypatch):

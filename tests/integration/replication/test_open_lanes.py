@@ -142,7 +142,7 @@ def test_what_a_killed_worker_had_not_noted_is_sent_once_more(
         drain_and_stay()
     assert lane().cursor == 0
     Lane.objects.exclude(lease_token="").update(lease_token="of another process")
-    lanes._free_lanes_of_the_dead.cache_clear()
+    lanes._free_leases_of_other_processes.cache_clear()
     lanes.free_abandoned_lanes()
     drain_and_stay()
     assert taker.keys == ["one", "one"]

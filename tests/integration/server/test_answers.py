@@ -301,7 +301,7 @@ def test_a_file_that_shrank_cuts_the_answer(servers, file, caplog):
         head, _, body = client.rest().partition(b"\r\n\r\n")
         assert b"Content-Length: 200000" in head
         assert len(body) == 100_000
-    assert told == ["the file is shorter than what was promised of it"]
+    assert told == ["the file is shorter than its announced length"]
 
 
 def test_a_file_like_object_is_read_in_blocks(servers):

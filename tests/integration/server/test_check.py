@@ -65,7 +65,7 @@ def test_a_variable_that_is_no_setting_is_named_with_the_likely_one(monkeypatch,
     call_command("check")
 
     said = capsys.readouterr().err
-    assert "RS3GW_REPLICATON_MODE is no setting" in said
+    assert "RS3GW_REPLICATON_MODE is not a setting" in said
     assert "Did you mean RS3GW_REPLICATION_MODE?" in said
     assert "identified 1 issue" in said
 

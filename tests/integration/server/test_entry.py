@@ -1,4 +1,4 @@
-"""The processes of a node that has a join token and was not let in yet."""
+"""The processes of a node that has a join token and has not joined yet."""
 
 import sys
 
@@ -8,7 +8,7 @@ import requests
 from cluster.services import token_join
 from cluster.services.errors import TokenRefused
 from rs3gw.common import grant
-from rs3gw.server import entry, first_start
+from rs3gw.server import first_start, token_startup
 from tests.probe.cluster import free_base_port
 
 
@@ -21,7 +21,7 @@ def outside(settings, tmp_path, monkeypatch):
     def execv(program, words):
         raise Replaced(program, *words)
 
-    monkeypatch.setattr(entry.os, "execv", execv)
+    monkeypatch.setattr(token_startup.os, "execv", execv)
     settings.RS3GW_DATA_DIR = tmp_path
     settings.RS3GW_CLUSTER_SECRET, settings.RS3GW_JOIN_TOKEN = "", "a token"
     settings.RS3GW_BIND_ADDR = f"127.0.0.1:{free_base_port(1)}"
@@ -38,7 +38,7 @@ def test_the_web_process_is_alive_and_not_ready_while_it_waits(monkeypatch, sett
 
     monkeypatch.setattr(token_join, "enter", enter)
     with pytest.raises(Replaced) as caught:
-        entry.enter(None, said.append)
+        token_startup.join(None, said.append)
 
     assert caught.value.args == (sys.executable, sys.executable, *sys.orig_argv[1:])
     assert said == ["waits for ann"]
@@ -52,24 +52,26 @@ def test_a_refused_node_does_not_start(monkeypatch):
 
     monkeypatch.setattr(token_join, "enter", enter)
     with pytest.raises(TokenRefused):
-        entry.enter(None, print)
+        token_startup.join(None, print)
 
 
 def test_the_worker_waits_for_the_web_process(monkeypatch, settings):
     given = grant.Grant(region="r", cluster_id="c", sealed_secret="s", seed_nodes=())
-    monkeypatch.setattr(entry.clock, "sleep", lambda _: grant.keep(settings.RS3GW_DATA_DIR, given))
+    monkeypatch.setattr(
+        token_startup.clock, "sleep", lambda _: grant.keep(settings.RS3GW_DATA_DIR, given)
+    )
 
     with pytest.raises(Replaced):
-        entry.wait_for_entry()
+        token_startup.wait_for_join()
 
 
 def test_the_worker_gives_up_after_a_while(monkeypatch):
-    monkeypatch.setattr(entry, "WORKER_WAIT_SECONDS_MAX", -1)
+    monkeypatch.setattr(token_startup, "WORKER_WAIT_SECONDS_MAX", -1)
 
-    with pytest.raises(entry.StillOutside, match="has not been let in"):
-        entry.wait_for_entry()
+    with pytest.raises(token_startup.NotJoined, match="has not joined"):
+        token_startup.wait_for_join()
 
 
 def test_nothing_is_made_for_a_node_that_is_outside():
-    with pytest.raises(entry.StillOutside):
+    with pytest.raises(token_startup.NotJoined):
         first_start.prepare()

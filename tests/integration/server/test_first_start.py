@@ -46,14 +46,14 @@ def test_a_node_that_joins_others_makes_no_key_and_names_theirs(seeds, settings)
     made = first_start.prepare()
 
     assert not made.access_key and not AccessKey.objects.exists()
-    assert "count on this node too: AKREGION." in made.keys_of_region
+    assert "work on this node too: AKREGION." in made.keys_of_region
 
 
 def test_a_member_that_starts_again_makes_no_other_key(seeds, settings):
     made = first_start.prepare()
     settings.RS3GW_INIT_ACCESS_KEY = "AKANOTHER"
 
-    assert f"count on this node too: {made.access_key}." in first_start.prepare().keys_of_region
+    assert f"work on this node too: {made.access_key}." in first_start.prepare().keys_of_region
     assert AccessKey.objects.count() == 1
 
 

@@ -31,8 +31,8 @@ class Told:
     def retire(self):
         self.words.append("retire")
 
-    def stop(self, seconds, hurried):
-        self.words.append("stop at once" if hurried.is_set() else "stop")
+    def stop(self, seconds, abort):
+        self.words.append("stop at once" if abort.is_set() else "stop")
 
 
 @pytest.fixture
@@ -94,14 +94,14 @@ def test_a_retiring_server_serves_on_and_lets_each_connection_end(servers):
 
 
 def test_a_server_in_a_hurry_does_not_wait_for_its_requests(servers):
-    gate, hurried = Gate(), threading.Event()
+    gate, abort = Gate(), threading.Event()
     listener = servers.start(gate, threads=1)
     with Client(listener.port) as client:
         client.send(GET)
         assert gate.entered.acquire(timeout=PATIENCE_SECONDS)
-        hurried.set()
+        abort.set()
         started = time.monotonic()
-        stopper = threading.Thread(target=listener.stop, args=(LONG_SECONDS, hurried))
+        stopper = threading.Thread(target=listener.stop, args=(LONG_SECONDS, abort))
         stopper.start()
         stopper.join(PATIENCE_SECONDS)
         assert not stopper.is_alive()

@@ -38,21 +38,21 @@ def test_any_part_can_be_read(path):
 def test_a_part_is_read_as_long_as_its_own_blocks_are_sound(path):
     flip(path, 8 * 2**20)
     assert read(0, 7 * 2**20) == DATA[: 7 * 2**20]
-    with pytest.raises(OSError, match="rotted"):
+    with pytest.raises(OSError, match="hash does not match"):
         read(8 * 2**20 + 100, 1)
 
 
 def test_what_rots_after_a_read_is_noticed_by_the_next(path):
     assert read() == DATA
     flip(path, 12)
-    with pytest.raises(OSError, match="rotted"):
+    with pytest.raises(OSError, match="hash does not match"):
         read(0, 10)
 
 
 def test_nothing_rotten_is_yielded_before_the_error(path):
     flip(path, SIZE - 1)
     found = b""
-    with pytest.raises(OSError, match="rotted"):
+    with pytest.raises(OSError, match="hash does not match"):
         for chunk in file_sums.read_range(blobs.open_file(NAME), NAME, 0, SIZE):
             found += chunk
     assert DATA.startswith(found)
@@ -67,7 +67,7 @@ def test_sums_that_are_lost_or_rotten_are_made_again(path, sums):
     assert read(5, 10) == DATA[5:15]
     assert len(os.getxattr(path, file_sums.ATTRIBUTE)) == 8 * 11
     flip(path, 5)
-    with pytest.raises(OSError, match="rotted"):
+    with pytest.raises(OSError, match="hash does not match"):
         read(5, 10)
 
 
@@ -80,5 +80,5 @@ def test_a_disk_without_attributes_does_as_well(path, monkeypatch):
     assert (read(), read(1, 5), read(7 * 2**20, 5)) == (DATA, DATA[1:6], DATA[7 * 2**20 :][:5])
     assert hashed == [1]
     flip(path, 0)
-    with pytest.raises(OSError, match="rotted"):
+    with pytest.raises(OSError, match="hash does not match"):
         read(0, 1)

@@ -23,7 +23,7 @@ def test_without_a_policy_no_write_is_held_back(backlog):
     pressure = decide(backlog, BackpressureLimits())
     assert not pressure.is_refused
     assert pressure.delay_seconds == 0
-    assert pressure.is_felt == (backlog.age_seconds > 60 or backlog.events > 10_000)
+    assert pressure.exceeds_soft_limit == (backlog.age_seconds > 60 or backlog.events > 10_000)
 
 
 @given(backlogs, policies)
@@ -43,14 +43,14 @@ def test_a_greater_backlog_is_never_felt_less(one, other, policy):
     )
     less, more = decide(one, limits), decide(greater, limits)
     assert less.delay_seconds <= more.delay_seconds <= DELAY_SECONDS_MAX
-    assert less.is_felt <= more.is_felt
+    assert less.exceeds_soft_limit <= more.exceeds_soft_limit
     assert less.is_refused <= more.is_refused
 
 
 def test_the_delay_is_proportional_to_what_is_over_the_limit():
     limits = BackpressureLimits(policy=BackpressurePolicy.DELAY)
     half = decide(Backlog(age_seconds=900), limits)
-    assert half == Pressure(is_felt=True, delay_seconds=DELAY_SECONDS_MAX / 2)
+    assert half == Pressure(exceeds_soft_limit=True, delay_seconds=DELAY_SECONDS_MAX / 2)
     assert decide(Backlog(events=200_000), limits).delay_seconds == DELAY_SECONDS_MAX
 
 

@@ -32,9 +32,9 @@ def test_the_first_signal_asks_and_the_second_insists():
     signals = StopSignals()
 
     signals.receive()
-    assert (signals.asked.is_set(), signals.insisted.is_set()) == (True, False)
+    assert (signals.asked.is_set(), signals.forced.is_set()) == (True, False)
     signals.receive()
-    assert signals.insisted.is_set()
+    assert signals.forced.is_set()
 
 
 def test_the_whole_process_knows_that_it_stops():

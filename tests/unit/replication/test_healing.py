@@ -161,8 +161,8 @@ def test_holders_are_asked_first_and_peers_that_failed_just_now_last():
 
 def test_an_answer_forgives_failures_and_smooths_the_latency():
     ill = PeerHealth().after_failure(NOW).after_failure(NOW)
-    assert ill.is_resting(NOW + 1.9)
-    assert not ill.is_resting(NOW + 2.1)
+    assert ill.is_backing_off(NOW + 1.9)
+    assert not ill.is_backing_off(NOW + 2.1)
     well = ill.after_answer(0.1).after_answer(0.2)
-    assert not well.is_resting(NOW)
+    assert not well.is_backing_off(NOW)
     assert well.latency_seconds == pytest.approx(0.13)

@@ -131,7 +131,7 @@ def test_a_tick_with_nothing_to_do_rests_until_something_is_committed(
     committed.append("a change")
     pass_time(beat, clocks, 10)
     assert len(runs) == 2
-    pass_time(beat, clocks, int(beat_module.REST_SECONDS_MAX))
+    pass_time(beat, clocks, int(beat_module.IDLE_SECONDS_MAX))
     assert len(runs) == 4
 
 

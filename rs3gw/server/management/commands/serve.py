@@ -14,7 +14,7 @@ from django.db import connection, connections
 
 from cluster import certificates
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.server import entry, first_buckets, first_start, supervisor, web_process
+from rs3gw.server import first_buckets, first_start, supervisor, token_startup, web_process
 from rs3gw.server.broker import redis_program
 from rs3gw.server.http import HttpServer
 from rs3gw.server.supervisor import Child, Supervisor
@@ -43,8 +43,8 @@ class Command(BaseCommand):
         try:
             first_buckets.check()
             certificate = _certificate()
-            if entry.is_outside():
-                entry.enter(certificate, self._say)
+            if token_startup.must_join():
+                token_startup.join(certificate, self._say)
             if has_worker and not settings.RS3GW_BROKER_URL:
                 redis_program()
             _run_in_child(partial(self._prepare, may_create=options["init"] or is_all_in_one))

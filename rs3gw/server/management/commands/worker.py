@@ -20,7 +20,7 @@ from rs3gw.server import background
 from rs3gw.server.beat import Beat
 
 logger = logging.getLogger(__name__)
-REST_SECONDS = 1.0
+RESTART_SECONDS = 1.0
 FINISH_SECONDS_MAX = 30.0
 POLL_SECONDS = 0.05
 _starting = threading.Lock()
@@ -52,7 +52,7 @@ class Command(BaseCommand):
         self.stdout.flush()
         signals.wait()
         stopping.begin()
-        has_ended = _stop([beat, *workers], signals.insisted)
+        has_ended = _stop([beat, *workers], signals.forced)
         if broker is not None:
             broker.stop()
         if not has_ended:
@@ -62,7 +62,7 @@ class Command(BaseCommand):
             os._exit(0)
 
 
-def _stop(working: Sequence["Beat | SupervisedWorker"], insisted: threading.Event) -> bool:
+def _stop(working: Sequence["Beat | SupervisedWorker"], forced: threading.Event) -> bool:
     """Let running tasks finish; return whether they did in time."""
     ended = threading.Event()
 
@@ -77,7 +77,7 @@ def _stop(working: Sequence["Beat | SupervisedWorker"], insisted: threading.Even
     threading.Thread(target=run, daemon=True).start()
     deadline = clock.monotonic() + FINISH_SECONDS_MAX
     while not ended.wait(POLL_SECONDS):
-        if insisted.is_set() or clock.monotonic() > deadline:
+        if forced.is_set() or clock.monotonic() > deadline:
             logger.warning(
                 "stopped in the middle of a task, which will run again after the next start"
             )
@@ -117,7 +117,7 @@ class SupervisedWorker:
                 self._controller.start()
             except Exception:
                 logger.exception("the worker of %s failed", self._queues)
-            if not self._stopping.wait(REST_SECONDS):
+            if not self._stopping.wait(RESTART_SECONDS):
                 logger.warning("the worker of %s ended; it is started again", self._queues)
                 with _starting:
                     self._controller = self._new_controller()

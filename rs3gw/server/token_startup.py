@@ -22,20 +22,20 @@ WORKER_WAIT_SECONDS_MAX = 3600.0
 THREADS = 2
 
 
-class StillOutside(Rs3gwError):
-    code = "StillOutside"
+class NotJoined(Rs3gwError):
+    code = "NotJoined"
     default_message = (
-        "This node has a join token and has not been let in yet. The log of its web process, "
+        "This node has a join token but has not joined yet. The log of its web process, "
         "`rs3gw serve`, says what it waits for."
     )
 
 
-def is_outside() -> bool:
+def must_join() -> bool:
     """Return whether this node must join with its token before it can start."""
     return bool(settings.RS3GW_JOIN_TOKEN and not settings.RS3GW_CLUSTER_SECRET)
 
 
-def enter(certificate: Certificate | None, report: Any) -> NoReturn:
+def join(certificate: Certificate | None, report: Any) -> NoReturn:
     """Join with the token, answer health checks meanwhile, and restart.
 
     Args:
@@ -45,7 +45,7 @@ def enter(certificate: Certificate | None, report: Any) -> NoReturn:
     Raises:
         Rs3gwError: The cluster refuses this node; the message says what to do.
     """
-    waiting = _Waiting()
+    waiting = _NotReadyApp()
 
     def say(text: str) -> None:
         waiting.reason = text
@@ -70,30 +70,30 @@ def enter(certificate: Certificate | None, report: Any) -> NoReturn:
         token_join.enter(settings.RS3GW_JOIN_TOKEN, seeds, report=say)
     finally:
         server.stop(0)
-    start_again()
+    _restart_process()
 
 
-def wait_for_entry() -> NoReturn:
+def wait_for_join() -> NoReturn:
     """Wait until the web process has joined, and restart; raise `NotJoined` after a timeout."""
     deadline = clock.monotonic() + WORKER_WAIT_SECONDS_MAX
     while not grant.is_kept(settings.RS3GW_DATA_DIR):
         if clock.monotonic() > deadline:
-            raise StillOutside
+            raise NotJoined
         clock.sleep(POLL_SECONDS)
-    start_again()
+    _restart_process()
 
 
-def start_again() -> NoReturn:
+def _restart_process() -> NoReturn:
     """Restart this process with the same arguments and process id."""
     sys.stdout.flush()
     sys.stderr.flush()
-    os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])  # noqa: S606  (our own words)
+    os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])  # noqa: S606  (no user input)
 
 
-class _Waiting:
+class _NotReadyApp:
     """The WSGI application during the join: live, but not ready."""
 
-    reason = "waits to be let in"
+    reason = "waiting to join the cluster"
 
     def __call__(self, environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
         is_live = environ["PATH_INFO"] == "/healthz/live"
