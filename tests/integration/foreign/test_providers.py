@@ -10,7 +10,7 @@ from replication.models import ReplicationRegion
 from replication.regions.connecting import run_region_test
 from rs3gw.storage import capabilities
 from tests.integration.foreign.standins import PROVIDERS
-from tests.integration.foreign.test_large import put_in_parts
+from tests.integration.foreign.test_multipart_uploads import put_in_parts
 
 MIB = 2**20
 CROWDED = {"notes": "n" * 1945}

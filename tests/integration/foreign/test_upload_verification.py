@@ -12,7 +12,7 @@ from replication.regions.core import s3_endpoint as core
 from rs3gw.common import clock
 from tests.integration.foreign.standins import Provider
 from tests.integration.foreign.test_index import verify
-from tests.integration.foreign.test_large import put_in_parts
+from tests.integration.foreign.test_multipart_uploads import put_in_parts
 
 MIB = 2**20
 PARTS = {1: os.urandom(5 * MIB), 2: os.urandom(5 * MIB), 3: b"end"}
