@@ -82,9 +82,12 @@ def connect(target: NotificationTarget) -> Iterator[Send]:
 
 @contextmanager
 def _as_target_failure() -> Iterator[None]:
+    ends_at = clock.monotonic() + TIMEOUT_SECONDS
     try:
         yield
     except Exception as error:  # noqa: BLE001  (each library has errors of its own)
+        if isinstance(error, TimeoutError) or clock.monotonic() > ends_at:
+            raise TargetFailed("The target did not answer in time.") from None
         text = "".join(filter(str.isprintable, str(error)[:500]))
         raise TargetFailed(text or type(error).__name__) from None
 
@@ -135,7 +138,7 @@ def _nats(to: _Endpoint, stack: ExitStack) -> Send:
 
     async def stop_connecting(error: Exception) -> None:
         if not client.is_connected:
-            raise TargetFailed(str(error) or type(error).__name__)
+            raise TargetFailed(str(error) or "The target did not answer in time.")
 
     def send(message: Message) -> None:
         headers = {"Nats-Msg-Id": message.message_id}

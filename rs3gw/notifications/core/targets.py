@@ -28,7 +28,7 @@ HELP = {
     "accounts": "The accounts whose buckets may send here, with commas; * for all.",
     "is_enabled": "While it is off, events wait.",
     "retention_days": "Events that have waited longer are dropped.",
-    "queue_limit": "When more events wait, the oldest are dropped. Each takes about 500 bytes.",
+    "queue_limit": "When more events wait, the oldest are dropped. Each takes about 400 bytes.",
 }
 _MAXIMA = {"retention_days": 90, "queue_limit": 10_000_000}
 # What may follow the host of a broker, as a pattern and in words.
