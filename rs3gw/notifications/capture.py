@@ -23,6 +23,7 @@ from rs3gw.notifications.core.messages import Facts
 from rs3gw.notifications.core.rules import rules_in
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage import commit, rows
+from rs3gw.storage.core.attributes import Mark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -65,6 +66,9 @@ def attach(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent:
         # A copy may be years old. It has waited only since it arrived.
         cause, stream = REPLICATION, f"{identity.load().actor:016x}-copies"
         earliest = max(earliest, hlc.pack(clock.now_ms()))
+    storage_class = ""
+    if event.kind == EventKind.PUT_OBJECT_TIER:
+        cause, storage_class = LIFECYCLE, Mark.from_json(event.payload["value"]).name
     facts = Facts(
         name=_event_name(event, cause),
         owner=bucket.owner,
@@ -79,6 +83,7 @@ def attach(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent:
         actor=event.actor,
         request_id=request_ids.request_of(event.event_id),
         node=event.origin_node,
+        storage_class=storage_class,
     )
     items = _queue(bucket, facts, stream, earliest)
     note = {"region": settings.RS3GW_REGION, "targets": items}
@@ -139,4 +144,6 @@ def _event_name(event: ReplicationEvent, cause: Cause) -> str:
             return "ObjectTagging:Put" if is_put else "ObjectTagging:Delete"
         case EventKind.PUT_OBJECT_ACL:
             return "ObjectAcl:Put"
+        case EventKind.PUT_OBJECT_TIER:
+            return "LifecycleTransition"
     return ""

@@ -2,6 +2,8 @@
 
 import pytest
 
+from cluster import selectors as cluster
+from cluster.models import Node
 from replication.log import bucket_writes, object_writes
 from rs3gw.notifications import targets
 from rs3gw.notifications.delivery import take_turn
@@ -27,8 +29,12 @@ def test_a_target_and_a_rule_are_added_and_a_failure_shows(busy_node, open_page,
     check("empty")
     page.get_by_role("link", name="Add a target").click()
     page.fill("#id_name", "thumbnails")
-    page.fill("#id_endpoint", "nats://127.0.0.1:9")
+    page.fill("#id_endpoint", "redis://127.0.0.1:9")
     page.uncheck("#id_is_enabled")
+    page.get_by_role("button", name="Save").click()
+    page.get_by_text("first: all nodes take part").wait_for()
+    Node.objects.filter(is_self=False).delete()
+    cluster.forget()
     page.get_by_role("button", name="Save").click()
     page.get_by_text("Enter a topic").wait_for()
     check("form")
@@ -46,7 +52,7 @@ def test_a_target_and_a_rule_are_added_and_a_failure_shows(busy_node, open_page,
     targets.save("long" * 15, {"endpoint": "https://127.0.0.1:9/" + "<b>" * 40}, author="")
     take_turn("thumbnails")
     page.goto("/admin/notifications/")
+    check("full")
     page.get_by_role("button", name="Send a test to thumbnails").click()
     page.locator("#toasts li").wait_for()
     assert page.get_by_text("Failing").is_visible()
-    check("full")

@@ -34,6 +34,7 @@ class Facts(NamedTuple):
     actor: int
     request_id: str
     node: str
+    storage_class: str = ""
 
 
 def event_message(facts: Facts, rule_id: str, *, target: str, region: str) -> Message:
@@ -65,6 +66,9 @@ def event_message(facts: Facts, rule_id: str, *, target: str, region: str) -> Me
             "object": {name: value for name, value in about.items() if value is not None},
         },
     }
+    if facts.storage_class:
+        moved = {"destinationStorageClass": facts.storage_class}
+        record["lifecycleEventData"] = {"transitionEventData": moved}
     message_id = f"{region}.{target}.{sequencer}.{facts.request_id}"
     return Message(message_id, f"{facts.bucket}/{facts.key}", _json({"Records": [record]}))
 

@@ -18,6 +18,7 @@ EVENTS = {
     **{f"s3:{group}:*": {f"{group}:{one}" for one in names} for group, names in GROUPS.items()},
     **{f"s3:{group}:{one}": {f"{group}:{one}"} for group in GROUPS for one in GROUPS[group]},
     "s3:ObjectAcl:Put": {"ObjectAcl:Put"},
+    "s3:LifecycleTransition": {"LifecycleTransition"},
 }
 
 

@@ -392,6 +392,7 @@ class NotificationForm(RuleForm):
         "s3:ObjectCreated:*": "is written",
         "s3:ObjectRemoved:*": "is deleted",
         "s3:LifecycleExpiration:*": "expires by a lifecycle rule",
+        "s3:LifecycleTransition": "moves to another storage class",
         "s3:ObjectTagging:*": "gets other tags",
         "s3:ObjectAcl:Put": "gets another access control list",
         "s3:ObjectAccessed:*": "is read",

@@ -14,6 +14,7 @@ from replication.log.entries import attribute_event
 from replication.log.moved_bodies import mark_of
 from replication.models import StorageClass
 from rs3gw.common import clock, hlc, identity
+from rs3gw.notifications import capture
 from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.storage import attributes, clock_shards, commit, rows
 from rs3gw.storage.core.attributes import TIER, Attribute, Mark
@@ -76,6 +77,8 @@ def write(entry: Entry, mark: Mark) -> bool:
         attributes.write(attributes.VersionDot(entry.actor, entry.seq), attribute)
         node, region = identity.load().node_id, settings.RS3GW_REGION
         event = attribute_event(entry, bucket, attribute, origin_node=node, origin_region=region)
+        if bucket.notification and mark.uid:
+            event = capture.attach(event, bucket)
         outbox.append(event, shard=shard, position=position)
         return True
 

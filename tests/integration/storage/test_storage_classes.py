@@ -22,6 +22,7 @@ from rs3gw.backup import services as backup
 from rs3gw.backup.keys import BackupKey
 from rs3gw.common import identity
 from rs3gw.config import services as config
+from rs3gw.notifications import delivery, targets
 from rs3gw.people.core.roles import Role, is_allowed, right_for
 from rs3gw.s3 import setting_documents
 from rs3gw.s3.admin.setting_forms import LifecycleForm
@@ -30,8 +31,10 @@ from rs3gw.s3.tiers import classes, job, marks
 from rs3gw.storage import blobs, clock_shards, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyLost
+from tests import webhooks
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.integration.foreign.servers import MinioServer, client_of
+from tests.integration.s3.in_process import client_of_views
 from tests.servers import free_port
 
 DATA = secrets.token_bytes(200_000)
@@ -127,6 +130,17 @@ def test_a_shared_body_stays_until_all_its_objects_have_moved(tier):
     heal()
     assert not blobs.has_file(name)
     assert (len(there(tier)), read("old/b")) == (1, DATA)
+
+
+def test_a_move_is_a_bucket_notification():
+    with webhooks.webhook() as hook:
+        targets.save("hook", {"endpoint": hook.url}, author="")
+        webhooks.subscribe(client_of_views(), webhooks.rule("hook", "s3:LifecycleTransition"))
+        put("old/a")
+        run()
+        delivery.take_turn("hook")
+    (record,) = hook.records
+    assert record["lifecycleEventData"]["transitionEventData"]["destinationStorageClass"] == "COLD"
 
 
 def test_a_copy_made_during_the_move_survives_its_source(tier):
