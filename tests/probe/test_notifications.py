@@ -81,6 +81,7 @@ def test_each_region_reports_a_copied_object_once(cluster, east, west, bucket, h
     subscribe(there, rule(bucket, prefix="k"), bucket=bucket)
     here.put_object(Bucket=bucket, Key="k")
     wait_for(cluster, [*east, west], bucket, delivered=1, waiting=0)
+    cluster.api(east[0], "DELETE", f"/api/rules/{bucket}/")
     found = sorted((one["awsRegion"], one["userIdentity"]["principalId"]) for one in hook.records)
     assert found == [("eu-west-1", "rs3gw:replication"), ("us-east-1", "root")]
 
