@@ -47,6 +47,7 @@ def test_mc_adds_lists_and_removes_rules(cluster, east, bucket, hook, tmp_path):
 
     arn, s3 = f"arn:minio:sqs::{bucket}:webhook", cluster.s3(east[0])
     mc("add", arn, "--suffix", ".jpg")
+    mc("add", arn, "--suffix", ".jpg", "--ignore-existing")
     assert 'suffix=".jpg"' in mc("ls")
     form = s3.generate_presigned_post(bucket, "a.jpg")
     requests.post(form["url"], form["fields"], files={"file": b"x"}, timeout=60).raise_for_status()

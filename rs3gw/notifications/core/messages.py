@@ -46,7 +46,7 @@ def event_message(facts: Facts, rule_id: str, *, target: str, region: str) -> Me
         "versionId": None if facts.version_id == "null" else facts.version_id,
         "sequencer": sequencer,
     }
-    record = {
+    record: dict[str, Any] = {
         "eventVersion": "2.3" if facts.name.startswith(_OF_VERSION_2_3) else "2.1",
         "eventSource": "aws:s3",
         "awsRegion": region,

@@ -29,8 +29,10 @@ def parse_notification(body: bytes, *, region: str, new_id: Callable[[], str]) -
     if any(one.overlaps(other) for one, other in combinations(rules, 2)):
         raise S3Error(
             "InvalidArgument",
-            "Configuration is ambiguously defined. Two rules for the same target and event type "
-            "have overlapping prefixes and suffixes.",
+            # `mc event add --ignore-existing` recognizes the error by this text.
+            "Configuration is ambiguously defined. An object key name filtering rule defined with "
+            "overlapping prefixes, overlapping suffixes, or overlapping combinations of prefixes "
+            "and suffixes for the same event types.",
         )
     return rules
 
