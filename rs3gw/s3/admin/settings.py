@@ -48,7 +48,7 @@ DATA = {
     "lifecycle": Setting(
         "Lifecycle rules",
         forms.LifecycleForm,
-        "A rule deletes data when it is old enough, also data that is there already.",
+        "A rule moves or deletes old data, also data that is there already.",
         "None: nothing is deleted automatically.",
     ),
     "object_lock": Setting(

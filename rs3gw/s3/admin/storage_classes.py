@@ -53,7 +53,7 @@ class StorageClassForm(forms.ModelForm):  # type: ignore[type-arg]
 @admin.register(StorageClass)
 class StorageClassAdmin(ServiceModelAdmin):
     form = StorageClassForm
-    list_display = ["name", "state", "endpoint", "bucket", *COST]
+    list_display = ["name", "state", *COST, "endpoint"]
     stored = _bytes("stored_bytes", "Stored there")
     moved = _bytes("moved_bytes", "Moved")
     read_back = _bytes("read_bytes", "Read back")

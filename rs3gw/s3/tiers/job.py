@@ -132,7 +132,9 @@ class _Run:
 
     def _move(self, entry: Entry, tier: StorageClass) -> None:
         former = moved_bodies.mark_of(entry.actor, entry.seq)
-        if tier.uid in self.failed or not marks.is_live(entry.actor, entry.seq):
+        # Another node may have moved it since its page was read.
+        current = marks.version(entry.actor, entry.seq)
+        if tier.uid in self.failed or current is None or not _is_due(current, tier):
             return
         store, mark = open_store(tier), Mark(former.move + 1, tier.uid, tier.name)
         for copy, size in marks.copies_of(entry, mark.move).items():

@@ -31,6 +31,11 @@ def is_live(actor: int, seq: int) -> bool:
     return _LIVE.filter(actor=actor, seq=seq).exists()
 
 
+def version(actor: int, seq: int) -> Entry | None:
+    found = _LIVE.filter(actor=actor, seq=seq).values_list("pk", flat=True)
+    return next(iter(rows.intact_entries(rows.read_rows(list(found)))), None)
+
+
 def has_objects(tier: StorageClass) -> bool:
     return _MARKS.filter(value__uid=tier.uid).exists()
 
@@ -54,10 +59,9 @@ def marked(after: int = 0) -> Iterator[tuple[int, Entry, Mark, float]]:
 
 def give_up(copy: Copy) -> None:
     """If the move that made a copy was never finished, use its number up, so that it never is."""
-    if mark_of(copy.actor, copy.seq).move == copy.move - 1:
-        found = _LIVE.filter(actor=copy.actor, seq=copy.seq).values_list("pk", flat=True)
-        for entry in rows.intact_entries(rows.read_rows(list(found))):
-            write(entry, Mark(copy.move))
+    is_open = mark_of(copy.actor, copy.seq).move == copy.move - 1
+    if is_open and (entry := version(copy.actor, copy.seq)):
+        write(entry, Mark(copy.move))
 
 
 def write(entry: Entry, mark: Mark) -> bool:

@@ -165,18 +165,22 @@ def test_a_job_goes_on_where_its_turn_ended(tier):
 
 
 def test_two_movers_make_one_copy_and_one_mark(tier, monkeypatch):
+    entries = [put("old/a"), put("old/b")]
+    put("old/deleted")
     write, written = marks.write, []
 
     def overtaken(entry, mark):
-        [copy] = marks.copies_of(entry, mark.move)
-        classes.open_store(tier).put(copy, len(DATA), [DATA])
-        written.extend([write(entry, mark), write(entry, mark)])
+        delete("old/deleted")
+        for one in entries:
+            [copy] = marks.copies_of(one, mark.move)
+            classes.open_store(tier).put(copy, len(DATA), [DATA])
+            write(one, mark)
+        written.append(write(entry, mark))
         return written[-1]
 
     monkeypatch.setattr(marks, "write", overtaken)
-    put("old/a")
     run(3)
-    assert (written, len(there(tier)), read("old/a")) == ([True, False], 1, DATA)
+    assert (written, len(there(tier)), read("old/a")) == ([False], 2, DATA)
 
 
 def test_an_unfinished_move_frees_nothing_and_is_cleaned_up(tier, monkeypatch):
