@@ -1,18 +1,26 @@
-"""Wakes the worker with Celery messages, and names the tasks and queues of replication.
+"""Wakes the workers when the log grows, and names the tasks and queues of replication.
 
 After a commit, the doorbell tells the worker which lanes have new events. It sends from a thread of
 its own, so a slow or dead broker never delays a write. Messages may be lost: the sweep finds lanes
 that nobody was told about.
+
+Workers that already wait at a lane hold a named pipe open for reading. When a writer opens and
+closes it, the kernel wakes all of them. Nothing is written to it, so nobody can block.
 """
 
+import contextlib
 import logging
+import os
+import select
 import threading
 from collections.abc import Callable
 from functools import cache
+from pathlib import Path
 
 from celery import current_app
+from django.conf import settings
 
-from replication.log import lanes, wakeup
+from replication.log import lanes
 from rs3gw.common import clock
 from rs3gw.common.database import release_connections
 
@@ -37,6 +45,8 @@ logger = logging.getLogger(__name__)
 REST_SECONDS = 0.02
 FAILURE_REST_SECONDS = 1.0
 EXPIRES_SECONDS = 5
+# A worker on another machine is not woken, and sees new events after this time.
+POLL_SECONDS = 0.1
 
 
 class Doorbell:
@@ -56,7 +66,7 @@ class Doorbell:
         Args:
             regions_only: The members have the events already.
         """
-        wakeup.wake(shard)
+        wake(shard)
         with self._lock:
             self._shards.add(shard)
             self._for_members = self._for_members or not regions_only
@@ -106,3 +116,37 @@ doorbell = Doorbell()
 def ringer(shard: int) -> Callable[[], None]:
     """Return the same function for all writes to a shard, so that a commit rings once."""
     return lambda: doorbell.ring(shard)
+
+
+def wake(shard: int) -> None:
+    """Wake the workers that wait for a shard; opening fails at once if there are none."""
+    with contextlib.suppress(OSError):
+        os.close(os.open(f"{settings.RS3GW_DATA_DIR}/run/log-{shard}", os.O_WRONLY | os.O_NONBLOCK))
+
+
+def wait_until(has_grown: Callable[[], bool], shard: int, seconds_max: float) -> bool:
+    """Wait until a shard of the log has grown; return False if the time runs out first."""
+    path, ends_at = f"{settings.RS3GW_DATA_DIR}/run/log-{shard}", clock.monotonic() + seconds_max
+    while clock.monotonic() < ends_at:
+        # The pipe is opened before the log is checked, so no change falls in between.
+        pipe = _open(path)
+        try:
+            if has_grown():
+                return True
+            poller = select.poll()
+            if pipe is not None:
+                poller.register(pipe, select.POLLIN)
+            poller.poll(POLL_SECONDS * 1000)
+        finally:
+            if pipe is not None:
+                os.close(pipe)
+    return False
+
+
+def _open(path: str) -> int | None:
+    with contextlib.suppress(OSError):
+        if not Path(path).is_fifo():
+            Path(path).parent.mkdir(mode=0o700, exist_ok=True)
+            os.mkfifo(path, 0o600)
+        return os.open(path, os.O_RDONLY | os.O_NONBLOCK)
+    return None

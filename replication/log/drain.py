@@ -30,6 +30,7 @@ from cluster import transport as cluster_transport
 from cluster.services import LeaveProgress
 from replication.log import (
     deliveries,
+    doorbell,
     flow_control,
     lanes,
     large_transfers,
@@ -37,7 +38,6 @@ from replication.log import (
     outbox,
     rates,
     transport,
-    wakeup,
 )
 from replication.log.core import lanes as core
 from replication.log.core.circuit_breaker import Permission
@@ -141,7 +141,7 @@ class LeasedLane:
         if not _watching.acquire(blocking=False):
             return False
         try:
-            return wakeup.wait_until(
+            return doorbell.wait_until(
                 lambda: outbox.last_position(lane.shard) > lane.cursor, lane.shard, WATCH_SECONDS
             ) and lanes.is_leased(lane)
         finally:

@@ -3,7 +3,7 @@
 import math
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from django import forms
 from django.contrib import admin, messages
@@ -31,7 +31,7 @@ from replication.regions.admin.rule_preview import PreviewedRules
 from replication.regions.core.rule_wording import words_of
 from replication.regions.insight import preview
 from replication.regions.insight.rule_states import states
-from rs3gw.common.admin import ServiceModelAdmin, badge, long_text
+from rs3gw.common.admin import AdminMixin, ServiceModelAdmin, badge, long_text
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import DurationField, RateField
 from rs3gw.common.pages import back
@@ -43,14 +43,9 @@ _NAME = "replication_bucketreplicationconfig"
 LIST = ["name", "way", "objects", "status", "steer", "lag", "problem"]
 Rules = QuerySet[BucketReplicationConfig]
 
-if TYPE_CHECKING:
-    _ModelAdmin = admin.ModelAdmin[Any]
-else:
-    _ModelAdmin = object
 
-
-class ListedRules(_ModelAdmin):
-    """Shows in the list how rules fare."""
+class ListedRules(AdminMixin):
+    """Shows the state of each rule in the list."""
 
     list_title = "Rules"
 
@@ -58,7 +53,6 @@ class ListedRules(_ModelAdmin):
         css = {"all": ["console/rules.css"]}
 
     def get_urls(self) -> list[URLPattern]:
-        """Add the addresses behind the buttons."""
         view: Callable[..., HttpResponse] = require_POST(self.steer_view)
         wrapped = self.admin_site.admin_view(view)
         return [
@@ -67,7 +61,7 @@ class ListedRules(_ModelAdmin):
         ]
 
     def get_changelist_instance(self, request: HttpRequest) -> Any:
-        """Look up how the rules of a page fare, all at once."""
+        """Load the states of all rules on the page at once."""
         page = super().get_changelist_instance(request)
         found = states(page.result_list)
         for rule in page.result_list:
@@ -75,7 +69,7 @@ class ListedRules(_ModelAdmin):
         return page
 
     def get_list_display(self, request: HttpRequest) -> Any:
-        """Leave the buttons out for those who may not press them."""
+        """Hide the buttons from read-only users."""
         may_change = self.has_change_permission(request)
         return [name for name in LIST if name != "steer" or may_change]
 
@@ -132,7 +126,7 @@ class ListedRules(_ModelAdmin):
         )
 
     def steer_view(self, request: HttpRequest, rule_id: int, action: str) -> HttpResponse:
-        """Pause a rule or let it go on, and return to the list."""
+        """Pause or resume a rule, and return to the list."""
         rule = self.get_object(request, str(rule_id))
         steer = {"pause": region_writes.pause_rule, "resume": region_writes.resume_rule}.get(action)
         if rule is None or steer is None or not self.has_change_permission(request, rule):
@@ -192,7 +186,7 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.initial.setdefault("copies_existing", not self.instance.since_hlc)
-        # Who may only look gets a form without fields.
+        # A read-only user gets a form without fields.
         for name in OPTION_NAMES & self.fields.keys():
             self.fields[name].required = False
         if "bucket" in self.fields:
@@ -206,7 +200,7 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
         return math.ceil(self.cleaned_data["rpo_seconds"] or 0)
 
     def clean(self) -> dict[str, Any]:
-        """Take an option that was left empty for its default."""
+        """Fill empty options with their defaults."""
         cleaned: dict[str, Any] = super().clean() or self.cleaned_data
         empty = BucketReplicationConfig()
         for name in OPTION_NAMES:
@@ -217,7 +211,7 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
         return cleaned
 
     def _ask_about_copies(self, cleaned: dict[str, Any]) -> None:
-        """Ask what becomes of copies that the rule is about no more, when there are any."""
+        """Ask what to do with copies that the edited rule no longer matches, if there are any."""
         options = {name: cleaned[name] for name in ("bucket", "region", *OPTION_NAMES)}
         wanted = BucketReplicationConfig(name=self.instance.name, **options).to_rule()
         found = preview.leaving(wanted)
@@ -281,7 +275,7 @@ class BucketReplicationConfigAdmin(PreviewedRules, RevisedRules, ListedRules, Se
         messages.success(request, f"{len(queryset)} without a limit of their own for an hour.")
 
     def formfield_for_dbfield(self, db_field: Any, request: Any, **kwargs: Any) -> Any:
-        # A plain choice: the small window for adding a region could not show its key.
+        # No "add" popup: it could not show the new region's pairing key.
         field = super().formfield_for_dbfield(db_field, request, **kwargs)
         widget = getattr(field, "widget", None)
         if field is not None and isinstance(widget, RelatedFieldWidgetWrapper):
@@ -292,7 +286,7 @@ class BucketReplicationConfigAdmin(PreviewedRules, RevisedRules, ListedRules, Se
         return ["name", "home"] if obj else []
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
-        """Say of a shared rule whose it is."""
+        """Show the home region of a shared rule."""
         first, *others = self.fieldsets
         if obj is None or not obj.home:
             return self.fieldsets

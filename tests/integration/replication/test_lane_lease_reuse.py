@@ -8,7 +8,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from cluster import transport as cluster_transport
-from replication.log import drain, lanes, links, wakeup
+from replication.log import doorbell, drain, lanes, links
 from replication.log.core.envelope import EVENTS_MAX, ItemResult
 from replication.log.transport import PeerSender
 from replication.models import BucketReplicationConfig, Lane, LaneState
@@ -56,7 +56,7 @@ def meanwhile(monkeypatch):
             steps.pop(0)()
         return has_grown()
 
-    monkeypatch.setattr(wakeup, "wait_until", wait_until)
+    monkeypatch.setattr(doorbell, "wait_until", wait_until)
     return steps
 
 
