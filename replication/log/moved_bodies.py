@@ -11,8 +11,8 @@ from rs3gw.storage.models import VersionAttribute
 readers: list[Callable[[str, int, int, int], Iterator[bytes]]] = []
 
 _VERSIONS = (
-    "SELECT actor, seq FROM storage_objectversion WHERE sha256 = %s AND sha256 <> '' UNION ALL "
-    "SELECT actor, seq FROM storage_objectversion v "
+    "SELECT actor, seq FROM storage_objectversion WHERE sha256 = %s AND NOT (sha256 = '') "
+    "UNION ALL SELECT actor, seq FROM storage_objectversion v "
     "JOIN storage_partreference p ON p.version_id = v.id WHERE p.sha256 = %s"
 )
 _MOVED = (

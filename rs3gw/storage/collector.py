@@ -25,15 +25,17 @@ BATCH_ROWS = 500
 FULL_DISK_GRACE_SECONDS = 60.0
 FULL_DISK_RESERVES = 4
 LOCK_NAME = "collector.lock"
+# SQLite uses the partial index on sha256 only if a query repeats its condition word for word.
 _IS_NAMED = (
-    "SELECT 1 FROM storage_objectversion WHERE sha256 = %s "
+    "SELECT 1 FROM storage_objectversion WHERE sha256 = %s AND NOT (sha256 = '') "
     "UNION ALL SELECT 1 FROM storage_partreference WHERE sha256 = %s "
     "UNION ALL SELECT 1 FROM storage_uploadpart WHERE sha256 = %s "
     "UNION ALL SELECT 1 FROM storage_keptbody WHERE sha256 = %s LIMIT 1"
 )
 _DELETE_INLINE = (
     "DELETE FROM storage_inlinebody WHERE sha256 = %s AND touched_at < %s "
-    "AND NOT EXISTS (SELECT 1 FROM storage_objectversion v WHERE v.sha256 = %s) "
+    "AND NOT EXISTS (SELECT 1 FROM storage_objectversion v "
+    "WHERE v.sha256 = %s AND NOT (v.sha256 = '')) "
     "AND NOT EXISTS (SELECT 1 FROM storage_partreference p WHERE p.sha256 = %s) "
     "AND NOT EXISTS (SELECT 1 FROM storage_uploadpart u WHERE u.sha256 = %s) "
     "AND NOT EXISTS (SELECT 1 FROM storage_keptbody k WHERE k.sha256 = %s)"

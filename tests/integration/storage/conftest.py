@@ -4,10 +4,13 @@ import uuid
 from dataclasses import replace
 
 import pytest
+from django.db import connection
 
 from rs3gw.common import clock
 from rs3gw.storage import blobs, buckets, clock_shards, commit, rows, versions
 from rs3gw.storage.core.objects import Entry
+
+collect_ignore = [] if connection.vendor == "sqlite" else ["test_body_lookups.py"]
 
 
 @pytest.fixture

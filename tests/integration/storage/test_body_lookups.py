@@ -1,0 +1,28 @@
+"""Sweeps look up every body by its hash, so one lookup must not scan all objects."""
+
+from django.db import connection
+
+from replication.log import moved_bodies
+from rs3gw.common import clock
+from rs3gw.storage import collector, rows
+
+
+def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
+    settings.RS3GW_DATA_DIR = tmp_path
+    sha256, statements = "a" * 64, []
+    rows.upsert_inline(sha256, b"unused")
+
+    def record(execute, sql, params, *rest):
+        statements.append((sql, params))
+        return execute(sql, params, *rest)
+
+    with connection.execute_wrapper(record):
+        assert collector.collect(now=clock.now() + 60, grace_seconds=1) == 1
+        assert not moved_bodies.belongs_on_disks(sha256)
+
+    lookups = [(sql, params) for sql, params in statements if "storage_objectversion" in sql]
+    assert len(lookups) == 3
+    for sql, params in lookups:
+        with connection.cursor() as cursor:
+            cursor.execute(f"EXPLAIN QUERY PLAN {sql}", params)
+            assert "storage_ov_sha256" in str(cursor.fetchall()), sql
