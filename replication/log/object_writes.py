@@ -42,6 +42,7 @@ Condition = Callable[[Entry | None], None]
 Check = Callable[[Bucket], None]
 # Called in the transaction with the bucket as it is then; returns the entry to store, or raises.
 Make = Callable[[Bucket], Entry]
+MakeSome = Callable[[Bucket], Sequence[Entry]]
 
 
 def put_object(
@@ -153,6 +154,32 @@ def commit_upload(
     """
     make = partial(_new_version, entry, condition)
     return _write(bucket, entry.key, make, also=end, is_exclusive=condition is not None)
+
+
+def write_entries(bucket: Bucket, key: str, make: MakeSome, inline: bytes | None) -> None:
+    """Store versions of one key in one transaction, with the version ids that they have.
+
+    Args:
+        inline: The small body of the first one.
+
+    Raises:
+        NoSuchBucket, WriteIndeterminate: As in `put_object`.
+    """
+    shard, node = clock_shards.shard_of(bucket.name, key), identity.load().node_id
+
+    def change() -> list[ReplicationEvent]:
+        rows.observe_clock(shard, 0)
+        current, events = still_there(bucket), list[ReplicationEvent]()
+        for entry in make(current):
+            stamp, position = rows.take_stamp(shard, clock.now_ms())
+            entry.row_id, entry.bucket_id = None, current.id
+            entry.origin_node, entry.origin_region = node, settings.RS3GW_REGION
+            stored = versions.write_entry(entry, stamp=stamp, inline=None if events else inline)
+            events.append(_log(stored, current, shard, position))
+        return events
+
+    for event in commit.run(change):
+        engine.complete(event, shard=shard, mode=consistency.write_mode(bucket))
 
 
 @dataclass(frozen=True, slots=True)

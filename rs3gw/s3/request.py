@@ -211,8 +211,14 @@ class S3Request:
         # When the client has seen more, `prepare_read` has already asked the other nodes.
         if entry is None and not self.is_behind and reads.seek_key(bucket, key):
             entry = selectors.find_version(bucket, key, version_id)
-        if entry is None and version_id is None:
-            entry = read_through.seek(bucket, key, is_stored=self.method not in routes.READS)
+        if entry is None or entry.headers.imported:
+            entry = read_through.seek(
+                bucket,
+                key,
+                is_stored=self.method not in routes.READS,
+                version_id=version_id,
+                held=entry,
+            )
         is_missing = entry is None or (entry.is_delete_marker and version_id is None)
         if is_missing and self.method in routes.READS and self.settings.read_through_from:
             entry, self.served_from, silent = remote_reads.find(

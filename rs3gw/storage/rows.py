@@ -26,7 +26,7 @@ from rs3gw.common.vector_clock import NOTHING_SEEN as NOTHING_SEEN
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import damaged_rows
 from rs3gw.storage.core import row_sums
-from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo, Settlement
+from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders, PartInfo, Settlement
 from rs3gw.storage.core.siblings import (
     Sibling,
     Stamp,
@@ -317,6 +317,7 @@ def to_entry(row: Sequence[Any]) -> Entry:
     """Check and convert a row of `ENTRY_COLUMNS`."""
     if not row_sums.is_intact(row):
         _raise_damaged(row[0])
+    headers = _headers(row[12], row[13], row[14], row[15])
     return Entry(
         row_id=row[0],
         bucket_id=row[1],
@@ -332,11 +333,13 @@ def to_entry(row: Sequence[Any]) -> Entry:
         etag=row[9],
         sha256=row[10],
         size_bytes=row[11],
-        headers=_headers(row[12], row[13], row[14], row[15]),
+        headers=headers,
         checksums={} if row[16] == "{}" else json.loads(row[16]),
         checksum_type=row[17],
         parts=() if row[18] == "[]" else tuple(map(PartInfo.from_json, json.loads(row[18]))),
-        last_modified=clock.from_ms(hlc.physical_ms(row[6])),
+        last_modified=clock.from_ms(
+            int(headers.imported.get(MODIFIED_MS, row[6] >> hlc.LOGICAL_BITS))
+        ),
         origin_node=row[19],
         origin_region=row[21],
         settles=None if row[22] == "{}" else Settlement.from_json(json.loads(row[22])),

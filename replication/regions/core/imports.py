@@ -8,7 +8,6 @@ import contextlib
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
-from datetime import datetime
 from email.header import decode_header, make_header
 from enum import StrEnum
 from typing import Any
@@ -24,6 +23,7 @@ PART_BYTES_MIN = 5 * 2**20
 PARTS_MAX = 10_000
 # Larger objects are fetched in parts, so that they continue after an interruption.
 WHOLE_BYTES_MAX = 64 * 2**20
+VERSION_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
 _TAG = re.compile(r"[0-9a-f]{32}(?:-([1-9]\d{0,4}))?")
 _HEADER_NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]{1,256}")
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]+")
@@ -55,6 +55,7 @@ class Options:
 
     Attributes:
         has_versions: Whether all versions come, not only the newest of each key.
+        is_exact: Whether they keep their ids, dates and locks, and deletes at the source follow.
         reads_through: Whether a key that has not arrived is fetched when a client asks for it.
         bytes_per_second: Most bytes a second that the job fetches; 0 is no limit.
         is_finishing: Whether the last differences are copied and the import ends.
@@ -62,6 +63,7 @@ class Options:
 
     source: str
     has_versions: bool = False
+    is_exact: bool = False
     reads_through: bool = True
     bytes_per_second: int = 0
     is_finishing: bool = False
@@ -89,6 +91,7 @@ class Listed:
     size_bytes: int = 0
     version_id: str = ""
     is_delete: bool = False
+    modified_ms: int = field(default=0, compare=False)
 
     @property
     def mark(self) -> dict[str, str]:
@@ -229,9 +232,11 @@ class Found:
     Attributes:
         has_md5: Whether its entity tag can be the MD5 of its bytes: not if the key of a key service
             encrypts them.
+        lock: Its retention and legal hold, as in `ObjectHeaders`.
     """
 
     listed: Listed
     headers: ObjectHeaders
     has_md5: bool = True
-    modified_at: datetime | None = None
+    is_encrypted: bool = False
+    lock: Mapping[str, str] = field(default_factory=dict)

@@ -21,7 +21,15 @@ from replication.log.errors import (
     WriteIndeterminate,
 )
 from replication.log.flow_control import Halted
-from replication.models import CopyJob, CopyKind, JobState, RegionKind, ReplicationRegion
+from replication.models import (
+    OPEN_STATES,
+    CopyJob,
+    CopyKind,
+    JobState,
+    RegionKind,
+    ReplicationRegion,
+)
+from replication.regions.core.import_history import gone, in_order, is_imported
 from replication.regions.core.imports import (
     Listed,
     Options,
@@ -32,6 +40,7 @@ from replication.regions.core.imports import (
     problem_of,
 )
 from replication.regions.core.s3_endpoint import ASIDE
+from replication.regions.importing.history import KeyHistory, entries_of
 from replication.regions.importing.storing import Overtaken, Transfer, bring, held_of
 from replication.repair import reads
 from rs3gw.common.database import release_connections
@@ -52,10 +61,13 @@ NOT_STORED = "cannot be stored here"
 GONE_THERE = "deleted at the source"
 
 
-def start(*, bucket: str, region: str, options: Options, author: str = "") -> CopyJob:
+def start(
+    *, bucket: str, region: str, options: Options, author: str = "", is_anew: bool = False
+) -> CopyJob:
     """Start to bring a bucket here; a node of the region begins with it within seconds.
 
-    The bucket is created if it is missing, and may hold objects.
+    The bucket is created if it is missing, and may hold objects. With `is_anew`, an import that is
+    under way goes over its source again.
 
     Raises:
         ControlError: There is no such source, a name cannot be a bucket's, or an import is under
@@ -70,12 +82,12 @@ def start(*, bucket: str, region: str, options: Options, author: str = "") -> Co
     if options.bytes_per_second < 0:
         raise ControlError("The limit is a number of bytes a second, or 0 for no limit.")
     found = selectors.find_bucket(bucket) or bucket_writes.create_bucket(name=bucket)
-    if options.has_versions and found.versioning != "Enabled":
+    if options.has_versions and not options.is_exact and found.versioning != "Enabled":
         bucket_writes.put_bucket_setting(
             bucket=found, name="versioning", value="Enabled", author=author
         )
     order = Order(kind=CopyKind.IMPORT, region=region, bucket=bucket, options=options.to_json())
-    return steering.start(order, f"import of {options.source}", author=author)
+    return steering.start(order, f"import of {options.source}", author=author, is_anew=is_anew)
 
 
 def find(bucket: str) -> CopyJob:
@@ -88,6 +100,11 @@ def find(bucket: str) -> CopyJob:
     if job is None:
         raise ControlError(f"Nothing was imported into {bucket!r}.")
     return job
+
+
+def is_exact_import_open(bucket: str) -> bool:
+    found = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket, state__in=OPEN_STATES)
+    return any(Options.from_json(job.options).is_exact for job in found)
 
 
 def finish(job: CopyJob, *, author: str) -> None:
@@ -137,8 +154,8 @@ def bring_bucket(turn: Turn[CopyJob]) -> None:
     region = ReplicationRegion.objects.filter(name=job.region).first()
     bucket = selectors.find_bucket(job.bucket)
     if region is None or bucket is None:
-        gone = "bucket" if bucket is None else "source"
-        turn.say(f"The {gone} is gone. Cancel the import.")
+        lost = "bucket" if bucket is None else "source"
+        turn.say(f"The {lost} is gone. Cancel the import.")
         return
     if links.permission(key) is Permission.WAIT:
         turn.say(f"The link to {job.region} pauses until {links.next_try_at(key):%H:%M:%S} UTC.")
@@ -148,7 +165,8 @@ def bring_bucket(turn: Turn[CopyJob]) -> None:
 
     try:
         source = connect(region, Options.from_json(job.options).source)
-        _Walk(turn, source, bucket).go_on()
+        walk = _ExactWalk if Options.from_json(job.options).is_exact else _Walk
+        walk(turn, source, bucket).go_on()
         links.record(key, Outcome.OK)
         turn.say("")
     except PeerError as error:
@@ -232,12 +250,14 @@ class _Walk:
             consistency.preflight(self._bucket)
             if not self._bring_all(self._looked_up(some)):
                 return False
+            if self._job.phase == Phase.LAST:
+                is_end = is_last and start + KEYS_AT_ONCE >= len(keys)
+                self._note_gone(before, "" if is_end else some[-1][-1].key, some)
+                if self._turn.is_halted():
+                    return False
             self._job.done_objects += len(some)
             self._job.done_bytes += sum(one.size_bytes for versions in some for one in versions)
             self._job.cursor_key = some[-1][-1].key
-            if self._job.phase == Phase.LAST:
-                is_end = is_last and start + KEYS_AT_ONCE >= len(keys)
-                self._note_gone(before, "" if is_end else self._job.cursor_key, some)
             self._turn.save()
         if not keys and is_last and self._job.phase == Phase.LAST:
             self._note_gone(self._job.cursor_key, "", [])
@@ -279,6 +299,8 @@ class _Walk:
         for key, (size_bytes, cause) in zip(wanted, self._each(work), strict=False):
             if cause == Halted.__name__:
                 return False
+            if cause == Step.SAME:
+                continue
             self._job.sent_bytes += size_bytes
             self._job.sent_objects += not cause
             if cause:
@@ -314,21 +336,21 @@ class _Walk:
         problem = problem_of(key.newest.key)
         if problem:
             return 0, problem
-        size_bytes = 0
         try:
-            # Fetch what a client has just written on another node, so that the import
-            # does not replace it.
-            reads.prepare_read(self._bucket, key.newest.key, is_behind=True)
-            for listed in key.wanted:
-                size_bytes += bring(self._source, self._bucket, listed, self._transfer)
+            return self._fetch(key)
         except Halted:
-            return size_bytes, Halted.__name__
+            return 0, Halted.__name__
         except Rs3gwError as error:
             cause = _cause_of(error)
             if cause is None:
                 raise
-            return size_bytes, cause
-        return size_bytes, ""
+            return 0, cause
+
+    def _fetch(self, key: _Key) -> tuple[int, str]:
+        # Fetch what a client has just written on another node, so that the import does not
+        # replace it.
+        reads.prepare_read(self._bucket, key.newest.key, is_behind=True)
+        return sum(bring(self._source, self._bucket, one, self._transfer) for one in key.wanted), ""
 
     def _note_gone(self, after: str, until: str, keys: Sequence[Sequence[Listed]]) -> None:
         """Note which copies of a range are gone at the source; they stay here."""
@@ -342,6 +364,44 @@ class _Walk:
         for key in rows.iterator():
             if key not in there:
                 self._differs(GONE_THERE, key)
+
+
+class _ExactWalk(_Walk):
+    """One turn of an exact import."""
+
+    def _looked_up(self, keys: Sequence[Sequence[Listed]]) -> list[_Key]:
+        return [_Key(versions[-1], Step.FETCH, versions) for versions in keys]
+
+    def _fetch(self, key: _Key) -> tuple[int, str]:
+        history = KeyHistory(self._source, self._bucket, key.newest.key, self._transfer)
+        history.sync(key.wanted, with_labels=self._job.phase == Phase.LAST)
+        size_bytes = sum(one.size_bytes for one in history.fetched)
+        entries = entries_of(self._bucket, key.newest.key)
+        if all(map(is_imported, entries)):
+            return size_bytes, "" if history.fetched else Step.SAME.value
+        is_written = any(not is_imported(e) and not e.is_delete_marker for e in in_order(entries))
+        return size_bytes, (Step.WRITTEN_HERE if is_written else Step.DELETED_HERE).value
+
+    def _note_gone(self, after: str, until: str, keys: Sequence[Sequence[Listed]]) -> None:
+        """Delete the copies of a range that are gone at the source; note those that must stay."""
+        found = ObjectVersion.objects.filter(
+            bucket=self._bucket, key__gt=after, headers__has_key="imported"
+        ).exclude(state=ObjectState.TOMBSTONE)
+        if until:
+            found = found.filter(key__lte=until)
+        found = found.exclude(key__in=[versions[-1].key for versions in keys])
+        names = found.order_by("key").values_list("key", flat=True).distinct()
+        # If somebody has emptied the source too early, these are the only copies.
+        is_emptied = not after and not keys
+        while not self._turn.is_halted() and (
+            some := list(names.filter(key__gt=after)[:KEYS_AT_ONCE])
+        ):
+            for key in some:
+                if not is_emptied:
+                    KeyHistory(self._source, self._bucket, key, self._transfer).sync([])
+                if gone([], entries_of(self._bucket, key)):
+                    self._differs(GONE_THERE, key)
+            after = some[-1]
 
 
 def _cause_of(error: Rs3gwError) -> str | None:

@@ -2,11 +2,14 @@
 
 Small objects are stored and then read as any other. A large one is passed through from its source,
 and arrives with the import. HEAD requests are answered with what the source says.
+
+An exact import also checks its copies with the source, where clients may still write.
 """
 
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from django.conf import settings
@@ -16,12 +19,14 @@ from replication.log import consistency, links
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import EventRefused, KeyClaimed
 from replication.models import OPEN_STATES, CopyJob, CopyKind, ReplicationRegion
+from replication.regions.core import import_history
 from replication.regions.core.imports import WHOLE_BYTES_MAX, Found, Options, problem_of
+from replication.regions.importing.history import KeyHistory, entries_of, marker_of
 from replication.regions.importing.storing import Overtaken, Transfer, bring, dressed
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import rows, selectors
-from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.models import Bucket
 
 if TYPE_CHECKING:
@@ -73,19 +78,36 @@ _fetches = threading.BoundedSemaphore(FETCHES_MAX)
 forget = _imports.forget
 
 
-def seek(bucket: Bucket, key: str, *, is_stored: bool) -> Entry | None:
+def seek(
+    bucket: Bucket,
+    key: str,
+    *,
+    is_stored: bool,
+    version_id: str | None = None,
+    held: Entry | None = None,
+) -> Entry | None:
     """Return an object that has not arrived yet, None when its source has none either.
 
-    If its bytes need not be stored here, the object that is returned may be `is_away`.
+    If its bytes need not be stored here, the object that is returned may be `is_away`. `held` is
+    the imported version that the caller has found here.
 
     Raises:
         SourceSilent: The source does not answer.
         Rs3gwError: It cannot be stored.
     """
     job = _imports.of(bucket.name)
-    if job is None or problem_of(key) or rows.read_siblings(bucket.pk, key):
-        # The key was deleted here.
-        return None
+    if job is None or problem_of(key) or (held and version_id):
+        return held
+    if job.options.get("is_exact"):
+        try:
+            return _seek_exact(job, bucket, key, version_id, is_stored=is_stored)
+        except SourceSilent:
+            if held is None:
+                raise
+            return held
+    if held or version_id or rows.read_siblings(bucket.pk, key):
+        # The key has arrived, or was deleted here.
+        return held
     with _asking(job) as source:
         found = source.head(key)
         if found is None:
@@ -96,6 +118,39 @@ def seek(bucket: Bucket, key: str, *, is_stored: bool) -> Entry | None:
         with suppress(Overtaken):
             bring(source, bucket, found.listed, Transfer())
     return selectors.find_version(bucket, key)
+
+
+def _seek_exact(
+    job: CopyJob, bucket: Bucket, key: str, version_id: str | None, *, is_stored: bool
+) -> Entry | None:
+    """Return the version that a client would get if the import of its key were complete."""
+    entries = entries_of(bucket, key, version_id)
+    held = import_history.by_id(entries)
+    own = {name for name, entry in held.items() if not import_history.is_imported(entry)}
+    shown = import_history.in_order(entries)
+    if shown and shown[-1].version_id in own:
+        return shown[-1]
+    if own and (version_id or not bucket.versioning):
+        return None
+    with _asking(job) as source:
+        versions = source.versions_of(key)
+        wanted = [one for one in versions if version_id in (None, one.version_id)]
+        listed = next((one for one in reversed(wanted) if one.version_id not in own), None)
+        if is_stored:
+            consistency.preflight(bucket)
+            KeyHistory(source, bucket, key, Transfer()).sync(versions, with_labels=bool(version_id))
+            return selectors.find_version(bucket, key, version_id)
+        if listed is None:
+            return None
+        if not import_history.is_missing(listed, held):
+            return held[listed.version_id]
+        if listed.is_delete:
+            return marker_of(bucket, listed)
+        found = source.head(key, listed.version_id)
+    if found is None:
+        raise SourceSilent
+    away = _away(bucket, found)
+    return replace(away, headers=replace(away.headers, lock=found.lock))
 
 
 def fetch(bucket: Bucket, entry: Entry) -> Entry:
@@ -131,7 +186,7 @@ def open_away(bucket: Bucket, entry: Entry, start: int, length: int) -> Iterator
     if job is None:
         raise SourceSilent
     with _asking(job) as source:
-        head = source.head(entry.key)
+        head = source.head(entry.key, entry.headers.imported.get("version", ""))
         if head is None or head.listed.mark != entry.headers.imported:
             raise SourceSilent
         chunks = source.read(head.listed, start, length)
@@ -176,12 +231,13 @@ def _away(bucket: Bucket, found: Found) -> Entry:
     return Entry(
         bucket_id=bucket.pk,
         key=found.listed.key,
+        version_id=found.listed.version_id or NULL_VERSION,
         actor=0,
         seq=0,
         hlc=0,
         etag=found.listed.tag,
         size_bytes=found.listed.size_bytes,
         headers=dressed(bucket, found.headers),
-        last_modified=found.modified_at or clock.utcnow(),
+        last_modified=clock.from_ms(found.listed.modified_ms),
         origin_region=settings.RS3GW_REGION,
     )

@@ -1,6 +1,7 @@
 """Reading a bucket at another S3 server. What the server says is checked first."""
 
 from collections.abc import Iterator, Mapping
+from datetime import UTC
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -28,6 +29,8 @@ from replication.regions.s3_endpoints.errors import is_absent, translated
 from rs3gw.common import clock
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, ObjectHeaders
 
+# Most keys have few versions.
+FIRST_VERSIONS = 20
 READ_BYTES = 256 * 1024
 # A transfer that is slower than this after the first minute is given up.
 SLOWEST_BYTES_PER_SECOND = 8 * 1024
@@ -60,14 +63,21 @@ class Source:
         page = [_listed(one) for one in _rows(answer, "Contents")]
         return self._checked(page, after, answer)
 
-    def list_versions(self, after: str) -> tuple[list[list[Listed]], bool]:
+    def versions_of(self, key: str) -> list[Listed]:
+        """Return the versions of one key, the oldest first."""
+        keys, _ = self.list_versions("", prefix=key)
+        return keys[0] if keys and keys[0][0].key == key else []
+
+    def list_versions(self, after: str, prefix: str = "") -> tuple[list[list[Listed]], bool]:
         """Return the versions of the keys that follow a key, the oldest of each first."""
         found: list[Listed] = []
         marker: dict[str, str] = {"KeyMarker": after} if after else {}
         while True:
-            answer = self._ask("list_object_versions", MaxKeys=LISTED_MAX, **marker)
+            count = FIRST_VERSIONS if prefix and not found else LISTED_MAX
+            answer = self._ask("list_object_versions", MaxKeys=count, Prefix=prefix, **marker)
             page, is_last = self._checked(_by_age(answer), after, answer)
-            found += page
+            # A later page has older versions.
+            found = sorted(page + found, key=lambda one: one.key)
             if is_last or len({one.key for one in found}) > 1:
                 break
             marker = {
@@ -170,6 +180,7 @@ class Source:
             tag=clean_tag(answer.get("ETag")),
             size_bytes=size_bytes,
             version_id=version_id,
+            modified_ms=_modified_ms(answer),
         )
         own = {
             name: text
@@ -195,11 +206,15 @@ class Source:
             listed=listed,
             headers=headers,
             has_md5=is_plain,
-            modified_at=answer.get("LastModified"),
+            is_encrypted="ServerSideEncryption" in answer,
+            lock=_lock(answer),
         )
 
     def _tags(self, key: str, version_id: str) -> dict[str, str]:
-        rows = _rows(self._ask("get_object_tagging", **_named(key, version_id)), "TagSet")
+        try:
+            rows = _rows(self._ask("get_object_tagging", **_named(key, version_id)), "TagSet")
+        except _Absent:
+            raise EventRefused(f"{key} is gone from its source") from None
         if len(rows) > TAGS_MAX:
             raise EventRefused(f"{key}: it has more than {TAGS_MAX} tags")
         return {str(row.get("Key"))[:128]: str(row.get("Value", ""))[:256] for row in rows}
@@ -270,4 +285,20 @@ def _version(row: Mapping[str, Any], *, is_delete: bool) -> Listed:
         size_bytes=0 if is_delete else int(row.get("Size", -1)),
         version_id=str(row.get("VersionId", ""))[:1024],
         is_delete=is_delete,
+        modified_ms=_modified_ms(row),
     )
+
+
+def _modified_ms(row: Mapping[str, Any]) -> int:
+    return clock.to_ms(row["LastModified"]) if row.get("LastModified") else clock.now_ms()
+
+
+def _lock(answer: Mapping[str, Any]) -> dict[str, str]:
+    lock = {}
+    mode, until = answer.get("ObjectLockMode"), answer.get("ObjectLockRetainUntilDate")
+    if mode in ("GOVERNANCE", "COMPLIANCE") and until:
+        text = until.astimezone(UTC).isoformat(timespec="milliseconds")
+        lock = {"mode": mode, "until": text.replace("+00:00", "Z")}
+    if (hold := answer.get("ObjectLockLegalHoldStatus")) in ("ON", "OFF"):
+        lock["hold"] = hold
+    return lock

@@ -16,7 +16,7 @@ from rs3gw.common import keyring
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import blobs, rows, selectors, uploads
 from rs3gw.storage.core.checksums import multipart_etag
-from rs3gw.storage.core.objects import Entry, ObjectHeaders
+from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
 from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
 from rs3gw.storage.uploads import upload_headers
 
@@ -41,6 +41,16 @@ def dressed(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
     for dresser in dressers:
         made = dresser(bucket, made)
     return made
+
+
+# Stores the entry of a fetched object, with its small body, in place of a client's write.
+Save = Callable[[Found, Entry, bytes | None], None]
+
+
+def _headers_of(bucket: Bucket, found: Found, save: Save | None) -> ObjectHeaders:
+    """Return the headers to store; an exact import encrypts what its source encrypted."""
+    wish = {"alg": "AES256"} if save and found.is_encrypted else {}
+    return dressed(bucket, replace(found.headers, encryption=wish))
 
 
 def _key_of(headers: ObjectHeaders) -> bytes | None:
@@ -72,11 +82,13 @@ def held_of(entry: Entry | None) -> Held | None:
     return Held(
         tag=entry.etag,
         is_deleted=entry.is_tombstone or entry.is_delete_marker,
-        mark=entry.headers.imported,
+        mark={name: text for name, text in entry.headers.imported.items() if name != MODIFIED_MS},
     )
 
 
-def bring(source: "Source", bucket: Bucket, listed: Listed, transfer: Transfer) -> int:
+def bring(
+    source: "Source", bucket: Bucket, listed: Listed, transfer: Transfer, save: Save | None = None
+) -> int:
     """Fetch a version and store it, unless its key was written here; return its bytes.
 
     Raises:
@@ -95,15 +107,23 @@ def bring(source: "Source", bucket: Bucket, listed: Listed, transfer: Transfer) 
     size_bytes_max = settings.RS3GW_OBJECT_SIZE_MAX_BYTES
     piece = piece_bytes(listed.size_bytes, listed.tag, first_bytes, size_bytes_max)
     if piece:
-        return _bring_pieces(source, bucket, listed, piece, transfer)
+        return _bring_pieces(source, bucket, listed, piece, transfer, save=save)
     found, chunks = source.open(listed.key, listed.version_id)
     return store(
-        bucket, found, transfer.read(chunks), lambda: source.open(listed.key)[1]
+        bucket,
+        found,
+        transfer.read(chunks),
+        lambda: source.open(listed.key, listed.version_id)[1],
+        save,
     ).size_bytes
 
 
 def store(
-    bucket: Bucket, found: Found, chunks: Iterable[bytes], again: Callable[[], Iterable[bytes]]
+    bucket: Bucket,
+    found: Found,
+    chunks: Iterable[bytes],
+    again: Callable[[], Iterable[bytes]],
+    save: Save | None,
 ) -> Entry:
     """Store an object that comes in one piece.
 
@@ -114,7 +134,7 @@ def store(
         EventRefused: The bytes are not what the source says.
         Overtaken: The key was changed here in the meantime.
     """
-    listed, headers = found.listed, dressed(bucket, found.headers)
+    listed, headers = found.listed, _headers_of(bucket, found, save)
     body = blobs.stage(chunks, key=_key_of(headers))
     try:
         if body.size_bytes != listed.size_bytes:
@@ -126,6 +146,12 @@ def store(
             raise EventRefused(f"{listed.key}: its bytes arrived damaged")
         # Keep the entity tag, so that clients find the object unchanged.
         body.md5_hex = listed.tag or body.md5_hex
+        if save:
+            body.install()
+            entry = Entry(bucket_id=bucket.pk, key=listed.key, headers=headers, etag=body.md5_hex)
+            entry.sha256, entry.size_bytes = body.sha256_hex, body.size_bytes
+            save(found, entry, body.inline)
+            return entry
         return object_writes.put_object(
             bucket=bucket,
             key=listed.key,
@@ -157,7 +183,13 @@ def _free(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
 
 
 def _bring_pieces(
-    source: "Source", bucket: Bucket, listed: Listed, piece: int, transfer: Transfer
+    source: "Source",
+    bucket: Bucket,
+    listed: Listed,
+    piece: int,
+    transfer: Transfer,
+    *,
+    save: Save | None,
 ) -> int:
     """Fetch a large object in parts; those that came before a break are not fetched again."""
     found = source.head(listed.key, listed.version_id)
@@ -166,7 +198,7 @@ def _bring_pieces(
     upload = _upload_of(bucket, listed) or uploads.create_upload(
         bucket=bucket,
         new=uploads.NewUpload(
-            key=listed.key, headers=dressed(bucket, found.headers), owner=bucket.owner
+            key=listed.key, headers=_headers_of(bucket, found, save), owner=bucket.owner
         ),
     )
     key = _key_of(upload_headers(upload))
@@ -182,8 +214,15 @@ def _bring_pieces(
     if found.has_md5 and not _came_whole(source, listed, parts, transfer):
         multipart_uploads.abort_upload(upload=upload)
         raise EventRefused(f"{listed.key}: its bytes arrived damaged")
+    named = [(part.number, part.etag) for part in parts]
+    if save:
+        gathered = multipart_uploads.gather_parts(upload.upload_id)
+        chosen = multipart_uploads.choose_parts(gathered, named)
+        save(found, uploads.multipart_entry(upload, chosen), None)
+        multipart_uploads.abort_upload(upload=upload)
+        return listed.size_bytes
     completion = multipart_uploads.Completion(
-        parts=[(part.number, part.etag) for part in parts],
+        parts=named,
         checksums=lambda _: ({}, ""),
         condition=_free(bucket, listed.key),
     )

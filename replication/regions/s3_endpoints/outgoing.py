@@ -19,7 +19,7 @@ from replication.regions.core.rewriting import body_steps, passage_of
 from replication.regions.core.s3_endpoint import Identity, Piece, pieces_of, place_of
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.capabilities import Capabilities
-from rs3gw.storage.core.objects import Entry, ObjectHeaders
+from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
 from rs3gw.storage.core.upload_check import Content
 from rs3gw.storage.models import Bucket
 
@@ -105,9 +105,11 @@ def _sha256_of(entry: Entry) -> str:
 def has_own_tag(entry: Entry) -> bool:
     """Return whether a version's entity tag was made here from its bytes.
 
-    An import keeps the tag of the source, which need not be an MD5; that of parts is made anew.
+    An import keeps the tag of the source, which need not be an MD5. That of parts is made anew,
+    except by an exact import.
     """
-    return bool(entry.parts) or not entry.headers.imported
+    imported = entry.headers.imported
+    return not imported or (bool(entry.parts) and MODIFIED_MS not in imported)
 
 
 def takes_long(entry: Entry, rule: Rule, known: Capabilities) -> bool:

@@ -21,6 +21,7 @@ from cluster import conf as cluster_conf
 from cluster import selectors as cluster_selectors
 from replication.log import consistency, multipart_uploads, object_writes
 from replication.log.errors import WriteRefused
+from replication.regions.importing.imports import is_exact_import_open
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.core import object_lock
@@ -121,6 +122,9 @@ class Walk:
         for bucket in sorted(selectors.list_buckets(), key=lambda bucket: bucket.name):
             rules = rules_of(bucket) + history_rules(bucket)
             if bucket.name < self.position.bucket or not any(rule.is_enabled for rule in rules):
+                continue
+            # Until all versions have arrived, an old one may look like the current one.
+            if is_exact_import_open(bucket.name):
                 continue
             if bucket.name != self.position.bucket:
                 self.position = Position(bucket.name)

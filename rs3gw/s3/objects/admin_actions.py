@@ -12,7 +12,7 @@ from rs3gw.common import clock, trail
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import names, object_lock, xml
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.encryption import begin
+from rs3gw.s3.encryption import HEADER, begin
 from rs3gw.storage import blobs, selectors
 from rs3gw.storage.core.attributes import TAGGING
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, Entry, ObjectHeaders
@@ -67,7 +67,8 @@ def store_object(
 
 def dress(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
     """Return the headers of an imported object, with the lock and encryption of its bucket."""
-    return replace(headers, lock=default_lock(bucket), encryption=begin({}, bucket).description)
+    asked = {HEADER: headers.encryption["alg"]} if headers.encryption else {}
+    return replace(headers, lock=default_lock(bucket), encryption=begin(asked, bucket).description)
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from django.http import HttpResponse
 from replication.log import consistency, object_writes
 from replication.log.errors import WriteIndeterminate
 from replication.log.object_writes import Delete
+from replication.regions.importing import read_through
 from replication.repair import reads
 from rs3gw.common import clock
 from rs3gw.common.database import release_connections
@@ -66,6 +67,9 @@ def delete_object(request: S3Request) -> HttpResponse:
     check = partial(_check, request, version_id, conditions)
     consistency.preflight(bucket)
     reads.prepare_delete(bucket, key)
+    if version_id and request.settings.lock:
+        # The version may be locked at the source of an import.
+        read_through.seek(bucket, key, is_stored=True, version_id=version_id)
     deleted = object_writes.delete_object(
         bucket=bucket,
         key=key,
@@ -138,6 +142,8 @@ def _prepare(request: S3Request, item: xml.DeleteItem) -> Delete:
         if version_id and wants_bypass(request):
             authorization.require(request, "s3:BypassGovernanceRetention", target)
         reads.prepare_delete(bucket, key)
+        if version_id and request.settings.lock:
+            read_through.seek(bucket, key, is_stored=True, version_id=version_id)
         if is_conditional and consistency.is_confirmed(bucket):
             # It needs a claim to its key from the other members.
             delete.result = object_writes.delete_object(

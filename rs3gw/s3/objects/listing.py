@@ -10,7 +10,7 @@ from typing import Any
 from django.http import HttpResponse
 
 from replication.repair import reads
-from rs3gw.common import hlc
+from rs3gw.common import clock, hlc
 from rs3gw.common.units import parse_count
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
@@ -20,7 +20,7 @@ from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import iso, owner_xml, xml_answer
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.listing import Page
-from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.objects import MODIFIED_MS, Entry
 from rs3gw.storage.listing import Listed
 
 KEYS_MAX = 1000
@@ -235,7 +235,7 @@ def _version(entry: Entry, encoding: str, owner: str) -> str:
         f"<{element}><Key>{xml.key_text(entry.key, encoding)}</Key>"
         f"{xml.tag('VersionId', entry.version_id)}"
         f"<IsLatest>{str(entry.is_latest).lower()}</IsLatest>"
-        f"<LastModified>{iso_ms(hlc.physical_ms(entry.hlc))}</LastModified>"
+        f"<LastModified>{iso_ms(clock.to_ms(entry.last_modified))}</LastModified>"
         f"{bytes_}{owner}</{element}>"
     )
 
@@ -244,6 +244,7 @@ HOUR_MS, MINUTE_MS = 3_600_000, 60_000
 # About two years.
 HOURS_MAX = 16_384
 NO_CHECKSUMS = "{}"
+_DATED = f'"{MODIFIED_MS}":'
 _TWO_DIGITS = [f"{number:02}" for number in range(60)]
 
 
@@ -267,7 +268,8 @@ def contents(lines: Sequence[Listed], encoding: str, bucket_owner: str) -> str:
     keys = xml.key_texts([line[0] for line in lines], encoding)
     return "".join(
         [
-            f"<Contents><Key>{key}</Key><LastModified>{iso_ms(stamp >> hlc.LOGICAL_BITS)}"
+            f"<Contents><Key>{key}</Key><LastModified>"
+            f"{iso_ms(_date(headers, stamp) if _DATED in headers else stamp >> hlc.LOGICAL_BITS)}"
             f"</LastModified><ETag>&quot;{etag}&quot;</ETag>"
             f"{'' if checksums == NO_CHECKSUMS else _checksum(checksums, kind)}"
             f"<Size>{size_bytes}</Size>{rest(headers)}</Contents>"
@@ -276,6 +278,11 @@ def contents(lines: Sequence[Listed], encoding: str, bucket_owner: str) -> str:
             )
         ]
     )
+
+
+def _date(headers: str, stamp: int) -> int:
+    """Return the date that an imported object had at its source, in milliseconds."""
+    return int(json.loads(headers).get("imported", {}).get(MODIFIED_MS, hlc.physical_ms(stamp)))
 
 
 def iso_ms(milliseconds: int) -> str:

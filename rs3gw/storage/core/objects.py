@@ -13,6 +13,7 @@ from rs3gw.storage.core.siblings import NULL_VERSION as NULL_VERSION
 from rs3gw.storage.core.siblings import Stamp
 
 DEFAULT_CONTENT_TYPE = "binary/octet-stream"
+MODIFIED_MS = "modified_ms"
 RIVALS_MAX = 1000
 AUTHOR_CHARS_MAX = 150
 TEXT_FIELDS = (
@@ -44,6 +45,7 @@ class ObjectHeaders:
         source: Of a copy whose bytes were changed on their way from another region: what the
             object there was.
         imported: Of a version that an import brought: `etag` and `version` at its source.
+            `MODIFIED_MS` is the date that clients see instead of the time of the write.
     """
 
     content_type: str = DEFAULT_CONTENT_TYPE

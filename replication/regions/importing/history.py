@@ -1,0 +1,183 @@
+"""An exact import of one key: all its versions with their ids, dates, tags and locks."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from replication.log import bucket_writes, object_writes
+from replication.log.errors import EventRefused, WriteIndeterminate
+from replication.regions.core import import_history
+from replication.regions.core.import_history import by_id, is_imported, is_missing, rank
+from replication.regions.core.imports import VERSION_ID, Found, Listed
+from replication.regions.importing.storing import Transfer, bring
+from replication.repair import reads
+from rs3gw.common import clock
+from rs3gw.storage import attributes, rows, selectors
+from rs3gw.storage.core.attributes import LEGAL_HOLD, RETENTION, TAGGING, retention_value
+from rs3gw.storage.core.objects import MODIFIED_MS, NULL_VERSION, Entry, ObjectHeaders
+from rs3gw.storage.errors import NoSuchKey
+from rs3gw.storage.models import Bucket
+
+if TYPE_CHECKING:
+    from replication.regions.importing.source import Source
+
+
+def entries_of(bucket: Bucket, key: str, version_id: str | None = None) -> list[Entry]:
+    """Return all values of a key, or of one of its versions, with tombstones."""
+    siblings = rows.read_siblings(bucket.pk, key)
+    ids = [one.row_id for one in siblings if version_id in (None, one.version_id)]
+    step = selectors.KEYS_AT_ONCE
+    return [e for at in range(0, len(ids), step) for e in rows.read_entries(ids[at : at + step])]
+
+
+def marker_of(bucket: Bucket, listed: Listed) -> Entry:
+    """Return the entry for a delete marker of the source."""
+    return Entry(
+        bucket_id=bucket.pk,
+        key=listed.key,
+        version_id=listed.version_id,
+        is_delete_marker=True,
+        headers=ObjectHeaders(owner=bucket.owner, imported=listed.mark),
+        last_modified=clock.from_ms(listed.modified_ms),
+    )
+
+
+@dataclass(slots=True)
+class KeyHistory:
+    """Makes one key equal to its source. The job and requests may do so at the same time.
+
+    Attributes:
+        fetched: The versions that were fetched so far.
+    """
+
+    source: "Source"
+    bucket: Bucket
+    key: str
+    transfer: Transfer
+    fetched: tuple[Listed, ...] = ()
+
+    def sync(self, versions: Sequence[Listed], *, with_labels: bool = False) -> None:
+        """Fetch the versions that are missing, and delete those that the source has deleted.
+
+        Args:
+            versions: As the source lists them, the oldest first.
+            with_labels: Also read tags and locks of the versions that are here already.
+
+        Raises:
+            EventRefused: A version cannot be read; all others have come.
+            PeerError, Halted, Rs3gwError: As in `bring`.
+        """
+        entries = entries_of(self.bucket, self.key)
+        held, refused = by_id(entries), {}
+        for listed in versions:
+            try:
+                if is_missing(listed, held):
+                    self._fetch(listed)
+                elif with_labels and not listed.is_delete:
+                    self._update_labels(held[listed.version_id])
+            except EventRefused as error:
+                refused[listed] = error
+        if refused or import_history.gone(versions, entries):
+            # The listing may be older than what a request has fetched, or than a delete there.
+            versions = self.source.versions_of(self.key)
+            for entry in import_history.gone(versions, entries):
+                self._write(partial(self._tombstone, entry))
+        if self._misplaced(self.bucket):
+            self._write(self._misplaced)
+        for listed in refused.keys() & versions:
+            raise refused[listed]
+
+    def _fetch(self, listed: Listed) -> None:
+        if not VERSION_ID.fullmatch(listed.version_id):
+            raise EventRefused(f"{self.key}: its version id cannot be used here")
+        if listed.version_id != NULL_VERSION and not self.bucket.versioning:
+            # Versioning was enabled at the source after its settings were imported.
+            bucket_writes.put_bucket_setting(bucket=self.bucket, name="versioning", value="Enabled")
+            self.bucket = selectors.get_bucket(self.bucket.name)
+        if listed.is_delete:
+            self._write(partial(self._insert, listed, marker_of(self.bucket, listed)))
+        else:
+            bring(self.source, self.bucket, listed, self.transfer, partial(self._save, listed))
+        self.fetched += (listed,)
+
+    def _save(self, listed: Listed, found: Found, entry: Entry, inline: bytes | None) -> None:
+        # The listing has the more exact date, unless the object was overwritten since.
+        if found.listed != listed:
+            listed = found.listed
+        entry.version_id, entry.etag = listed.version_id, listed.tag or entry.etag
+        entry.last_modified = clock.from_ms(listed.modified_ms)
+        entry.headers = replace(entry.headers, lock=found.lock)
+        self._write(partial(self._insert, listed, entry), inline)
+
+    def _write(self, make: object_writes.MakeSome, inline: bytes | None = None) -> None:
+        # Fetch what a client has just written on another node, so that it stays the current version.
+        reads.prepare_read(self.bucket, self.key, is_behind=True)
+        # It is stored here, and on its way to the other nodes.
+        with suppress(WriteIndeterminate):
+            object_writes.write_entries(self.bucket, self.key, make, inline)
+
+    def _insert(self, listed: Listed, entry: Entry, bucket: Bucket) -> list[Entry]:
+        """Return a new version, followed by the current one if that must stay above it."""
+        if not is_missing(listed, by_id(entries_of(bucket, self.key, listed.version_id))):
+            return []
+        current = selectors.find_version(bucket, self.key)
+        if current and current.version_id != entry.version_id and rank(current) > rank(entry):
+            return [_dated(entry), _dated(current)]
+        return [_dated(entry)]
+
+    def _misplaced(self, bucket: Bucket) -> list[Entry]:
+        return list(map(_dated, import_history.misplaced(entries_of(bucket, self.key))))
+
+    def _tombstone(self, entry: Entry, bucket: Bucket) -> list[Entry]:
+        """Return the delete of a version, unless it is locked or was replaced meanwhile."""
+        now = by_id(entries_of(bucket, self.key, entry.version_id)).get(entry.version_id)
+        if now is None or now.headers.imported != entry.headers.imported:
+            return []
+        lock = now.headers.lock
+        if lock.get("hold") == "ON" or lock.get("until", "") > clock.utcnow().isoformat():
+            return []
+        headers = replace(now.headers, imported={"etag": "delete"}, encryption={}, lock={})
+        bare = replace(now, headers=headers, etag="", sha256="", parts=(), is_delete_marker=False)
+        return [replace(bare, is_tombstone=True)]
+
+    def _update_labels(self, entry: Entry) -> None:
+        """Take over tags and locks that changed at the source, unless they changed here too."""
+        found = self.source.head(self.key, entry.version_id) if is_imported(entry) else None
+        if found is None:
+            return
+        here, there = entry.headers.lock, found.lock
+        own = {one.name for one in attributes.read(attributes.VersionDot(entry.actor, entry.seq))}
+        changes: dict[str, Mapping[str, str]] = {}
+        if TAGGING not in own and found.headers.tags != entry.headers.tags:
+            changes[TAGGING] = found.headers.tags
+        if LEGAL_HOLD not in own and there.get("hold", here.get("hold")) != here.get("hold"):
+            changes[LEGAL_HOLD] = {"hold": there["hold"]}
+        if "mode" in there:
+            # Retention never gets weaker: the later date counts, and COMPLIANCE sorts first.
+            mode = min(there["mode"], here.get("mode", there["mode"]))
+            until = max(there["until"], here.get("until", ""))
+            if (mode, until) != (here.get("mode"), here.get("until")):
+                changes[RETENTION] = retention_value(mode, until, here)
+        for name, value in changes.items():
+            with suppress(NoSuchKey, WriteIndeterminate):
+                object_writes.set_attribute(
+                    bucket=self.bucket,
+                    key=self.key,
+                    version_id=entry.version_id,
+                    name=name,
+                    value=partial(_if_same, entry, value),
+                )
+
+
+def _if_same(expected: Entry, value: Mapping[str, str], found: Entry) -> Mapping[str, str]:
+    if (found.actor, found.seq) != (expected.actor, expected.seq):
+        raise NoSuchKey
+    return value
+
+
+def _dated(entry: Entry) -> Entry:
+    """Return an entry that keeps its date when it is written."""
+    imported = {**entry.headers.imported, MODIFIED_MS: str(clock.to_ms(entry.last_modified))}
+    return replace(entry, headers=replace(entry.headers, imported=imported))
