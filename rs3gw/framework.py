@@ -36,6 +36,7 @@ INSTALLED_APPS = [
     "rs3gw.s3",
     "rs3gw.console",
     "rs3gw.config",
+    "rs3gw.minio",
     "rs3gw.backup",
     "rs3gw.server",
 ]

@@ -18,9 +18,9 @@ from rs3gw.console import shared_people
 Respond = Callable[[HttpRequest], HttpResponse]
 
 PEOPLE_PATHS = ("/admin/auth/", "/admin/account/", "/admin/password_change/", "/api/people")
-HEALTH = "/healthz"
+HEALTH = ("/healthz", "/minio/health/")
 # Load balancers, Kubernetes and Prometheus call a node by its address.
-ANY_HOST_PATHS = (HEALTH, "/metrics")
+ANY_HOST_PATHS = (*HEALTH, "/metrics")
 # Uploaded objects may be larger than memory. They are read in pieces, with a limit of their own.
 _UPLOAD = re.compile(r"/api/buckets/[^/]+/object/content/?")
 

@@ -182,6 +182,7 @@ SECTIONS = {
             "admin:buckets",
             "bucket",
             (
+                "admin:minio",
                 "admin:storage_bucket_changelist",
                 "admin:storage_objectversion_changelist",
                 "admin:storage_multipartupload_changelist",

@@ -1,5 +1,6 @@
 """The commands for another node, generated from the table of operations."""
 
+import base64
 import json
 import os
 import platform
@@ -121,6 +122,10 @@ def _run(operation: Operation, given: Mapping[str, Any]) -> None:
         _say(answer, lambda found: printing.table(_in(found, operation.rows), columns))
         return
     fields = {name: value for name, value in given.items() if value is not None}
+    for name in fields.keys() & operation.files.split():
+        data = fields.pop(name).read()
+        data = data.strip() if name.endswith("_file") else base64.b64encode(data)
+        fields[name.removesuffix("_file")] = data.decode("utf-8-sig", "replace")
     path = operation.path
     for name in operation.in_path():
         path = path.replace(f"{{{name}}}", quote(fields.pop(name), safe=""))
@@ -142,6 +147,10 @@ def _command(operation: Operation, name: str) -> click.Command:
     ]
     params += [
         click.Option([f"--{option.replace('_', '-')}"]) for option in operation.takes.split()
+    ]
+    params += [
+        click.Option([f"--{option.replace('_', '-')}"], type=click.File("rb"))
+        for option in operation.files.split()
     ]
     params += _common(hidden=True)
 

@@ -16,6 +16,7 @@ class Operation:
         path: Its path; names in braces are arguments of the command.
         needs: Required fields, as arguments.
         takes: Optional fields, as options.
+        files: Fields that options read from files, in base64; `NAME_file` sends NAME as text.
         columns: Fields that a table shows; if empty, all fields of the answer are shown.
         rows: The field of the answer that contains the rows.
         seconds: Default time limit of the answer.
@@ -27,6 +28,7 @@ class Operation:
     help: str
     needs: str = ""
     takes: str = ""
+    files: str = ""
     columns: str = ""
     rows: str = "results"
     seconds: float = 60
@@ -171,6 +173,24 @@ OPERATIONS: Sequence[Operation] = (
     *_steps(
         *("jobs", "/api/jobs/{name}/"),
         {"pause": "Pause a job.", "resume": "Resume a job.", "cancel": "Cancel a job."},
+    ),
+    Operation(
+        *("imports", "GET", "/api/imports/", "List imports of buckets from other S3 servers."),
+        columns="bucket region state phase percent differing last_error advice",
+    ),
+    *_steps("imports", "/api/imports/{bucket}/", {"finish": "Copy the last changes, and end."}),
+    *(
+        Operation(
+            *(f"imports {command}", "POST", f"/api/minio/{path}/", help),
+            needs="endpoint",
+            takes="access_key name prefix signing_region with_root_key bytes_per_second",
+            files="secret_key_file bucket_export iam_export",
+            seconds=600,
+        )
+        for command, path, help in (
+            ("plan-minio", "plan", "Show what of a MinIO would not fit; change nothing."),
+            ("start-minio", "import", "Import the buckets, users and policies of a MinIO."),
+        )
     ),
     Operation(
         *("work", "GET", "/api/work", "List long-running jobs."),

@@ -229,6 +229,10 @@ class S3Request:
         self._versions[name] = entry
         return entry
 
+    def remember(self, entry: Entry, version_id: str | None) -> None:
+        """Let `find_version` return a version that the request has read in another way."""
+        self._versions[entry.bucket_id, entry.key, version_id] = entry
+
     def get_version(self, bucket: Bucket, key: str, version_id: str | None) -> Entry:
         """Return a version of an object.
 

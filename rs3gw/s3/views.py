@@ -173,6 +173,8 @@ def _catch_up(request: S3Request) -> None:
 
 
 def _failure(request: S3Request, error: Rs3gwError) -> HttpResponse:
+    if request.raw_path.startswith(("/minio/admin/v3/", "/minio/admin/v4/")):
+        error = S3Error("NotImplemented", "rs3gw has no MinIO admin API. Use /admin/ or `rs3gw`.")
     status = status_of(error)
     request.error_code = error.code
     response = Answer(status=status)

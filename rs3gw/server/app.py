@@ -30,8 +30,9 @@ from rs3gw.storage.errors import NotSynced
 
 logger = logging.getLogger(__name__)
 CONTROL_PREFIXES = ("/admin", "/api", "/metrics", "/healthz", "/static")
-_is_control = re.compile(rf"({'|'.join(CONTROL_PREFIXES)})(/|\Z)").match
-_is_monitoring = re.compile(r"/(healthz|metrics|static)").match
+_MINIO_HEALTH = r"/minio/health/(live|ready|cluster|cluster/read)\Z"
+_is_control = re.compile(rf"({'|'.join(CONTROL_PREFIXES)})(/|\Z)|{_MINIO_HEALTH}").match
+_is_monitoring = re.compile(r"/(healthz|metrics|minio|static)").match
 PEER_PREFIX = "/_cluster/"
 WAIT_SECONDS_MAX = 5.0
 View = Callable[..., HttpResponseBase]

@@ -112,7 +112,7 @@ class KeyHistory:
         self._write(partial(self._insert, listed, entry), inline)
 
     def _write(self, make: object_writes.MakeSome, inline: bytes | None = None) -> None:
-        # Fetch what a client has just written on another node, so that it stays the current version.
+        # Fetch what a client has just written on another node, so that it stays on top.
         reads.prepare_read(self.bucket, self.key, is_behind=True)
         # It is stored here, and on its way to the other nodes.
         with suppress(WriteIndeterminate):

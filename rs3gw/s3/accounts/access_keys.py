@@ -20,13 +20,15 @@ class AccessKeyError(Rs3gwError):
     code = "InvalidRequest"
 
 
-def create_access_key(
+def create_access_key(  # noqa: PLR0913  (the fields of a key)
     *,
     name: str = "",
     owner: str = checks.ROOT,
     access_key_id: str | None = None,
     secret_key: str | None = None,
     policy: str = "",
+    is_enabled: bool = True,
+    ends_at: datetime | None = None,
     author: str = "",
 ) -> tuple[AccessKey, str]:
     """Create an access key; return it with its secret, which cannot be read again.
@@ -53,7 +55,8 @@ def create_access_key(
         **_owner_fields(owner, policy),
         "account": user.account_id or owner,
         "secret": secretbox.seal_for_cluster(secret.encode(), purpose=PURPOSE),
-        "is_enabled": True,
+        "is_enabled": is_enabled,
+        **({"ends_at_ms": clock.to_ms(ends_at)} if ends_at else {}),
         "revoked": 0,
         "created_at_ms": clock.now_ms(),
     }

@@ -4,7 +4,7 @@ import base64
 import json
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
-from functools import cache, lru_cache
+from functools import cache, lru_cache, partial
 from typing import Any
 
 from django.http import HttpResponse
@@ -16,6 +16,7 @@ from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.storage_classes import listed_class
 from rs3gw.s3.lifecycle.versions import changes_classes, labelled
+from rs3gw.s3.objects.listed_metadata import with_metadata
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import iso, owner_xml, xml_answer
 from rs3gw.storage import listing, selectors
@@ -119,16 +120,22 @@ def list_objects(request: S3Request) -> HttpResponse:
     owner = bucket.owner if with_owner else ""
     reads.prepare_listing(bucket)
     page: Page[Any]
+    has_metadata = query.get("metadata") == "true"
     if request.as_of is not None:
         page = listing.list_keys(**where, as_of=request.as_of)
         lines = list(map(listing.Listed.of, page.entries))
-    elif changes_classes(bucket):
+    elif has_metadata or changes_classes(bucket):
         # Transitions depend on tags and sizes, so whole entries are read.
         page = listing.list_keys(**where)
         lines = list(map(listing.Listed.of, labelled(bucket, page.entries)))
     else:
         page = listing.list_lines(**where)
         lines = page.entries
+    if has_metadata:
+        elements = (contents([line], encoding, owner) for line in lines)
+        objects = "".join(map(partial(with_metadata, request), page.entries, elements))
+    else:
+        objects = contents(lines, encoding, owner)
     head = _head_v2 if is_v2 else _head_v1
     body = xml.document(
         "ListBucketResult",
@@ -136,7 +143,7 @@ def list_objects(request: S3Request) -> HttpResponse:
         f"<Prefix>{xml.key_text(query.get('prefix', ''), encoding)}</Prefix>",
         head(request, page, encoding),
         page_xml(request, "MaxKeys", limit, is_truncated=page.is_truncated),
-        contents(lines, encoding, owner),
+        objects,
         groups_xml(page.common_prefixes, encoding) if page.common_prefixes else "",
     )
     return xml_answer(body)
@@ -196,6 +203,12 @@ def list_versions(request: S3Request) -> HttpResponse:
         marker = xml.key_text(page.next_key_marker, encoding)
         more = f"<NextKeyMarker>{marker}</NextKeyMarker>"
         more += xml.tag("NextVersionIdMarker", page.next_version_marker)
+    elements = [
+        _version(entry, encoding, owner(entry.headers.owner or bucket.owner))
+        for entry in labelled(bucket, page.entries)
+    ]
+    if query.get("metadata") == "true":
+        elements = list(map(partial(with_metadata, request), page.entries, elements))
     body = xml.document(
         "ListVersionsResult",
         xml.tag("Name", bucket.name),
@@ -204,10 +217,7 @@ def list_versions(request: S3Request) -> HttpResponse:
         xml.tag("VersionIdMarker", version_marker),
         more,
         page_xml(request, "MaxKeys", limit, is_truncated=page.is_truncated),
-        *(
-            _version(entry, encoding, owner(entry.headers.owner or bucket.owner))
-            for entry in labelled(bucket, page.entries)
-        ),
+        *elements,
         groups_xml(page.common_prefixes, encoding),
     )
     return xml_answer(body)

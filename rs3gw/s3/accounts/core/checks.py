@@ -17,7 +17,7 @@ SECRET_CHARS_MAX = 256
 _USER_ID = re.compile(r"[A-Za-z0-9_.@=+-]{1,64}")
 _EMAIL = re.compile(r"[!-?A-~]{1,64}@[!-?A-~]{1,189}")
 _POLICY_NAME = re.compile(r"[A-Za-z0-9_+=,.@-]{1,128}")
-_ACCESS_KEY_ID = re.compile(r"[A-Za-z0-9_.-]{3,128}")
+_ACCESS_KEY_ID = re.compile(r"[A-Za-z0-9_.@-]{3,128}")
 _SECRET_KEY = re.compile(r"[ -~]{8,256}")
 # These names would change the path of a URL.
 _DOTS = frozenset({".", ".."})
@@ -58,7 +58,7 @@ def group_name_problem(name: str) -> str:
 def access_key_id_problem(access_key_id: str) -> str:
     if _ACCESS_KEY_ID.fullmatch(access_key_id) and access_key_id not in _DOTS:
         return ""
-    return "An access key id has 3 to 128 letters, digits and characters of _.-"
+    return "An access key id has 3 to 128 letters, digits and characters of _.@-"
 
 
 def secret_key_problem(secret_key: str) -> str:

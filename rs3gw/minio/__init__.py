@@ -1,0 +1,1 @@
+"""Moving from MinIO: its exports become buckets, settings, users, groups and policies here."""

@@ -1,0 +1,100 @@
+"""The page that leads through a move from MinIO: export, dry run, import, finish."""
+
+import base64
+import json
+from typing import Any
+
+from django import forms
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse
+
+from replication.models import CopyJob, CopyKind
+from replication.regions.importing import imports
+from rs3gw.common import secretbox
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.form_fields import RateField
+from rs3gw.common.pages import page, respond
+from rs3gw.minio import services
+from rs3gw.minio.order import DEFAULT_NAME, HELP, Order
+from rs3gw.people.core.roles import ADMIN_ONLY
+
+PURPOSE = "minio-order"
+ARCHIVES = ("bucket_export", "iam_export")
+# Both archives come back in a hidden field, within the size limit of requests.
+ARCHIVE_BYTES_MAX = 2**20
+
+
+class OrderForm(forms.Form):
+    endpoint = forms.CharField(
+        label="MinIO's address",
+        max_length=255,
+        help_text=HELP["endpoint"],
+        widget=forms.TextInput({"placeholder": "https://minio-1.example.com:9000"}),
+    )
+    access_key = forms.CharField(label="Root user", max_length=128)
+    secret_key = forms.CharField(
+        label="Root password",
+        max_length=256,
+        widget=forms.PasswordInput({"autocomplete": "new-password"}),
+    )
+    bucket_export = forms.FileField(help_text="ALIAS-bucket-metadata.zip")
+    iam_export = forms.FileField(
+        label="IAM export",
+        required=False,
+        help_text="ALIAS-iam-info.zip; without it no users come.",
+    )
+    with_root_key = forms.BooleanField(label=HELP["with_root_key"], required=False)
+    name = forms.CharField(max_length=63, initial=DEFAULT_NAME, help_text=HELP["name"])
+    prefix = forms.CharField(max_length=63, required=False, help_text=HELP["prefix"])
+    signing_region = forms.CharField(label="MinIO's region", max_length=63, initial="us-east-1")
+    bytes_per_second = RateField(label="Speed limit for each bucket", required=False)
+
+    def __init__(self, request: HttpRequest) -> None:
+        """Take password and files from the request, or else from the form's last answer."""
+        super().__init__(request.POST or None, request.FILES or None, label_suffix="")
+        try:
+            self.kept = json.loads(secretbox.unseal(request.POST.get("kept", ""), purpose=PURPOSE))
+        except (secretbox.SealError, ValueError):
+            self.kept = {}
+        for name in self.kept:
+            self.fields[name].required = False
+
+    def clean(self) -> dict[str, Any]:
+        given = self.cleaned_data
+        if given.get("secret_key"):
+            self.kept["secret_key"] = given["secret_key"]
+        for name in filter(given.get, ARCHIVES):
+            if given[name].size > ARCHIVE_BYTES_MAX:
+                self.add_error(name, "Import files over 1 MiB with `rs3gw import_minio`.")
+            else:
+                self.kept[name] = base64.b64encode(given[name].read()).decode()
+        archives = {name: base64.b64decode(self.kept.get(name, "")) for name in ARCHIVES}
+        limit = int(given.get("bytes_per_second") or 0)
+        return {**given, **self.kept, **archives, "bytes_per_second": limit}
+
+    def sealed(self) -> str:
+        return secretbox.seal(json.dumps(self.kept).encode(), purpose=PURPOSE) if self.kept else ""
+
+
+@page("move-from-minio/", "minio")
+def move(request: HttpRequest) -> HttpResponse:
+    may_import = request.user.has_perm(ADMIN_ONLY)
+    if request.method == "POST" and not may_import:
+        raise PermissionDenied
+    form, report = OrderForm(request), None
+    if form.is_valid():
+        order = Order(**form.cleaned_data, author=request.user.get_username())
+        try:
+            report = services.run(order, is_dry_run="import" not in request.POST)
+        except Rs3gwError as error:
+            form.add_error(None, error.message)
+    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT).order_by("bucket")
+    context = {
+        "title": "Move from MinIO",
+        "form": form,
+        "may_import": may_import,
+        "report": report,
+        "misfits": report and [item for item in report.items if item.notes],
+        "jobs": [(job, bool(imports.advice_of(job))) for job in jobs],
+    }
+    return respond(request, "minio/move.html", context, live=("imports",) if jobs else ())

@@ -1,0 +1,96 @@
+"""Creates MinIO's buckets with their settings, and starts the jobs that copy their objects."""
+
+from collections.abc import Collection, Mapping
+
+from replication.log import bucket_writes, registers
+from replication.models import CopyJob, CopyKind, JobState
+from replication.regions.core.imports import Options
+from replication.regions.importing import imports
+from rs3gw.minio.core.bucket_settings import SETTINGS, UNUSED_FILE, Converter
+from rs3gw.minio.order import Order
+from rs3gw.minio.report import Report, Result, Skipped
+from rs3gw.s3 import setting_documents
+from rs3gw.storage import selectors
+from rs3gw.storage.core.names import check_new_bucket_name
+from rs3gw.storage.models import Bucket
+
+Files = Mapping[str, bytes]
+# Without these, objects would arrive with less protection than they have.
+_PROTECTING = ("versioning", "object_lock", "encryption")
+
+
+def import_buckets(
+    order: Order, report: Report, exported: Mapping[str, Files], listed: Collection[str]
+) -> None:
+    for name in sorted({*exported, *listed}):
+        with report.item("bucket", name) as item:
+            if name not in exported:
+                raise Skipped("It is not in the bucket export. Export again to import it.")
+            if name not in listed:
+                raise Skipped("MinIO no longer has it, or does not show it to this key.")
+            bucket, job = selectors.find_bucket(name), _earlier_job(order, name)
+            _check(order, name, bucket, job)
+            if bucket is not None:
+                item.result = Result.EXISTS
+            elif not report.is_dry_run:
+                bucket_writes.create_bucket(name=name, owner=order.name)
+            unknown = sorted(exported[name].keys() - {*SETTINGS, UNUSED_FILE})
+            item.notes += [f"The unknown file {file} is left out." for file in unknown]
+            for file in filter(exported[name].__contains__, SETTINGS):
+                _import_setting(order, report, name, SETTINGS[file], exported[name][file])
+            # After the end of an import, another one would bring back what clients have deleted.
+            is_due = job is None or job.state == JobState.CANCELLED or imports.advice_of(job)
+            if is_due and not report.is_dry_run:
+                _start(order, name)
+
+
+def _earlier_job(order: Order, name: str) -> CopyJob | None:
+    job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=name).first()
+    if job is None or (job.region == order.name and job.options.get("is_exact")):
+        return job
+    if job.is_open:
+        raise Skipped("Another import into this bucket is under way.")
+    return None
+
+
+def _check(order: Order, name: str, bucket: Bucket | None, job: CopyJob | None) -> None:
+    rename = "Import it under another name with `rs3gw import_bucket`."
+    if bucket is None:
+        if problem := check_new_bucket_name(name):
+            raise Skipped(f"{problem} {rename}")
+        if job is not None and job.state != JobState.CANCELLED:
+            raise Skipped("It was imported before, and deleted here.")
+    elif bucket.owner != order.name or (job is None and not selectors.is_bucket_empty(bucket)):
+        raise Skipped(f"A bucket of {bucket.owner} has this name here. {rename}")
+
+
+def _import_setting(order: Order, report: Report, name: str, setting: str, data: bytes) -> None:
+    bucket, label = selectors.find_bucket(name), setting.replace("_", " ")
+    with report.item("setting", f"{name}: {label}") as item:
+        document = Converter(name, item.notes).convert(setting, data)
+        if not document:
+            item.result = Result.SKIPPED
+        elif bucket and registers.hlc_of(bucket_writes.setting_scope(bucket), setting):
+            item.result = Result.EXISTS
+        elif bucket and not report.is_dry_run:
+            _write(bucket, setting, document, order.author)
+    if item.result == Result.SKIPPED and not item.notes:
+        # MinIO also exports settings that are empty.
+        report.items.pop()
+    elif item.result == Result.SKIPPED and setting in _PROTECTING:
+        raise Skipped(f"Its objects are not copied without its {label}.")
+
+
+def _write(bucket: Bucket, setting: str, document: str, author: str) -> None:
+    if setting == "quota":
+        bucket_writes.put_bucket_setting(bucket=bucket, name=setting, value=document, author=author)
+    else:
+        setting_documents.write(bucket, setting, document, author=author)
+
+
+def _start(order: Order, name: str) -> None:
+    limit = order.bytes_per_second
+    options = Options(source=name, has_versions=True, is_exact=True, bytes_per_second=limit)
+    imports.start(
+        bucket=name, region=order.name, options=options, author=order.author, is_anew=True
+    )

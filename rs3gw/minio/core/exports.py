@@ -1,0 +1,135 @@
+"""Reads the archives of `mc admin cluster bucket export` and `mc admin cluster iam export`."""
+
+import io
+import json
+import zipfile
+import zlib
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Any
+
+from rs3gw.common.errors import Rs3gwError
+
+UNPACKED_BYTES_MAX = 64 * 2**20
+IAM_FOLDER = "iam-assets"
+# What reading JSON of an unexpected shape raises.
+SHAPE_ERRORS = (AttributeError, LookupError, OverflowError, RecursionError, TypeError, ValueError)
+# MinIO has used each of these for keys without an end.
+_NO_END = ("1970-01-01T00:00:00Z", "0001-01-01T00:00:00Z", None)
+
+
+class BadExport(Rs3gwError):
+    code = "InvalidRequest"
+
+    def __init__(self, kind: str, reason: str) -> None:
+        super().__init__(
+            f"The {kind} export {reason}. Give the ZIP file that "
+            f"`mc admin cluster {kind.lower()} export ALIAS` writes."
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Key:
+    """The key of a user, or a service account; `policy` is None if it has all rights of `user`."""
+
+    user: str
+    secret: str = field(repr=False)
+    name: str = ""
+    is_enabled: bool = True
+    ends_at: datetime | None = None
+    policy: Any = None
+
+
+@dataclass(frozen=True, slots=True)
+class Holder:
+    """A user or a group, with the names of its policies and of the groups that it is in."""
+
+    is_enabled: bool
+    policies: list[str]
+    groups: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True)
+class Iam:
+    """An IAM export; `external` are users and groups of LDAP or OpenID that have policies."""
+
+    policies: Mapping[str, Any] = field(default_factory=dict)
+    groups: Mapping[str, Holder] = field(default_factory=dict)
+    users: Mapping[str, Holder] = field(default_factory=dict)
+    keys: Mapping[str, Key] = field(default_factory=dict)
+    external: tuple[str, ...] = ()
+
+
+def read_buckets(archive: bytes) -> dict[str, dict[str, bytes]]:
+    """Return the files of each bucket by name."""
+    folders = _unpack(archive, "bucket")
+    if "" in folders or "users.json" in folders.get(IAM_FOLDER, {}):
+        raise BadExport("bucket", "has other files than settings of buckets")
+    return folders
+
+
+def read_iam(archive: bytes) -> Iam:
+    files = _unpack(archive, "IAM").get(IAM_FOLDER, {})
+    try:
+        found = {name.removesuffix(".json"): json.loads(data) or {} for name, data in files.items()}
+        # Refuse text that no database can store.
+        if b"\\u0000" in json.dumps(found, ensure_ascii=False).encode():
+            raise BadExport("IAM", "has a NUL character")
+        return _iam(found)
+    except SHAPE_ERRORS:
+        raise BadExport("IAM", "is incomplete or has an unknown format") from None
+
+
+def _unpack(archive: bytes, kind: str) -> dict[str, dict[str, bytes]]:
+    folders: dict[str, dict[str, bytes]] = {}
+    try:
+        with zipfile.ZipFile(io.BytesIO(archive)) as opened:
+            files = [one for one in opened.infolist() if not one.is_dir()]
+            if sum(one.file_size for one in files) > UNPACKED_BYTES_MAX:
+                raise BadExport(kind, "has more than 64 MiB")
+            # Other methods unpack without a limit.
+            if {one.compress_type for one in files} - {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED}:
+                raise BadExport(kind, "has an unknown compression")
+            for one in files:
+                folder, _, name = one.filename.rpartition("/")
+                with opened.open(one) as file:
+                    folders.setdefault(folder, {})[name] = file.read(one.file_size)
+    except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, *SHAPE_ERRORS):
+        raise BadExport(kind, "cannot be unpacked") from None
+    return folders
+
+
+def _iam(files: Mapping[str, Any]) -> Iam:
+    policies = dict(files["policies"].items())
+
+    def holders(kind: str) -> dict[str, Holder]:
+        found = {}
+        for name, value in files[f"{kind}s"].items():
+            attached = files[f"{kind}_mappings"].get(name, {"policy": ""})["policy"].split(",")
+            # MinIO ignores the names of deleted policies.
+            known = sorted(set(map(str.strip, attached)) & set(policies))
+            found[name] = Holder(value["status"] == "enabled", known)
+        return found
+
+    users, groups = holders("user"), holders("group")
+    for name, group in sorted(files["groups"].items()):
+        for member in set(group["members"] or ()) & set(users):
+            users[member].groups.append(name)
+    keys = {name: Key(name, str(user["secretKey"] or "")) for name, user in files["users"].items()}
+    keys |= {name: _service_account(value) for name, value in files["svcaccts"].items()}
+    mapped = {name for file in files if file.endswith("_mappings") for name in {**files[file]}}
+    return Iam(policies, groups, users, keys, tuple(sorted(mapped - {*users, *groups})))
+
+
+def _service_account(value: Mapping[str, Any]) -> Key:
+    policy, end = value.get("sessionPolicy") or {}, value.get("expiration")
+    inherits = value["claims"].get("sa-policy") == "inherited-policy"
+    return Key(
+        user=str(value["parent"]),
+        secret=str(value["secretKey"] or ""),
+        name=str(value.get("name") or value.get("description") or "")[:100],
+        is_enabled=value["status"] in ("on", "enabled"),
+        ends_at=None if end in _NO_END else datetime.fromisoformat(str(end)).astimezone(UTC),
+        policy=None if inherits and not policy.get("Statement") else policy,
+    )

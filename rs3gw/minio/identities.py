@@ -1,0 +1,138 @@
+"""Creates MinIO's policies, groups, users and keys in one account.
+
+Nothing that exists here is changed, and nothing that was deleted here comes back. Whatever depends
+on a skipped item is skipped too: that item may have a Deny, or its name may mean more rights here.
+"""
+
+import hmac
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Any
+
+from replication.log import registers
+from rs3gw.common import clock
+from rs3gw.minio.core.exports import Holder, Iam, Key
+from rs3gw.minio.core.policies import convert
+from rs3gw.minio.order import Order
+from rs3gw.minio.report import Item, Report, Result, Skipped
+from rs3gw.s3.accounts import access_keys, policies, users
+from rs3gw.s3.accounts.core import checks
+
+
+@dataclass(frozen=True, slots=True)
+class IdentityImport:
+    order: Order
+    report: Report
+    iam: Iam
+
+    def run(self) -> None:
+        report, iam, prefix = self.report, self.iam, self.order.prefix
+        for name, document in sorted(iam.policies.items()):
+            with report.item("policy", prefix + name) as item:
+                self._policy(item, convert(document, item.notes))
+        named = report.usable("policy")
+        for name, group in sorted(iam.groups.items()):
+            with report.item("group", prefix + name) as item:
+                self._group(item, group, self._needed("policy", group.policies, named))
+        groups = report.usable("group")
+        for name, user in sorted(iam.users.items()):
+            with report.item("user", name) as item:
+                attached = self._needed("policy", user.policies, named)
+                self._user(item, user, attached, self._needed("group", user.groups, groups))
+        owners = {name: name for name in report.usable("user")}
+        for name in iam.external:
+            with report.item("login", name):
+                raise Skipped("It comes from LDAP or OpenID. Set up single sign-on for it here.")
+        root = self.order.access_key
+        owners[root] = self.order.name
+        for name, key in sorted({**iam.keys, root: Key(root, self.order.secret_key)}.items()):
+            with report.item("key", name) as item:
+                if name == root and not self.order.with_root_key:
+                    raise Skipped("MinIO's root key is imported only if you ask for it.")
+                if key.user not in owners:
+                    raise Skipped(f"Its user {key.user} is not imported.")
+                self._key(item, key, owners[key.user])
+
+    def _needed(self, kind: str, names: Iterable[str], usable: set[str]) -> list[str]:
+        wanted = sorted(self.order.prefix + name for name in names)
+        if missing := set(wanted) - usable:
+            raise Skipped(f"It needs the {kind} {min(missing)}, which is skipped.")
+        if len(wanted) > checks.ATTACHED_MAX:
+            raise Skipped(f"It has more than {checks.ATTACHED_MAX} policies or groups.")
+        return wanted
+
+    def _must_create(self, item: Item, scope: str, **wanted: object) -> bool:
+        """Compare an item with its register; raise `Skipped` if that has other values."""
+        found = registers.read(scope, item.name)
+        if found is None:
+            if registers.hlc_of(scope, item.name):
+                raise Skipped("It was deleted here.")
+            return not self.report.is_dry_run
+        if any((found.get(name) or None) != (value or None) for name, value in wanted.items()):
+            advice = " Choose a prefix to import both." if item.kind in ("policy", "group") else ""
+            raise Skipped(f"The {item.kind} of this name here is different, and stays.{advice}")
+        item.result = Result.EXISTS
+        return False
+
+    def _policy(self, item: Item, document: str) -> None:
+        users.refuse(checks.policy_name_problem(item.name))
+        if self._must_create(item, policies.POLICY_SCOPE, document=document):
+            policies.put_policy(item.name, document, author=self.order.author)
+
+    def _group(self, item: Item, group: Holder, attached: list[str]) -> None:
+        users.refuse(checks.group_name_problem(item.name))
+        values: dict[str, Any] = {"attached_policies": attached, "is_enabled": group.is_enabled}
+        if self._must_create(item, policies.GROUP_SCOPE, **values):
+            policies.put_group(item.name, **values, author=self.order.author)
+
+    def _user(self, item: Item, user: Holder, attached: list[str], groups: list[str]) -> None:
+        name, account, author = item.name, self.order.name, self.order.author
+        users.refuse(checks.user_id_problem(name))
+        if name in (account, checks.ROOT):
+            raise Skipped("An account has this name here.")
+        off = [group for group in user.groups if not self.iam.groups[group].is_enabled]
+        if off and user.is_enabled:
+            item.notes.append(
+                f"It is disabled here: MinIO can deny everything to members of the disabled group "
+                f"{off[0]}. Enable it if it is in use."
+            )
+        values: dict[str, Any] = {
+            "attached_policies": attached,
+            "groups": groups,
+            "is_enabled": user.is_enabled and not off,
+        }
+        found = registers.read(users.USER_SCOPE, name) or {}
+        label = f"{name} (MinIO)"
+        # An import may have stopped between the two steps below.
+        is_begun = (found.get("account_id"), found.get("display_name")) == (account, label)
+        if not is_begun and self._must_create(
+            item, users.USER_SCOPE, account_id=account, policies={}, **values
+        ):
+            users.create_user(user_id=name, account_id=account, display_name=label, author=author)
+            is_begun = True
+        if is_begun and not self.report.is_dry_run:
+            users.update_user(users.get_user(name), display_name=name, **values, author=author)
+
+    def _key(self, item: Item, key: Key, owner: str) -> None:
+        users.refuse(
+            checks.access_key_id_problem(item.name) or checks.secret_key_problem(key.secret)
+        )
+        if key.ends_at and key.ends_at <= clock.utcnow():
+            raise Skipped("It has expired.")
+        policy = "" if key.policy is None else convert(key.policy, item.notes)
+        if found := access_keys.find_key(item.name):
+            is_same = hmac.compare_digest(access_keys.secret_of(found), key.secret)
+            if not is_same or found.owner != owner:
+                raise Skipped("The key of this name here has another user or secret, and stays.")
+        ends_at_ms = key.ends_at and clock.to_ms(key.ends_at)
+        values: dict[str, Any] = {"policy": policy, "is_enabled": key.is_enabled}
+        if self._must_create(item, users.KEY_SCOPE, **values, ends_at_ms=ends_at_ms):
+            access_keys.create_access_key(
+                name=key.name or "From MinIO",
+                owner=owner,
+                access_key_id=item.name,
+                secret_key=key.secret,
+                ends_at=key.ends_at,
+                **values,
+                author=self.order.author,
+            )

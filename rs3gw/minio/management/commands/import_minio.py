@@ -1,0 +1,71 @@
+"""`rs3gw import_minio`: imports a whole MinIO, or says what would not fit."""
+
+import argparse
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any
+
+from django.core.management.base import CommandError
+
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json, secret_in
+from rs3gw.common.units import parse_size
+from rs3gw.minio import services
+from rs3gw.minio.core.exports import UNPACKED_BYTES_MAX
+from rs3gw.minio.order import DEFAULT_NAME, HELP, Order
+
+
+class Command(ReportCommand):
+    help = (
+        "Create MinIO's buckets, settings, users, keys, groups and policies from its exports, and "
+        "start to copy its objects. `import_bucket` shows and finishes the copies."
+    )
+
+    def add_arguments(self, parser: argparse.ArgumentParser) -> None:
+        add = parser.add_argument
+        add("endpoint", help=HELP["endpoint"])
+        add("--access-key", required=True, help=HELP["access_key"])
+        add("--secret-key-file", required=True, help="- for standard input")
+        add("--bucket-export", required=True, metavar="ZIP", help="mc admin cluster bucket export")
+        add("--iam-export", metavar="ZIP", help="mc admin cluster iam export")
+        add("--dry-run", action="store_true", help="change nothing")
+        add("--name", default=DEFAULT_NAME, help=HELP["name"])
+        add("--prefix", default="", help=HELP["prefix"])
+        add("--signing-region", default="us-east-1", help="MinIO's region, if it has one")
+        add("--with-root-key", action="store_true", help=HELP["with_root_key"])
+        add("--limit", default="0", metavar="SIZE", help="most bytes a second for each bucket")
+        add_json(parser)
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        limit = parse_size(options["limit"])
+        if limit is None:
+            raise CommandError("--limit takes a size such as 20MiB, for each second.")
+        order = Order(
+            **{name: options[name] for name in (*HELP, "signing_region")},
+            secret_key=secret_in(options["secret_key_file"]),
+            bucket_export=_read(options["bucket_export"]),
+            iam_export=_read(options["iam_export"]) if options["iam_export"] else b"",
+            bytes_per_second=limit,
+            author=AUTHOR,
+        )
+        report = services.run(order, is_dry_run=options["dry_run"])
+        if options["json"]:
+            self.write_json(asdict(report))
+            return
+        for item in report.items:
+            head = f"{item.result:8} {item.kind:8} {item.name}"
+            for line in (head, *(f"{'':18}! {note}" for note in item.notes)):
+                self.stdout.write(line if line.isprintable() else ascii(line))
+        self.stdout.write(report.summary)
+        if not report.is_dry_run:
+            self.stdout.write("Follow the objects with: rs3gw import_bucket status")
+
+
+def _read(name: str) -> bytes:
+    try:
+        with Path(name).open("rb") as file:
+            data = file.read(UNPACKED_BYTES_MAX)
+    except OSError as error:
+        raise CommandError(f"{name} cannot be read: {error}") from None
+    if not data:
+        raise CommandError(f"{name} is empty. Export it again.")
+    return data

@@ -1,0 +1,106 @@
+"""Imports a MinIO, or says what that would do. A second run adds only what is missing."""
+
+from django.conf import settings
+
+from cluster import selectors as cluster
+from cluster.errors import PeerError
+from replication.log.errors import ControlError, EventRefused
+from replication.models import CopyJob, CopyKind, ReplicationRegion
+from replication.regions import region_rows, region_writes
+from rs3gw.minio.buckets import import_buckets
+from rs3gw.minio.core import exports
+from rs3gw.minio.identities import IdentityImport
+from rs3gw.minio.order import Order
+from rs3gw.minio.report import Report, Result
+from rs3gw.s3.accounts import users
+from rs3gw.s3.accounts.core.checks import ROOT
+from rs3gw.storage import selectors
+
+
+def run(order: Order, *, is_dry_run: bool) -> Report:
+    """Create what MinIO has, and start to copy its objects.
+
+    Raises:
+        BadExport, ControlError: The order cannot be carried out; nothing was changed.
+        Rs3gwError: The region takes no writes now; another run goes on.
+    """
+    if older := cluster.nodes_without("minio"):
+        raise ControlError(f"Upgrade {', '.join(older)} first: its release cannot import MinIO.")
+    buckets = exports.read_buckets(order.bucket_export)
+    iam = exports.read_iam(order.iam_export) if order.iam_export else exports.Iam()
+    if order.access_key in iam.keys:
+        raise ControlError("Give MinIO's root user: MinIO may hide locks and tags from other keys.")
+    endpoints = [order.endpoint.rstrip("/")]
+    options = region_writes.S3Options(
+        access_key=order.access_key,
+        secret_key=order.secret_key,
+        signing_region=order.signing_region,
+        creates_buckets=False,
+    )
+    region = ReplicationRegion.objects.filter(name=order.name).first()
+    keys = (order.access_key, order.secret_key)
+    if region is None:
+        region_writes.check_new_s3_region(order.name, endpoints, options)
+    elif region.endpoints != endpoints or tuple(region_rows.credentials_of(region)) != keys:
+        raise ControlError(
+            f"The region {order.name} has another address or key. Check what you entered, change "
+            "the region, or choose another name."
+        )
+    listed = _list_buckets(order, endpoints[0])
+    _check_account(order, listed)
+    report = Report(is_dry_run)
+    if region is None and not is_dry_run:
+        region_writes.save_s3_region(
+            name=order.name, endpoints=endpoints, options=options, author=order.author
+        )
+    _import_account(order, report)
+    # Keys come last, so that no client finds a bucket without its objects.
+    import_buckets(order, report, buckets, listed)
+    IdentityImport(order, report, iam).run()
+    return report
+
+
+def _list_buckets(order: Order, endpoint: str) -> set[str]:
+    # The client library is large: only nodes that import load it.
+    from replication.regions.s3_endpoints.endpoint import Access, open_client
+    from replication.regions.s3_endpoints.errors import translated
+
+    access = Access(
+        endpoint=endpoint,
+        signing_region=order.signing_region,
+        addressing="path",
+        access_key=order.access_key,
+        secret_key=order.secret_key,
+    )
+    try:
+        with translated(endpoint):
+            answer = open_client(access).list_buckets()
+    except (PeerError, EventRefused) as error:
+        raise ControlError(f"MinIO's buckets cannot be listed. {error.message}") from None
+    if "Buckets" not in answer:
+        raise ControlError(f"{endpoint} is no S3 endpoint. Give MinIO's API port, not its console.")
+    return {str(bucket.get("Name")) for bucket in answer["Buckets"]}
+
+
+def _check_account(order: Order, listed: set[str]) -> None:
+    """Refuse an account with other buckets, because MinIO's policies for `*` would cover them."""
+    account = users.find_user(order.name)
+    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, region=order.name)
+    is_repeated = any(job.options.get("is_exact") for job in jobs)
+    owned = [] if is_repeated else selectors.list_buckets(order.name)
+    has_others = any(one.name not in listed or not selectors.is_bucket_empty(one) for one in owned)
+    if has_others or (account is not None and not account.is_account()):
+        raise ControlError(
+            f"{order.name} is a user here, or an account with buckets of its own. Choose another "
+            "name, so that MinIO's users get no rights there."
+        )
+
+
+def _import_account(order: Order, report: Report) -> None:
+    is_new = order.name != ROOT and users.find_user(order.name) is None
+    if is_new and not report.is_dry_run:
+        users.create_user(user_id=order.name, author=order.author)
+    with report.item("account", order.name) as item:
+        item.result = Result.NEW if is_new else Result.EXISTS
+        if order.signing_region not in ("us-east-1", settings.RS3GW_REGION):
+            item.notes.append(f"Clients must change their region to {settings.RS3GW_REGION}.")

@@ -1,0 +1,179 @@
+"""Objects come from a real MinIO with their whole history, while clients use both sides."""
+
+import json
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from botocore.exceptions import ClientError
+from django.test import RequestFactory
+
+from replication.regions.importing import source
+from rs3gw.common import clock
+from rs3gw.s3.lifecycle.run import Position, Walk
+from rs3gw.s3.views import endpoint
+from tests.minio_server import history
+
+LATER = datetime.now(UTC).replace(microsecond=0) + timedelta(days=9)
+
+
+def backdated(move, key):
+    """Write an object as MinIO's own replication does, with a date in 2020."""
+    client = move.minio.client("minio-root")
+
+    def add(request, **_):
+        request.headers["x-minio-source-mtime"] = "2020-02-03T04:05:06.789Z"
+
+    client.meta.events.register("before-sign.s3.PutObject", add)
+    client.put_object(**move.at(key), Body=b"of 2020")
+
+
+def ids(s3, move, key):
+    return [row["VersionId"] for row in history(s3, move.bucket, key)["Versions"]]
+
+
+def test_versions_keep_ids_dates_order_tags_and_encryption(move, monkeypatch):
+    monkeypatch.setattr(source, "LISTED_MAX", 3)
+    move.mc(f"mb {move.path}")
+    backdated(move, "dated")
+    move.put("many")
+    move.mc(f"version enable {move.path}")
+    for number in range(7):
+        move.put("many", bytes(number), Tagging=f"n={number}", Metadata={"color": "blue"})
+        if number % 3 == 0:
+            move.old.delete_object(**move.at("many"))
+    move.put("a/ä b+c", ServerSideEncryption="aws:kms", ContentType="text/plain")
+    move.put("folder/", b"")
+    (move.minio.directory / "large").write_bytes(bytes(6 * 2**20))
+    move.mc(f"put --part-size 5MiB --enc-s3 {move.path} large {move.path}/large")
+    move.mc(f"version suspend {move.path}")
+    move.old.delete_object(**move.at("large"))
+
+    move.start()
+    job = move.finish()
+
+    assert (job.causes, job.repaired) == ({}, 0)
+    assert history(move.new, move.bucket) == history(move.old, move.bucket)
+    [dated] = move.new.list_objects_v2(Bucket=move.bucket, Prefix="dated")["Contents"]
+    assert dated["LastModified"].year == 2020
+    assert move.new.get_bucket_versioning(Bucket=move.bucket)["Status"] == "Suspended"
+    move.new.copy_object(**move.at("copy"), CopySource=move.at("dated"))
+    assert move.new.head_object(**move.at("copy"))["LastModified"].year > 2020
+
+
+def test_locks_hold_before_and_after_their_versions_arrive(move):
+    move.mc(f"mb --with-lock {move.path}")
+    move.put("free")
+    kept = move.put("kept", ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=LATER)
+    held = move.put("held", ObjectLockLegalHoldStatus="ON")
+    move.mc(f"retention set --default governance 1d {move.path}")
+    move.put("changed")
+    move.start()
+
+    with pytest.raises(ClientError, match="object lock"):
+        move.new.delete_object(**move.at("kept", kept))
+    wanted = {"Objects": [{"Key": "held", "VersionId": held}]}
+    assert move.new.delete_objects(Bucket=move.bucket, Delete=wanted)["Errors"]
+    move.copy()
+    move.mc(f"retention set governance 5d {move.path}/changed")
+    move.mc(f"legalhold set {move.path}/changed")
+    move.mc(f"tag set {move.path}/changed a=b")
+    move.finish()
+
+    assert history(move.new, move.bucket) == history(move.old, move.bucket)
+    move.new.put_object(**move.at("new"))
+    assert move.new.head_object(**move.at("new"))["ObjectLockMode"] == "GOVERNANCE"
+
+
+def test_history_arrives_below_what_clients_have_written_here(move):
+    move.mc(f"mb --with-versioning {move.path}")
+    old = {
+        key: [move.put(key, b"1"), move.put(key, b"2")] for key in ("put", "gone", "undone", "tag")
+    }
+    move.start()
+    assert (move.read("put"), move.read("put", old["put"][0])) == (b"2", b"1")
+    new = [move.new.put_object(**move.at("put"), Body=b"new")["VersionId"] for _ in range(3)]
+    written = history(move.new, move.bucket, "put")["Versions"]
+    move.new.delete_object(**move.at("gone"))
+    move.new.delete_object(**move.at("undone", old["undone"][1]))
+    assert move.read("undone") == b"1"
+    tags = [{"Key": "set", "Value": "here"}]
+    move.new.put_object_tagging(**move.at("tag"), Tagging={"TagSet": tags})
+    move.copy()
+    late = move.put("put", b"late")
+    job = move.finish()
+
+    assert ids(move.new, move, "put")[::-1] == [*old["put"], late, *new]
+    assert history(move.new, move.bucket, "put")["Versions"][:3] == written
+    assert ids(move.new, move, "gone")[::-1] == old["gone"]
+    assert ids(move.new, move, "undone") == old["undone"][:1]
+    assert move.new.get_object_tagging(**move.at("tag"))["TagSet"] == tags
+    assert job.causes == {"written here": 1, "deleted here": 2}
+    with pytest.raises(ClientError, match="NoSuchKey"):
+        move.read("gone")
+
+
+def test_changes_in_minio_show_at_once_and_never_replace_changes_here(move):
+    move.mc(f"mb {move.path}")
+    for key in ("changed", "deleted", "ours", "ours deleted", "z deleted"):
+        move.put(key)
+    move.start()
+    move.copy()
+    move.new.put_object(**move.at("ours"), Body=b"here")
+    move.new.delete_object(**move.at("ours deleted"))
+    for key in ("changed", "ours", "ours deleted"):
+        move.put(key, b"there")
+    for key in ("deleted", "z deleted"):
+        move.old.delete_object(**move.at(key))
+
+    for step in (lambda: None, move.start, move.finish, move.start):
+        step()
+        assert (move.read("changed"), move.read("ours")) == (b"there", b"here")
+        for key in ("deleted", "ours deleted", "z deleted"):
+            with pytest.raises(ClientError, match="NoSuchKey"):
+                move.read(key)
+    assert move.copy().state == "done"
+
+
+def test_copies_stay_if_minio_is_emptied_too_early(move):
+    move.mc(f"mb {move.path}")
+    move.put("only")
+    move.start()
+    move.copy()
+    move.old.delete_object(**move.at("only"))
+
+    assert move.finish().causes == {"deleted at the source": 1}
+    assert move.read("only") == b"old"
+
+
+def test_lifecycle_rules_wait_for_the_end_and_count_from_the_old_dates(move):
+    def expire():
+        Walk(now=clock.utcnow(), day_seconds=86_400, start=Position()).run(is_acting=True)
+        return [row["Key"] for row in move.new.list_objects_v2(Bucket=move.bucket)["Contents"]]
+
+    move.mc(f"mb {move.path}")
+    move.mc(f"ilm rule add --expire-days 30 {move.path}")
+    move.start()
+    move.mc(f"ilm rule rm --all --force {move.path}")
+    backdated(move, "old")
+    move.put("young")
+    move.copy()
+    assert expire() == ["old", "young"]
+    move.finish()
+    assert expire() == ["young"]
+
+
+def test_a_listing_shows_metadata_only_to_those_who_may_read_it(move):
+    move.mc(f"mb {move.path}")
+    for key in ("public", "secret"):
+        move.put(key, Metadata={"note": f"of {key}"}, Tagging="a=b")
+    move.start()
+    move.finish()
+    arn = f"arn:aws:s3:::{move.bucket}"
+    grant = {"Action": ["s3:ListBucket", "s3:GetObject"], "Resource": [arn, f"{arn}/public"]}
+    policy = {"Statement": {"Effect": "Allow", "Principal": "*", **grant}}
+    move.new.put_bucket_policy(Bucket=move.bucket, Policy=json.dumps(policy))
+
+    for kind in ("list-type=2", "versions"):
+        url = f"/{move.bucket}?{kind}&metadata=true"
+        page = endpoint(RequestFactory().get(url, RAW_URI=url)).content.decode()
+        assert "of public" in page and "of secret" not in page and "a=b" not in page

@@ -1,0 +1,173 @@
+"""The dry run, settings of buckets, repeated imports, and the ways to start one."""
+
+import base64
+import re
+from io import BytesIO, StringIO
+
+import pytest
+from botocore.exceptions import ClientError
+from django.core.management import call_command
+
+from replication.models import Register, RegisterRevision
+from rs3gw.audit.models import AuditEntry
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.people import services as people
+from rs3gw.people.core.roles import Role
+from rs3gw.s3.accounts import access_keys, policies, users
+from rs3gw.storage import selectors
+from tests.crash.client import SECRET_KEY
+from tests.integration.s3.in_process import client_of_views
+
+PAGE = "/admin/move-from-minio/"
+EVERYTHING = '{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}'
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _users(minio):
+    for name in ("ann", "bob"):
+        minio.mc(f"admin user add old {name} {SECRET_KEY}")
+    minio.mc("admin policy attach old readonly --user ann")
+
+
+@pytest.fixture(autouse=True)
+def _bucket(move):
+    move.mc(f"mb {move.path}")
+
+
+def test_a_dry_run_changes_nothing_and_says_what_the_import_does(move):
+    for line in (
+        "version enable {} --excluded-prefixes tmp/",
+        "anonymous set download {}/public",
+        "tag set {} team=red",
+        "quota set {} --size 1GiB",
+        "encrypt set sse-kms key {}",
+        "ilm rule add {} --expire-days 30 --prefix tmp/ --tags a=b",
+        "ilm rule add {} --noncurrent-expire-newer 3",
+        "ilm rule add {} --noncurrent-expire-newer 300",
+        "ilm rule add {} --expire-days 300 --expire-all-object-versions",
+    ):
+        move.mc(line.format(move.path))
+    move.mc("mb old/static")
+    export = move.minio.export("bucket").read_bytes()
+
+    plan = move.start(is_dry_run=True, bucket_export=export)
+
+    assert not Register.objects.exists() and not selectors.list_buckets()
+    notes = " ".join(note for item in plan.values() for note in item.notes)
+    for words in (
+        "Excluded",
+        "SSE-KMS",
+        "after a day",
+        "at most 100",
+        "current version only",
+        "static is used",
+        "Admin",
+    ):
+        assert words in notes
+    assert move.start(bucket_export=export) == plan
+    s3, named = move.new, {"Bucket": move.bucket}
+    rules = s3.get_bucket_lifecycle_configuration(**named)["Rules"]
+    assert rules[0] == move.old.get_bucket_lifecycle_configuration(**named)["Rules"][0]
+    assert len(rules) == 3
+    assert s3.get_bucket_tagging(**named)["TagSet"] == [{"Key": "team", "Value": "red"}]
+    assert "/public*" in s3.get_bucket_policy(**named)["Policy"]
+    assert s3.put_object(**move.at("new"))["ServerSideEncryption"] == "AES256"
+    assert str(2**30) in selectors.get_bucket(move.bucket).quota
+
+
+def test_a_second_import_undoes_nothing_that_was_changed_here(move):
+    move.mc(f"anonymous set public {move.path}")
+    move.start()
+    move.finish()
+    move.new.delete_bucket_policy(Bucket=move.bucket)
+    users.update_user(users.get_user("ann"), attached_policies=[])
+    access_keys.delete_access_key(access_keys.find_key("bob"))
+    changes = RegisterRevision.objects.count()
+
+    items = move.start()
+
+    assert RegisterRevision.objects.count() == changes
+    assert (items["user ann"].result, items["key bob"].notes) == (
+        "skipped",
+        ["It was deleted here."],
+    )
+
+
+def test_names_that_are_taken_here_give_nobody_their_rights(move):
+    client_of_views().create_bucket(Bucket=move.bucket)
+    policies.put_policy("readonly", EVERYTHING)
+    users.create_user(user_id="bob")
+
+    items = move.start(with_root_key=False)
+
+    for name in (f"bucket {move.bucket}", "policy readonly", "user ann", "user bob"):
+        assert items[name].result == "skipped"
+    assert not any(map(access_keys.find_key, ("ann", "bob", "minio-root")))
+    move.start(prefix="old-")
+    assert users.get_user("ann").attached_policies == ["old-readonly"]
+    with pytest.raises(ClientError, match="AccessDenied"):
+        move.new.list_objects_v2(Bucket=move.bucket)
+
+
+def test_wrong_input_is_refused_before_anything_changes(move):
+    client_of_views().create_bucket(Bucket="ours")
+    order, changes = move.order(), RegisterRevision.objects.count()
+    for wrong, words in (
+        ({"secret_key": "not the secret"}, "cannot be listed"),
+        ({"access_key": "ann"}, "root user"),
+        ({"endpoint": "minio"}, "not an S3 endpoint"),
+        ({"bucket_export": order["iam_export"]}, "bucket export has other files"),
+        ({"iam_export": order["bucket_export"]}, "IAM export is incomplete"),
+        ({"iam_export": order["iam_export"][:-40]}, "cannot be unpacked"),
+        ({"name": "root"}, "buckets of its own"),
+    ):
+        with pytest.raises(Rs3gwError, match=words):
+            move.start(**wrong)
+    assert RegisterRevision.objects.count() == changes
+
+
+def test_the_admin_leads_from_the_dry_run_to_the_end(move, admin_client):
+    order = move.order()
+    secrets = {name: BytesIO(order.pop(name)) for name in ("bucket_export", "iam_export")}
+    secrets["secret_key"] = order.pop("secret_key")
+    order |= {"name": "minio", "signing_region": "us-east-1", "bytes_per_second": "9 MiB/s"}
+
+    page = admin_client.post(PAGE, order | secrets).text
+    assert "Dry run, nothing" in page and SECRET_KEY not in page and not users.find_user("ann")
+    kept = re.search(r'name="kept" value="([^"]+)"', page)[1]
+    assert "Imported: " in admin_client.post(PAGE, order | {"kept": kept, "import": "yes"}).text
+    assert move.copy().options["bytes_per_second"] == 9 * 2**20
+    button = re.search(
+        r'formaction="([^"]+)" name="work" value="([^"]+)"', admin_client.get(PAGE).text
+    )
+    admin_client.post(button[1], {"work": button[2]})
+
+    assert move.copy().state == "done"
+    logged = str(list(AuditEntry.objects.values()))
+    assert "readonly" in logged and SECRET_KEY not in logged
+
+
+def test_only_admins_import_by_rest(move, client, admin_client):
+    order = {
+        name: base64.b64encode(value).decode() if isinstance(value, bytes) else value
+        for name, value in move.order().items()
+    }
+    client.force_login(people.make_person(username="otto", role=Role.OPERATOR))
+    assert client.post(PAGE, order).status_code == 403
+    for path in ("/api/minio/plan/", "/api/minio/import/"):
+        assert client.post(path, order, "application/json").status_code == 403
+        items = admin_client.post(path, order, "application/json").json()["items"]
+        assert {"kind": "user", "name": "ann", "result": "new", "notes": []} in items
+    assert users.get_user("ann").account_id == "minio"
+
+
+def test_the_command_prints_each_item_with_its_notes(move, minio, tmp_path):
+    (tmp_path / "secret").write_text(SECRET_KEY)
+    words = [minio.url, "--access-key", "minio-root", "--secret-key-file", tmp_path / "secret"]
+    said = StringIO()
+    call_command(
+        "import_minio", *words, "--bucket-export", minio.export("bucket"), "--dry-run", stdout=said
+    )
+    assert re.search(
+        rf"new +bucket +{move.bucket}\n.*! MinIO's root key.*Dry run", said.getvalue(), re.DOTALL
+    )

@@ -1,0 +1,106 @@
+"""A real MinIO and its client `mc`, which know no address but those of the test."""
+
+import base64
+import json
+import os
+import subprocess
+
+from tests.crash.client import SECRET_KEY
+from tests.probe.cluster import DevCluster
+from tests.programs import program
+from tests.servers import ENDS_WITH_US, _Server, wait_until
+
+ROOT_USER = "minio-root"
+
+
+class Mc:
+    """`mc` in a directory of its own; its configuration replaces the built-in aliases."""
+
+    def __init__(self, directory, alias, url, access_key, secret_key):
+        self.directory = directory
+        known = {"url": url, "accessKey": access_key, "secretKey": secret_key, "api": "s3v4"}
+        (directory / ".mc").mkdir()
+        config = {"version": "10", "aliases": {alias: known | {"path": "on"}}}
+        (directory / ".mc" / "config.json").write_text(json.dumps(config))
+
+    def __call__(self, line, *, given="", check=True):
+        """Run a command with `given` as its input, and return what it printed."""
+        done = subprocess.run(
+            [program("mc"), "--config-dir", self.directory / ".mc", *line.split()],
+            cwd=self.directory,
+            env={"HOME": str(self.directory), "PATH": os.defpath, "MC_UPDATE": "off"},
+            input=given,
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
+        assert not (check and done.returncode), f"mc {line}: {done.stdout}{done.stderr}"
+        return done.stdout + done.stderr
+
+
+class MinioServer(_Server):
+    """Its alias is `old`, and all its keys have the secret `SECRET_KEY`."""
+
+    def __enter__(self):
+        self.url = f"http://127.0.0.1:{self.port}"
+        env = {
+            "HOME": self.directory,
+            "MINIO_ROOT_USER": ROOT_USER,
+            "MINIO_ROOT_PASSWORD": SECRET_KEY,
+            "MINIO_KMS_SECRET_KEY": f"key:{base64.b64encode(os.urandom(32)).decode()}",
+            **dict.fromkeys(("MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"), "off"),
+        }
+        words = ["server", "--address", f"127.0.0.1:{self.port}", self.directory / "data"]
+        pairs = [f"{name}={value}" for name, value in env.items()]
+        self._launch([*ENDS_WITH_US, "env", "-i", *pairs, program("minio"), *words])
+        self.mc = Mc(self.directory, "old", self.url, ROOT_USER, SECRET_KEY)
+        self.s3 = self.client(ROOT_USER)
+        wait_until(
+            lambda: "readwrite" in self.mc("admin policy ls old", check=False),
+            seconds=60,
+            what="MinIO answers",
+        )
+        return self
+
+    def __exit__(self, *_):
+        self.stop()
+
+    def client(self, key, **config):
+        return DevCluster.client_with(
+            {"s3_url": self.url, "region": "us-east-1"}, key, SECRET_KEY, **config
+        )
+
+    def policy_file(self, *statements):
+        document = {"Version": "2012-10-17", "Statement": statements}
+        (self.directory / "policy.json").write_text(json.dumps(document))
+        return "policy.json"
+
+    def export(self, kind, target="old"):
+        """Return the path of a new export of the kind `bucket` or `iam`."""
+        self.mc(f"admin cluster {kind} export {target}")
+        [made] = self.directory.rglob(f"*-{'iam-info' if kind == 'iam' else 'metadata'}.zip")
+        return made.rename(self.directory / f"{kind}.zip")
+
+
+def history(s3, bucket, prefix=""):
+    """Return all that a client can see of the versions and delete markers of a bucket."""
+    found = {"Versions": [], "DeleteMarkers": []}
+    for page in s3.get_paginator("list_object_versions").paginate(Bucket=bucket, Prefix=prefix):
+        for kind, rows in found.items():
+            for row in page.get(kind, []):
+                named = {"Bucket": bucket, "Key": row["Key"], "VersionId": row["VersionId"]}
+                facts = {"date": row["LastModified"].replace(microsecond=0), "is": row["IsLatest"]}
+                rows.append(named | facts | (_content(s3, named) if kind == "Versions" else {}))
+    return found
+
+
+def _content(s3, named):
+    answer = s3.get_object(**named)
+    names = ("ETag", "LastModified", "ContentType", "Metadata", "ObjectLock")
+    return {
+        **{name: value for name, value in answer.items() if name.startswith(names)},
+        "body": hash(answer["Body"].read()),
+        "is_encrypted": "ServerSideEncryption" in answer,
+        "tags": s3.get_object_tagging(**named)["TagSet"] if answer.get("TagCount") else [],
+    }

@@ -1,0 +1,51 @@
+"""What becomes of statements in MinIO's policies that cannot be kept exactly."""
+
+import pytest
+
+from rs3gw.minio.core.policies import convert
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.core.policies.documents import parse_user_policy
+from rs3gw.s3.core.policies.model import Ask, Principal
+
+ALL = {"Action": "s3:*", "Resource": "arn:aws:s3:::*"}
+BY_LDAP = "arn:aws:s3:::data/${ldap:username}/*"
+
+
+def decide(statement, action):
+    notes = []
+    policy = parse_user_policy(convert({"Statement": [statement]}, notes))
+    ask = Ask(Principal("minio", "ann", "ann"), action, "arn:aws:s3:::data/ann/a")
+    return policy.decide(ask), bool(notes)
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        ALL | {"Resource": BY_LDAP},
+        ALL | {"Condition": {"StringNotEquals": {"ldap:groups": "guests"}}},
+        ALL | {"Condition": {"StringNotEquals": {"s3:ExistingObjectTag/keep": "yes"}}},
+        {"Action": "s3:*", "NotResource": BY_LDAP},
+    ],
+)
+def test_an_unknown_part_removes_an_allow_and_widens_a_deny(statement):
+    assert decide(statement | {"Effect": "Allow"}, "s3:DeleteObject") == ("none", True)
+    assert decide(statement | {"Effect": "Deny"}, "s3:DeleteObject") == ("deny", True)
+
+
+def test_an_excepted_action_is_excepted_for_versions_too():
+    statement = {"Effect": "Allow", "NotAction": "s3:GetObject", "Resource": "*"}
+    assert decide(statement, "s3:GetObjectVersion") == ("none", False)
+    assert decide(statement, "s3:PutObject") == ("allow", False)
+
+
+@pytest.mark.parametrize(
+    "action", ["PutBucketAcl", "PutBucketLogging", "PutReplicationConfiguration"]
+)
+def test_a_star_does_not_grow_to_features_that_the_user_did_not_have(action):
+    assert decide(ALL | {"Effect": "Allow"}, f"s3:{action}")[0] == "none"
+
+
+@pytest.mark.parametrize("statement", [7, {}, ALL | {"Effect": "Allow", "Unless": 1}])
+def test_an_unknown_format_is_refused(statement):
+    with pytest.raises(S3Error, match="unknown format"):
+        decide(statement, "s3:GetObject")
