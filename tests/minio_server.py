@@ -49,6 +49,8 @@ class MinioServer(_Server):
             "MINIO_ROOT_USER": ROOT_USER,
             "MINIO_ROOT_PASSWORD": SECRET_KEY,
             "MINIO_KMS_SECRET_KEY": f"key:{base64.b64encode(os.urandom(32)).decode()}",
+            "MINIO_NOTIFY_WEBHOOK_ENABLE_HOOK": "on",
+            "MINIO_NOTIFY_WEBHOOK_ENDPOINT_HOOK": "http://127.0.0.1:9",
             **dict.fromkeys(("MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"), "off"),
         }
         words = ["server", "--address", f"127.0.0.1:{self.port}", self.directory / "data"]

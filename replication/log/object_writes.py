@@ -32,7 +32,7 @@ from rs3gw.storage import attributes, clock_shards, commit, history, rows, selec
 from rs3gw.storage.attributes import VersionDot
 from rs3gw.storage.blobs import StagedBody
 from rs3gw.storage.core.attributes import Attribute, applied
-from rs3gw.storage.core.objects import NULL_VERSION, Entry, ObjectHeaders, Settlement
+from rs3gw.storage.core.objects import MODIFIED_MS, NULL_VERSION, Entry, ObjectHeaders, Settlement
 from rs3gw.storage.core.siblings import Dot, Newer, is_followed
 from rs3gw.storage.errors import NoSuchBucket, NoSuchKey
 from rs3gw.storage.models import Bucket, BucketState
@@ -443,7 +443,8 @@ def _log(stored: Entry, bucket: Bucket, shard: int, position: int) -> Replicatio
     event = entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
     if bucket.state == BucketState.DELETE_CONFLICT:
         bucket_state.settle(bucket_state.base_name(bucket))
-    if bucket.notification:
+    # The source of an exact import has sent the notifications of its versions.
+    if bucket.notification and MODIFIED_MS not in stored.headers.imported:
         event = notifier.attach(event, bucket)
     outbox.append(event, shard=shard, position=position)
     return event

@@ -3,12 +3,13 @@
 from collections.abc import Collection, Mapping
 
 from replication.log import bucket_writes, registers
-from replication.models import CopyJob, CopyKind, JobState
+from replication.models import CopyJob, CopyKind, JobState, StorageClass
 from replication.regions.core.imports import Options
 from replication.regions.importing import imports
 from rs3gw.minio.core.bucket_settings import SETTINGS, UNUSED_FILE, Converter
 from rs3gw.minio.order import Order
 from rs3gw.minio.report import Report, Result, Skipped
+from rs3gw.notifications import targets
 from rs3gw.s3 import setting_documents
 from rs3gw.storage import selectors
 from rs3gw.storage.core.names import check_new_bucket_name
@@ -67,7 +68,10 @@ def _check(order: Order, name: str, bucket: Bucket | None, job: CopyJob | None) 
 def _import_setting(order: Order, report: Report, name: str, setting: str, data: bytes) -> None:
     bucket, label = selectors.find_bucket(name), setting.replace("_", " ")
     with report.item("setting", f"{name}: {label}") as item:
-        document = Converter(name, item.notes).convert(setting, data)
+        classes = StorageClass.objects.values_list("name", flat=True)
+        document = Converter(name, item.notes, classes, targets.of_account(order.name)).convert(
+            setting, data
+        )
         if not document:
             item.result = Result.SKIPPED
         elif bucket and registers.hlc_of(bucket_writes.setting_scope(bucket), setting):

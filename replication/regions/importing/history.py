@@ -131,16 +131,16 @@ class KeyHistory:
         return list(map(_dated, import_history.misplaced(entries_of(bucket, self.key))))
 
     def _tombstone(self, entry: Entry, bucket: Bucket) -> list[Entry]:
-        """Return the delete of a version, unless it is locked or was replaced meanwhile."""
+        """Return the delete of a version, unless it is protected or was replaced meanwhile."""
         now = by_id(entries_of(bucket, self.key, entry.version_id)).get(entry.version_id)
-        if now is None or now.headers.imported != entry.headers.imported:
+        if bucket.history or now is None or now.headers.imported != entry.headers.imported:
             return []
         lock = now.headers.lock
         if lock.get("hold") == "ON" or lock.get("until", "") > clock.utcnow().isoformat():
             return []
-        headers = replace(now.headers, imported={"etag": "delete"}, encryption={}, lock={})
+        headers = replace(now.headers, imported={"etag": "delete"}, encryption={}, lock={}, tier="")
         bare = replace(now, headers=headers, etag="", sha256="", parts=(), is_delete_marker=False)
-        return [replace(bare, is_tombstone=True)]
+        return [_dated(replace(bare, is_tombstone=True))]
 
     def _update_labels(self, entry: Entry) -> None:
         """Take over tags and locks that changed at the source, unless they changed here too."""
@@ -179,5 +179,8 @@ def _if_same(expected: Entry, value: Mapping[str, str], found: Entry) -> Mapping
 
 def _dated(entry: Entry) -> Entry:
     """Return an entry that keeps its date when it is written."""
+    if entry.headers.tier:
+        # Its place there belongs to the write that would be replaced.
+        raise EventRefused(f"{entry.key}: a newer version was moved to {entry.headers.tier}")
     imported = {**entry.headers.imported, MODIFIED_MS: str(clock.to_ms(entry.last_modified))}
     return replace(entry, headers=replace(entry.headers, imported=imported))

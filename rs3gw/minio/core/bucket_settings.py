@@ -1,6 +1,7 @@
 """Turns the files of one bucket in MinIO's export into S3's documents."""
 
 import json
+from collections.abc import Collection
 from dataclasses import dataclass
 from xml.etree.ElementTree import Element, SubElement, tostring
 
@@ -9,6 +10,7 @@ from rs3gw.minio.core.exports import SHAPE_ERRORS
 from rs3gw.s3.core import object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.documents import parse_lifecycle
+from rs3gw.s3.notifications.core.documents import parse_notification
 from rs3gw.storage.core.quotas import Quota
 
 # The setting of each file, in the order in which they can be set.
@@ -34,10 +36,14 @@ class Converter:
 
     Attributes:
         notes: Gets a sentence for each part that does not fit.
+        classes: The storage classes of this region.
+        targets: The notification targets that the bucket may use.
     """
 
     bucket: str
     notes: list[str]
+    classes: Collection[str]
+    targets: Collection[str]
 
     def convert(self, setting: str, data: bytes) -> str:
         """Return the document of a setting, or raise `S3Error` if none of it fits."""
@@ -80,9 +86,19 @@ class Converter:
         return ""
 
     def _notification(self, data: bytes) -> str:
-        if len(xml.parse(data)):
-            self.notes.append("The export has no addresses of targets. Set up notifications again.")
-        return ""
+        root = xml.parse(data)
+        for number, rule in enumerate(root, start=1):
+            names = [one.text for one in _remove(rule, "Id") if one.text]
+            SubElement(rule, "Id").text = names[0] if names else f"minio-{number}"
+        for arn in root.iter("Queue"):
+            *_, name, kind = str(arn.text).split(":")
+            # MinIO calls the default target of each kind `_`.
+            arn.text = f"arn:minio:sqs::{kind if name == '_' else name.lower()}:{kind}"
+        rules = parse_notification(tostring(root), region="", new_id=str)
+        missing = sorted({rule.target for rule in rules}.difference(self.targets))
+        for name in missing:
+            self.notes.append(f"Add the notification target {name} for the account; import again.")
+        return _text(root) if rules and not missing else ""
 
     def _lifecycle(self, data: bytes) -> str:
         kept = Element("LifecycleConfiguration")
@@ -91,7 +107,7 @@ class Converter:
             self._fit_rule(rule, name)
             alone = f"<{kept.tag}>{_text(rule)}</{kept.tag}>"
             try:
-                parse_lifecycle(alone.encode(), new_id=str)
+                parse_lifecycle(alone.encode(), new_id=str, classes=self.classes)
                 kept.append(rule)
             except S3Error as error:
                 self.notes.append(f"{name} is left out: {error.message.rstrip('.')}.")
@@ -113,8 +129,10 @@ class Converter:
                 SubElement(action, "NoncurrentDays").text = "1"
                 self.notes.append(f"{name} deletes surplus versions after a day, not at once.")
         for action in _remove(rule, "Transition", "NoncurrentVersionTransition"):
-            tier = action.findtext("StorageClass")
-            self.notes.append(f"{name}: the transition to the tier {tier} is left out.")
+            if (tier := action.findtext("StorageClass")) in self.classes:
+                rule.append(action)
+            else:
+                self.notes.append(f"{name} loses its transition: there is no storage class {tier}.")
 
 
 def _remove(parent: Element, *names: str) -> list[Element]:

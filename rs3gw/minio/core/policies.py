@@ -41,12 +41,14 @@ _GRANTED_BY = {name: [name] for name in _SAME.split()} | {
     "ListBucketVersions": ["ListBucket", "ListBucketVersions"],
     "PutObjectVersionTagging": ["PutObjectTagging"],
 }
+_CLAIM = "jwt:(aud|client_id|groups|iss|name|preferred_username|sub|upn)"
 _SAME_KEY = re.compile(
-    r"aws:(currenttime|epochtime|referer|securetransport|sourceip|useragent|userid|username)|jwt:.+"
+    r"aws:(currenttime|epochtime|referer|securetransport|sourceip|useragent|userid|username)"
+    f"|{_CLAIM}"
     r"|s3:(delimiter|max-keys|prefix|x-amz-(copy-source|server-side-encryption|storage-class))",
     re.IGNORECASE,
 )
-_OTHER_VARIABLE = re.compile(r"\$\{(?!aws:username\}|aws:userid\}|jwt:\w+\})[^}]*\}")
+_OTHER_VARIABLE = re.compile(r"\$\{(?!(aws:username|aws:userid|" + _CLAIM + r")\})[^}]*\}")
 _ELEMENT = re.compile(r"Sid|Effect|Principal|Condition|(Not)?(Action|Resource)")
 # What `mc anonymous set` allows.
 _CANNED = re.compile(

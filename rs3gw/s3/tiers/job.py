@@ -20,6 +20,7 @@ from replication.jobs.turns import Turn
 from replication.log import bodies, moved_bodies, progress
 from replication.log.core.body_placement import Verdict
 from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass, UnusedCopy
+from replication.regions.importing.imports import is_exact_import_open
 from replication.repair.healing import peers, transfers, walk
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.core.documents import is_warmer
@@ -114,6 +115,8 @@ class _Run:
         for bucket in sorted(selectors.list_buckets(), key=lambda bucket: bucket.name):
             rules = moving_to(rules_of(bucket), taking)
             if not self.is_acting or not rules or bucket.name < at_bucket:
+                continue
+            if is_exact_import_open(bucket.name):
                 continue
             prefix = os.path.commonprefix([rule.chosen_by().prefix or "" for rule in rules])
             after = at_key if bucket.name == at_bucket else ""

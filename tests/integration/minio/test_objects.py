@@ -169,7 +169,7 @@ def test_a_listing_shows_metadata_only_to_those_who_may_read_it(move):
     move.start()
     move.finish()
     arn = f"arn:aws:s3:::{move.bucket}"
-    grant = {"Action": ["s3:ListBucket", "s3:GetObject"], "Resource": [arn, f"{arn}/public"]}
+    grant = {"Action": ["s3:List*", "s3:GetObject"], "Resource": [arn, f"{arn}/public"]}
     policy = {"Statement": {"Effect": "Allow", "Principal": "*", **grant}}
     move.new.put_bucket_policy(Bucket=move.bucket, Policy=json.dumps(policy))
 

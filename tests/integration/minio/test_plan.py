@@ -8,9 +8,12 @@ import pytest
 from botocore.exceptions import ClientError
 from django.core.management import call_command
 
+from replication.log import notifier
 from replication.models import Register, RegisterRevision
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.minio.core.bucket_settings import Converter
+from rs3gw.notifications import targets
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import access_keys, policies, users
@@ -73,6 +76,36 @@ def test_a_dry_run_changes_nothing_and_says_what_the_import_does(move):
     assert "/public*" in s3.get_bucket_policy(**named)["Policy"]
     assert s3.put_object(**move.at("new"))["ServerSideEncryption"] == "AES256"
     assert str(2**30) in selectors.get_bucket(move.bucket).quota
+
+
+def test_notification_rules_come_once_their_target_exists_and_skip_old_objects(move, monkeypatch):
+    move.put("old.jpg")
+    move.mc(f"event add {move.path} arn:minio:sqs::HOOK:webhook --suffix .jpg")
+    name = f"setting {move.bucket}: notification"
+    assert "target hook" in move.start()[name].notes[0]
+    target = {"endpoint": "http://127.0.0.1:9", "accounts": ["minio"], "is_enabled": False}
+    targets.save("hook", target, author="")
+    assert move.start()[name].result == "new"
+    keys = []
+    monkeypatch.setattr(notifier, "attach", lambda event, _: keys.append(event.key) or event)
+
+    move.finish()
+    move.new.put_object(**move.at("new.jpg"))
+
+    assert keys == ["new.jpg"]
+
+
+def test_a_transition_stays_if_a_storage_class_has_the_name_of_its_tier():
+    document = (
+        b"<LifecycleConfiguration><Rule><ID>a</ID><Status>Enabled</Status><Prefix>logs/</Prefix>"
+        b"<Expiration><Days>9</Days></Expiration><Transition><Days>1</Days>"
+        b"<StorageClass>COLD</StorageClass></Transition></Rule></LifecycleConfiguration>"
+    )
+    for classes in ([], ["COLD"]):
+        notes = []
+        made = Converter("photos", notes, classes, []).convert("lifecycle", document)
+        assert "<Filter><Prefix>logs/<" in made
+        assert ("COLD" in made) == (not notes) == bool(classes)
 
 
 def test_a_second_import_undoes_nothing_that_was_changed_here(move):

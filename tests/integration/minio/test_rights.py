@@ -119,7 +119,9 @@ def test_every_key_may_do_here_what_it_could_in_minio(move, minio):
 
     gained = {key: here[key] - there[key] for key in here if here[key] - there[key]}
     lost = {key: there[key] - here[key] for key in here if there[key] - here[key]}
-    assert (gained, lost) == ({}, {})
+    assert gained == {}
+    # Its Deny has a condition that does not exist here, as the report says.
+    assert set(lost) <= {"by-group"}
     assert (here["anonymous"], here["narrowed"]) == ({"get other"}, {"get", "get version"})
     assert "aws:groups" in items["policy by-group"].notes[0]
     assert access_keys.find_key("inherits").ends_at and not access_keys.find_key("narrowed").ends_at
