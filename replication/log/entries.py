@@ -12,6 +12,7 @@ from rs3gw.storage.attributes import VersionDot
 from rs3gw.storage.core.attributes import ACL, LEGAL_HOLD, RETENTION, TAGGING, TIER, Attribute
 from rs3gw.storage.core.objects import (
     DEFAULT_CONTENT_TYPE,
+    MODIFIED_MS,
     NULL_VERSION,
     Entry,
     ObjectHeaders,
@@ -185,6 +186,8 @@ def event_entry(event: ReplicationEvent, bucket: Bucket) -> Entry:
     payload: Mapping[str, Any] = event.payload
     if "was" in payload:
         payload = {**payload, **payload["was"]}
+    headers = _headers(payload)
+    modified_ms = int(headers.imported.get(MODIFIED_MS, hlc.physical_ms(event.hlc)))
     return Entry(
         bucket_id=bucket.pk,
         key=event.key,
@@ -198,11 +201,11 @@ def event_entry(event: ReplicationEvent, bucket: Bucket) -> Entry:
         etag=str(payload.get("etag", "")),
         sha256=event.body_sha256,
         size_bytes=int(payload.get("size", event.body_size_bytes)),
-        headers=_headers(payload),
+        headers=headers,
         checksums=payload.get("checksums", {}),
         checksum_type=str(payload.get("checksum_type", "")),
         parts=tuple(map(PartInfo.from_json, payload.get("parts", ()))),
-        last_modified=clock.from_ms(hlc.physical_ms(event.hlc)),
+        last_modified=clock.from_ms(modified_ms),
         origin_node=event.origin_node,
         origin_region=event.origin_region,
         settles=Settlement.from_json(payload["settles"]) if "settles" in payload else None,

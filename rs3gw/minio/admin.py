@@ -45,7 +45,8 @@ class OrderForm(forms.Form):
     )
     with_root_key = forms.BooleanField(label=HELP["with_root_key"], required=False)
     name = forms.CharField(max_length=63, initial=DEFAULT_NAME, help_text=HELP["name"])
-    prefix = forms.CharField(max_length=63, required=False, help_text=HELP["prefix"])
+    # Django takes fields out of the class, so this does not hide `Form.prefix`.
+    prefix = forms.CharField(max_length=63, required=False, help_text=HELP["prefix"])  # type: ignore[assignment]
     signing_region = forms.CharField(label="MinIO's region", max_length=63, initial="us-east-1")
     bytes_per_second = RateField(label="Speed limit for each bucket", required=False)
 
@@ -54,7 +55,7 @@ class OrderForm(forms.Form):
         super().__init__(request.POST or None, request.FILES or None, label_suffix="")
         try:
             self.kept = json.loads(secretbox.unseal(request.POST.get("kept", ""), purpose=PURPOSE))
-        except (secretbox.SealError, ValueError):
+        except (Rs3gwError, ValueError):
             self.kept = {}
         for name in self.kept:
             self.fields[name].required = False

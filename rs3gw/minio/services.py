@@ -5,8 +5,9 @@ from django.conf import settings
 from cluster import selectors as cluster
 from cluster.errors import PeerError
 from replication.log.errors import ControlError, EventRefused
-from replication.models import CopyJob, CopyKind, ReplicationRegion
+from replication.models import ReplicationRegion
 from replication.regions import region_rows, region_writes
+from replication.regions.importing.imports import exact_sources
 from rs3gw.minio.buckets import import_buckets
 from rs3gw.minio.core import exports
 from rs3gw.minio.identities import IdentityImport
@@ -85,8 +86,7 @@ def _list_buckets(order: Order, endpoint: str) -> set[str]:
 def _check_account(order: Order, listed: set[str]) -> None:
     """Refuse an account with other buckets, because MinIO's policies for `*` would cover them."""
     account = users.find_user(order.name)
-    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, region=order.name)
-    is_repeated = any(job.options.get("is_exact") for job in jobs)
+    is_repeated = order.name in exact_sources()
     owned = [] if is_repeated else selectors.list_buckets(order.name)
     has_others = any(one.name not in listed or not selectors.is_bucket_empty(one) for one in owned)
     if has_others or (account is not None and not account.is_account()):

@@ -107,6 +107,12 @@ def is_exact_import_open(bucket: str) -> bool:
     return any(Options.from_json(job.options).is_exact for job in found)
 
 
+def exact_sources() -> set[str]:
+    """Return the regions that exact imports read, or have read."""
+    found = CopyJob.objects.filter(kind=CopyKind.IMPORT)
+    return {job.region for job in found if Options.from_json(job.options).is_exact}
+
+
 def finish(job: CopyJob, *, author: str) -> None:
     """Copy what was changed at the source meanwhile, then end the import and reading through.
 

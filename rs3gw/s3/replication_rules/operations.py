@@ -15,6 +15,7 @@ from replication.log import selectors
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions import region_writes
+from replication.regions.importing.imports import exact_sources
 from replication.regions.insight.draft import HERE, S3Call
 from replication.regions.tracing import without_versions
 from rs3gw.s3 import bucket_settings
@@ -85,7 +86,8 @@ def put_replication(request: S3Request) -> HttpResponse:
             "InvalidRequest",
             "Versioning must be 'Enabled' on the bucket to apply a replication configuration",
         )
-    regions = {region.name: region for region in ReplicationRegion.objects.all()}
+    # The connection to an imported MinIO has its root key, which clients must not write with.
+    regions = {one.name: one for one in ReplicationRegion.objects.exclude(name__in=exact_sources())}
     _, words = words_of(bucket)
     plan = plan_put(
         bucket.name,

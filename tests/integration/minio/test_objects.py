@@ -8,6 +8,7 @@ from botocore.exceptions import ClientError
 from django.test import RequestFactory
 
 from replication.regions.importing import source
+from replication.regions.region_writes import S3Options, save_s3_region
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.run import Position, Walk
 from rs3gw.s3.views import endpoint
@@ -132,6 +133,28 @@ def test_changes_in_minio_show_at_once_and_never_replace_changes_here(move):
             with pytest.raises(ClientError, match="NoSuchKey"):
                 move.read(key)
     assert move.copy().state == "done"
+
+
+def test_reads_get_the_copy_while_minio_is_down(move):
+    move.mc(f"mb {move.path}")
+    move.put("copied")
+    move.start()
+    move.copy()
+    save_s3_region(name="minio", endpoints=["http://127.0.0.1:9"], options=S3Options())
+
+    assert move.read("copied") == b"old"
+    with pytest.raises(ClientError, match="ServiceUnavailable"):
+        move.read("unknown")
+
+
+def test_clients_cannot_replicate_to_minio_with_its_root_key(move):
+    move.mc(f"mb --with-versioning {move.path}")
+    move.start()
+    destination = {"Bucket": f"arn:aws:s3:minio::{move.bucket}"}
+    rules = [{"Status": "Enabled", "Prefix": "", "Destination": destination}]
+    wanted = {"Role": "arn:aws:iam::0:role/any", "Rules": rules}
+    with pytest.raises(ClientError, match="region"):
+        move.new.put_bucket_replication(Bucket=move.bucket, ReplicationConfiguration=wanted)
 
 
 def test_copies_stay_if_minio_is_emptied_too_early(move):
