@@ -31,6 +31,11 @@ def run(order: Order, *, is_dry_run: bool) -> Report:
     iam = exports.read_iam(order.iam_export) if order.iam_export else exports.Iam()
     if order.access_key in iam.keys:
         raise ControlError("Give MinIO's root user: MinIO may hide locks and tags from other keys.")
+    if iam.policies and settings.RS3GW_STS_ACCOUNT not in ("", order.name) and not order.prefix:
+        raise ControlError(
+            "Choose a prefix. Without one, people who sign on with the names of MinIO's groups or "
+            f"policies would get their rights in the account {settings.RS3GW_STS_ACCOUNT}."
+        )
     endpoints = [order.endpoint.rstrip("/")]
     options = region_writes.S3Options(
         access_key=order.access_key,

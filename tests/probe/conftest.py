@@ -12,6 +12,7 @@ from tests.probe.cluster import DevCluster
 ORDER = [
     "test_idle",
     "test_clients",
+    "test_mc",
     "test_admin",
     "test_remote",
     "test_terraform",

@@ -1,6 +1,5 @@
-"""Real nodes take over from a real MinIO under load, and answer its client `mc`."""
+"""Real nodes take over from a real MinIO under load."""
 
-import json
 import random
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -8,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.crash.client import SECRET_KEY
-from tests.minio_server import ROOT_USER, Mc, MinioServer, history
+from tests.minio_server import ROOT_USER, MinioServer, history
 from tests.probe.cluster import wait_until
 from tests.servers import patience
 
@@ -77,6 +76,7 @@ def minio():
         yield server
 
 
+@pytest.mark.slow
 def test_applications_move_with_their_keys_under_load_and_lose_nothing(two, minio):
     first, old, stop = two.nodes[0], minio.client("app"), threading.Event()
     new = [two.client_with(node, "app", SECRET_KEY) for node in two.nodes]
@@ -121,60 +121,3 @@ def test_applications_move_with_their_keys_under_load_and_lose_nothing(two, mini
         outcome.result()
         for s3 in new:
             app.check(s3)
-
-
-# Each command of `mc`, and a part of what it prints.
-DAILY = r"""
-ready new | is ready
-ping -c 1 new | status=ok
-mb new/daily | created
-mb --with-lock new/locked | created
-version enable new/daily | enabled
-cp -q --tags team=red --attr color=blue files/a new/daily/a | new/daily/a
-put -q --part-size 5MiB large new/daily/large | new/daily/large
-pipe -q new/daily/piped | 5 bytes
-mv -q new/daily/piped new/daily/moved | new/daily/moved
-cat new/daily/moved | piped
-head -n 1 new/daily/a | first
-get -q new/daily/a fetched | fetched
-mirror -q -a files new/daily/mirror | new/daily/mirror/a
-ls -r new/daily | mirror/a
-tree new/daily | mirror
-du new/daily | 4 objects
-stat new/daily/a | blue
-find new/daily --tags team=red | new/daily/a
-find new/daily --versions --metadata X-Amz-Meta-Color=blue | new/daily/a
-tag set new/daily/a team=green | Tags set
-tag list new/daily/a | green
-share download new/daily/a | X-Amz-Signature
-rm new/daily/a | delete marker
-ls --versions new/daily/a | v2 DEL
-undo new/daily/a | reverted
-anonymous set download new/daily | download
-anonymous get new/daily | download
-ilm rule add --expire-days 30 --noncurrent-expire-days 7 new/daily | added
-ilm rule export new/daily | "Days":30
-encrypt set sse-s3 new/daily | successfully
-retention set --default governance 1d new/locked | GOVERNANCE
-cp -q new/daily/a new/locked/a | new/locked/a
-retention info new/locked/a | GOVERNANCE
-legalhold set new/locked/a | successfully
-legalhold clear new/locked/a | successfully
-rm -r --force --versions --bypass new/locked | Removed
-rb new/locked | Removed
-"""
-
-
-def test_daily_commands_of_mc(two, tmp_path):
-    keys = two.report["access_key"], two.report["secret_key"]
-    mc = Mc(tmp_path, "new", two.nodes[0]["s3_url"], *keys)
-    (tmp_path / "files").mkdir()
-    (tmp_path / "files" / "a").write_text("first\nsecond\n")
-    (tmp_path / "large").write_bytes(bytes(6 * 2**20))
-    for line in DAILY.strip().splitlines():
-        command, expected = line.split(" | ")
-        assert expected in mc(command, given="piped"), command
-    assert mc("diff files new/daily/mirror") == ""
-    assert json.loads(mc("mirror --json files new/daily/mirror"))["transferred"] == 0
-    assert "no MinIO admin API" in mc("admin info new", check=False)
-    assert "Removed" in mc("rb --force new/daily")

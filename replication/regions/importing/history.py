@@ -82,8 +82,13 @@ class KeyHistory:
         if refused or import_history.gone(versions, entries):
             # The listing may be older than what a request has fetched, or than a delete there.
             versions = self.source.versions_of(self.key)
-            for entry in import_history.gone(versions, entries):
-                self._write(partial(self._tombstone, entry))
+            gone = import_history.gone(versions, entries)
+            # Delete nothing of a key that the source only hides from its listings.
+            if not any(
+                self.source.head(self.key, e.version_id) for e in gone if not e.is_delete_marker
+            ):
+                for entry in gone:
+                    self._write(partial(self._tombstone, entry))
         if self._misplaced(self.bucket):
             self._write(self._misplaced)
         for listed in refused.keys() & versions:

@@ -27,7 +27,7 @@ from replication.regions.s3_endpoints import buckets
 from replication.regions.s3_endpoints.buckets import Place, is_missing
 from replication.regions.s3_endpoints.errors import is_absent, translated
 from rs3gw.common import clock
-from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, ObjectHeaders
+from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, NULL_VERSION, ObjectHeaders
 
 # Most keys have few versions.
 FIRST_VERSIONS = 20
@@ -66,7 +66,14 @@ class Source:
     def versions_of(self, key: str) -> list[Listed]:
         """Return the versions of one key, the oldest first."""
         keys, _ = self.list_versions("", prefix=key)
-        return keys[0] if keys and keys[0][0].key == key else []
+        if keys and keys[0][0].key == key:
+            return keys[0]
+        # MinIO does not list `a/b` while there is an object `a`, but still serves it.
+        try:
+            answer = self._ask("head_object", Key=key)
+        except _Absent:
+            return []
+        return [self._found(key, answer.get("VersionId", NULL_VERSION), answer).listed]
 
     def list_versions(self, after: str, prefix: str = "") -> tuple[list[list[Listed]], bool]:
         """Return the versions of the keys that follow a key, the oldest of each first."""

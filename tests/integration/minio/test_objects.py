@@ -157,6 +157,18 @@ def test_clients_cannot_replicate_to_minio_with_its_root_key(move):
         move.new.put_bucket_replication(Bucket=move.bucket, ReplicationConfiguration=wanted)
 
 
+def test_copies_stay_if_minio_only_stops_listing_them(move):
+    move.mc(f"mb --with-versioning {move.path}")
+    written = [move.put("a/b"), move.put("a/b")]
+    move.start()
+    move.copy()
+    move.put("a")
+
+    assert move.read("a/b") == b"old"
+    move.finish()
+    assert ids(move.new, move, "a/b")[::-1] == written
+
+
 def test_copies_stay_if_minio_is_emptied_too_early(move):
     move.mc(f"mb {move.path}")
     move.put("only")

@@ -142,7 +142,7 @@ def test_names_that_are_taken_here_give_nobody_their_rights(move):
         move.new.list_objects_v2(Bucket=move.bucket)
 
 
-def test_wrong_input_is_refused_before_anything_changes(move):
+def test_wrong_input_is_refused_before_anything_changes(move, settings):
     client_of_views().create_bucket(Bucket="ours")
     order, changes = move.order(), RegisterRevision.objects.count()
     for wrong, words in (
@@ -156,6 +156,9 @@ def test_wrong_input_is_refused_before_anything_changes(move):
     ):
         with pytest.raises(Rs3gwError, match=words):
             move.start(**wrong)
+    settings.RS3GW_STS_ACCOUNT = "root"
+    with pytest.raises(Rs3gwError, match="Choose a prefix"):
+        move.start()
     assert RegisterRevision.objects.count() == changes
 
 
