@@ -68,6 +68,7 @@ class IdentityImport:
             if registers.hlc_of(scope, item.name):
                 raise Skipped("It was deleted here.")
             return not self.report.is_dry_run
+        found = {**found, "account_id": users.account_in(found)}
         if any((found.get(name) or None) != (value or None) for name, value in wanted.items()):
             advice = " Choose a prefix to import both." if item.kind in ("policy", "group") else ""
             raise Skipped(f"The {item.kind} of this name here is different, and stays.{advice}")
@@ -104,7 +105,7 @@ class IdentityImport:
         found = registers.read(users.USER_SCOPE, name) or {}
         label = f"{name} (MinIO)"
         # An import may have stopped between the two steps below.
-        is_begun = (found.get("account_id"), found.get("display_name")) == (account, label)
+        is_begun = (users.account_in(found), found.get("display_name")) == (account, label)
         if not is_begun and self._must_create(
             item, users.USER_SCOPE, account_id=account, policies={}, **values
         ):

@@ -102,9 +102,7 @@ def _owner_fields(owner: str, policy: str) -> dict[str, str]:
         return {"owner": owner}
     checks.check_user_policy(policy)
     users.require_upgraded("access keys with a policy")
-    # A paired region with an older release would ignore the policy. It refuses a key whose owner
-    # does not exist.
-    return {"owner": "(limited)", "limited_owner": owner, "policy": policy}
+    return {"owner": users.LIMITED, "limited_owner": owner, "policy": policy}
 
 
 def usable_keys() -> QuerySet[AccessKey]:

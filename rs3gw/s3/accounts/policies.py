@@ -111,7 +111,10 @@ def _set_listed(
             raise users.UserConflict(f"{holder} was deleted meanwhile.")
         others = sorted(set(users.names(value, field)) - {name})
         value = {**value, field: users.existing(model, [*others, name]) if is_listed else others}
-        publishing.put_register(scope=scope, name=str(holder), value=value, author=author)
+        if isinstance(holder, S3User):
+            users.publish(holder.user_id, value, author)
+        else:
+            publishing.put_register(scope=scope, name=holder.name, value=value, author=author)
 
 
 def members_by_group() -> dict[str, list[str]]:

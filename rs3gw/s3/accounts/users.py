@@ -24,6 +24,9 @@ from rs3gw.storage.models import Bucket, BucketState
 
 USER_SCOPE = "s3_user"
 KEY_SCOPE = "access_key"
+# Older releases would ignore the policy of a key, and the named policies of a user. They get this
+# as its owner or account, find no such user, and refuse the key.
+LIMITED = "(limited)"
 
 
 def revocation_stays(current: registers.Value, incoming: registers.Value) -> bool:
@@ -42,6 +45,11 @@ def names(value: Mapping[str, object], field: str) -> list[str]:
     """Return a list of names from a register's value, empty when it is missing."""
     found = value.get(field)
     return [str(name) for name in found] if isinstance(found, list) else []
+
+
+def account_in(value: Mapping[str, object]) -> str:
+    """Return the account from the value of a user's register; see `LIMITED`."""
+    return str(value.get("limited_account", value.get("account_id", "")))
 
 
 def disabled(value: Mapping[str, object]) -> dict[str, object]:
@@ -148,7 +156,7 @@ def create_user(
             "revoked": 0,
             "created_at_ms": clock.now_ms(),
         }
-        _put(wanted, value, author)
+        publish(wanted, value, author)
     return S3User.objects.get(user_id=wanted)
 
 
@@ -191,7 +199,7 @@ def update_user(  # noqa: PLR0913  (one for each field)
             value["attached_policies"] = existing(S3Policy, attached_policies)
         if groups is not None:
             value["groups"] = existing(S3Group, groups)
-        _put(user.user_id, value, author)
+        publish(user.user_id, value, author)
     return S3User.objects.get(user_id=user.user_id)
 
 
@@ -236,7 +244,7 @@ def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> 
         policies = {**_policies(value), name: text}
         if len(policies) > checks.POLICIES_MAX:
             raise UserError(f"A user has at most {checks.POLICIES_MAX} inline policies.")
-        _put(user.user_id, {**value, "policies": policies}, author)
+        publish(user.user_id, {**value, "policies": policies}, author)
     return S3User.objects.get(user_id=user.user_id)
 
 
@@ -246,7 +254,7 @@ def delete_user_policy(user: S3User, name: str, *, author: str = "") -> S3User:
         policies = _policies(value)
         if policies.pop(name, None) is None:
             raise NoSuchUserPolicy(f"{user.user_id} has no policy {name}.")
-        _put(user.user_id, {**value, "policies": policies}, author)
+        publish(user.user_id, {**value, "policies": policies}, author)
     return S3User.objects.get(user_id=user.user_id)
 
 
@@ -258,7 +266,7 @@ def apply_user(name: str, value: registers.Value) -> None:
         created_at = clock.from_ms(number(value, "created_at_ms"))
         user, _ = S3User.objects.get_or_create(user_id=name, defaults={"created_at": created_at})
         user.created_at = created_at
-        user.account_id = str(value["account_id"]) or name
+        user.account_id = account_in(value) or name
         user.display_name = str(value["display_name"])
         user.email = str(value["email"])
         user.policies = _policies(value)
@@ -272,7 +280,11 @@ def apply_user(name: str, value: registers.Value) -> None:
     cache.invalidate()
 
 
-def _put(user_id: str, value: dict[str, object], author: str) -> None:
+def publish(user_id: str, value: dict[str, object], author: str) -> None:
+    """Write the register of a user."""
+    value["account_id"] = value.pop("limited_account", value["account_id"])
+    if value.get("attached_policies") or value.get("groups"):
+        value |= {"account_id": LIMITED, "limited_account": value["account_id"]}
     publishing.put_register(scope=USER_SCOPE, name=user_id, value=value, author=author)
 
 

@@ -1,20 +1,22 @@
 """Named policies, groups and limited keys: what they allow, and how administrators manage them."""
 
 import json
+from importlib import import_module
 
 import pytest
 from botocore.exceptions import ClientError
+from django.apps import apps
 from django.contrib.auth import get_user_model
 from django.urls import reverse
 
 from cluster import selectors as cluster
-from replication.log import publishing
+from replication.log import publishing, registers
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import access_keys, policies, users
-from rs3gw.s3.models import S3Group, S3Policy
+from rs3gw.s3.models import AccessKey, S3Group, S3Policy, S3User
 from tests.integration.console.test_api_users import send
 from tests.integration.s3.in_process import client_with
 
@@ -134,6 +136,36 @@ def test_an_older_node_must_be_upgraded_first(api, monkeypatch):
 
     for method, path in [("put", "s3-policies/new"), ("post", "access-keys")]:
         assert b"Upgrade node-2" in send(api, method, f"/api/{path}", {"policy": READ}).content
+
+
+def test_an_older_release_finds_no_account_for_a_user_with_named_policies(shop):
+    policies.put_group("staff")
+    for change, has_account in [
+        (lambda: policies.set_attached("read", shop, is_attached=True), False),
+        (lambda: users.put_user_policy(shop, "all", EVERYTHING), False),
+        (lambda: users.update_user(shop, attached_policies=[]), True),
+        (lambda: policies.put_group("staff", members=["shop"]), False),
+        (lambda: policies.put_group("staff", members=[]), True),
+    ]:
+        change()
+        assert (registers.read(users.USER_SCOPE, "shop")["account_id"] == "root") == has_account
+        assert users.get_user("shop").account_id == "root"
+
+
+def test_an_upgrade_applies_the_limits_that_the_older_release_only_stored(shop):
+    policies.put_policy("no-write", policy("s3:PutObject", effect="Deny"))
+    policies.put_group("staff", attached_policies=["no-write"], members=["shop"])
+    users.put_user_policy(shop, "write", WRITE)
+    users.update_user(shop, attached_policies=["read"])
+    user, limited = client_of("shop"), client_of("root", policy=READ)
+    S3User.objects.filter(pk=shop.pk).update(
+        account_id="(limited)", groups=[], attached_policies=[]
+    )
+    AccessKey.objects.filter(policy=READ).update(owner="(limited)", policy="")
+
+    import_module("rs3gw.s3.migrations.0008_received_limits").apply_limits(apps, None)
+
+    assert allowed(user) == allowed(limited) == {"read"}
 
 
 def test_the_configuration_file_creates_exports_and_prunes_them():
