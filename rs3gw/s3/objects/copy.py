@@ -121,7 +121,8 @@ def _check_self_copy(request: S3Request, source: Entry, headers: ObjectHeaders) 
         for name in request.headers
     )
     changes = changes or bool(_new_checksum(request, source))
-    if source.is_latest and not replaces and not changes:
+    is_from_past = _source_address(request, plus=" ")[0] != request.bucket.name
+    if source.is_latest and not (replaces or changes or is_from_past):
         raise S3Error(
             "InvalidRequest",
             "This copy request is illegal because it is trying to copy an object to itself "

@@ -22,8 +22,10 @@ from rs3gw.common.vector_clock import VectorClock
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.lifecycle.run import Position, Walk
+from rs3gw.s3.views import endpoint
 from rs3gw.storage import selectors
 from rs3gw.storage.core.names import past_name
+from tests.integration.console.test_policies_and_groups import client_of, policy
 from tests.integration.console.test_restoring import restore
 from tests.integration.s3.in_process import client_of_views
 
@@ -105,8 +107,26 @@ def test_clients_list_read_and_copy_the_past(s3, view):
     assert s3.get_object(Bucket=view, Key="b", Range="bytes=0-2")["Body"].read() == b"old"
     for key in ("new/note", "gone/d"):
         assert error_of(s3.get_object, Bucket=view, Key=key) == "NoSuchKey"
-    s3.copy_object(Bucket="photos", Key="b", CopySource=f"{view}/b")
-    assert contents(s3)["b"] == "old b"
+    for key in THEN:
+        s3.copy_object(Bucket="photos", Key=key, CopySource=f"{view}/{key}")
+    assert contents(s3) == NOW | THEN
+
+
+def test_the_past_has_the_cors_rules_of_its_bucket(s3, view, rf):
+    rule = {"AllowedOrigins": ["*"], "AllowedMethods": ["GET"]}
+    s3.put_bucket_cors(Bucket="photos", CORSConfiguration={"CORSRules": [rule]})
+    headers = {"Origin": "https://example.com", "Access-Control-Request-Method": "GET"}
+    assert endpoint(rf.options(f"/{view}/b", headers=headers)).status_code == 200
+
+
+def test_the_policy_of_a_key_also_limits_the_past(view):
+    s3 = client_of("root", policy=policy(["s3:GetObject", "s3:PutObject", "s3:ListBucket"]))
+    assert contents(s3) == NOW
+    assert error_of(s3.list_objects, Bucket=view) == "AccessDenied"
+    for key in ("a", "same", "missing"):
+        copy = {"Bucket": "photos", "Key": "copy", "CopySource": f"{view}/{key}"}
+        assert error_of(s3.get_object, Bucket=view, Key=key) == "AccessDenied"
+        assert error_of(s3.copy_object, **copy) == "AccessDenied"
 
 
 def test_the_past_is_read_only_and_needs_a_valid_time(s3, view):
