@@ -55,6 +55,7 @@ class Kind:
         create_only: Fields that count only when the object is made.
         fixed: Fields that cannot change afterwards, and stay when they are left out.
         refers: Fields that name an object, and the section that it is in.
+        is_removed_last: Other objects use these, by settings that are not in the file.
         permanent: Objects that are never removed.
         check: Given a name and all fields, returns them normalized; raises ValueError or
             Rs3gwError, with the reason, if they are invalid.
@@ -68,6 +69,7 @@ class Kind:
     create_only: frozenset[str] = frozenset()
     fixed: frozenset[str] = frozenset()
     refers: Mapping[str, str] = field(default_factory=dict)
+    is_removed_last: bool = False
     permanent: frozenset[str] = frozenset()
     check: Callable[[str, Fields], Fields] = _as_given
 

@@ -141,6 +141,7 @@ def _in_order(
     Kinds that nothing refers to are deleted first: they may conflict with their replacements.
     """
     needed = {section for kind in kinds for section in kind.refers.values()}
+    needed |= {change.kind.section for change in deletes if change.kind.is_removed_last}
     first = [change for change in reversed(deletes) if change.kind.section not in needed]
     last = [change for change in reversed(deletes) if change.kind.section in needed]
     return (*first, *saves, *last)

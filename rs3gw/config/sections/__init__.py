@@ -18,6 +18,7 @@ SECTIONS = (
     GROUPS,
     USERS,
     ACCESS_KEYS,
+    NOTIFICATION_TARGETS,
     BUCKETS,
     REGIONS,
     RULES,
@@ -25,7 +26,6 @@ SECTIONS = (
     DRILLS,
     STORAGE_CLASSES,
     ALERT_RULES,
-    NOTIFICATION_TARGETS,
 )
 
 __all__ = ["SECRET", "SECTIONS", "Order", "Section"]

@@ -18,6 +18,7 @@ NOTIFICATION_TARGETS = Section(
         noun="notification target",
         defaults={**DEFAULTS, SECRET: ""},
         create_only=frozenset({SECRET}),
+        is_removed_last=True,
         check=checked,
     ),
     right="notifications.change_notificationtarget",

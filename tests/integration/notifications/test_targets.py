@@ -9,6 +9,7 @@ from rs3gw.config.core.document import BadConfiguration
 from rs3gw.notifications import status, targets
 from rs3gw.notifications.clients import TargetFailed
 from rs3gw.people import services as people
+from tests.integration.notifications.test_events import rule, subscribe
 
 API = "/api/notification-targets/"
 JSON = "application/json"
@@ -79,3 +80,10 @@ def test_the_configuration_file_creates_and_prunes_targets(hook):
     config.apply(plan, secret_of={"KEY": "k" * 16}.get, author="")
     assert [target.name for target in status.of_all()] == ["bus", "web"]
     assert config.plan(config.export()).changes == ()
+
+
+def test_a_target_is_pruned_together_with_its_bucket(s3, hook):
+    subscribe(s3, rule())
+    plan = config.plan({"buckets": {}, "notification_targets": {}}, is_pruning=True)
+    config.apply(plan, secret_of=str, author="")
+    assert status.of_all() == []
