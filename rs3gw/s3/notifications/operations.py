@@ -60,7 +60,7 @@ def put_notification(request: S3Request) -> HttpResponse:
 def _refused(rule: Rule, reason: str) -> S3Error:
     return S3Error(
         "InvalidArgument",
-        f"Unable to validate the following destination configurations: {rule.arn}. {reason}",
+        f"This bucket cannot send to {rule.arn}. {reason}",
         details={"ArgumentName1": rule.arn, "ArgumentValue1": reason},
     )
 

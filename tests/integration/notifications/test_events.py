@@ -100,14 +100,14 @@ def test_filters_select_keys_until_the_rules_are_removed(s3, hook):
 def test_wrong_rules_are_refused(s3, hook):
     hook.status = 500
     for problem, rules in {
-        "not supported": [rule("hook", "s3:ObjectCreated:Nothing")],
+        "one of the events": [rule("hook", "s3:ObjectCreated:Nothing")],
         "prefix or suffix": [rule(infix="a")],
-        "more than one prefix": [rule(prefix="a", Prefix="b")],
-        "ambiguously": [rule(prefix="a"), rule("hook", "s3:ObjectCreated:Put", suffix="b")],
+        "only one prefix": [rule(prefix="a", Prefix="b")],
+        "Two rules": [rule(prefix="a"), rule("hook", "s3:ObjectCreated:Put", suffix="b")],
         "unique": [rule(prefix=prefix) | {"Id": "1"} for prefix in "ab"],
-        "could not be parsed": [rule() | {"QueueArn": "hook"}],
+        "Write the ARN": [rule() | {"QueueArn": "hook"}],
         "region": [rule() | {"QueueArn": "arn:aws:sqs:eu-west-1::hook"}],
-        "Unable to validate": [rule("missing")],
+        "cannot send to": [rule("missing")],
         "did not accept": [rule()],
     }.items():
         with pytest.raises(ClientError, match=f"InvalidArgument.*{problem}"):
@@ -121,7 +121,7 @@ def test_an_account_uses_a_target_only_while_it_has_it(hook):
     shop = client_with(key.access_key_id, secret)
     shop.create_bucket(Bucket="orders")
     for skips in (False, True):
-        with pytest.raises(ClientError, match="Unable to validate"):
+        with pytest.raises(ClientError, match="cannot send to"):
             subscribe(shop, rule(), bucket="orders", SkipDestinationValidation=skips)
     assert hook.messages == []
     targets.save("hook", {"accounts": ["shop"]}, author="")

@@ -29,10 +29,11 @@ def parse_notification(body: bytes, *, region: str, new_id: Callable[[], str]) -
     if any(one.overlaps(other) for one, other in combinations(rules, 2)):
         raise S3Error(
             "InvalidArgument",
-            # `mc event add --ignore-existing` recognizes the error by this text.
-            "Configuration is ambiguously defined. An object key name filtering rule defined with "
-            "overlapping prefixes, overlapping suffixes, or overlapping combinations of prefixes "
-            "and suffixes for the same event types.",
+            "Two rules would send the same event to one target. Change or remove one. "
+            # `mc event add --ignore-existing` looks for all of these words.
+            "(An object key name filtering rule defined with overlapping prefixes, overlapping "
+            "suffixes, or overlapping combinations of prefixes and suffixes for the same event "
+            "types.)",
         )
     return rules
 
@@ -47,7 +48,7 @@ def _rule(element: Element, region: str, new_id: Callable[[], str]) -> Rule:
     events = list(dict.fromkeys(map(rule_elements.text, element.findall("Event"))))
     for event in events:
         if event not in EVENTS:
-            raise _invalid("The event is not supported for notifications", "Event", event)
+            raise _invalid(f"Choose one of the events {', '.join(EVENTS)}.", "Event", event)
     arn = rule_elements.text(parts[kind])
     return Rule(
         rule_id=rule_elements.rule_id(parts.get("Id"), new_id),
@@ -63,7 +64,7 @@ def _target_in(arn: str, kind: str, region: str) -> str:
     found = _ARN.fullmatch(arn) if len(arn) <= ARN_CHARS_MAX else None
     if found is None or found[2] != _SERVICES[kind]:
         example = f"arn:aws:{_SERVICES[kind]}:{region}::TARGET"
-        raise _invalid(f"The ARN could not be parsed. Write it like {example}.", kind, arn)
+        raise _invalid(f"Write the ARN like {example}.", kind, arn)
     if found[3] not in ("", region):
         raise _invalid(f"The destination must be in the bucket's region, {region}.", kind, arn)
     # MinIO writes arn:minio:sqs::NAME:webhook.
@@ -80,10 +81,9 @@ def _filters(element: Element) -> dict[str, str]:
                 raise xml.malformed()
             name, value = rule_elements.text(parts["Name"]), parts["Value"].text or ""
             if name.lower() not in ("prefix", "suffix"):
-                problem = "filter rule name must be either prefix or suffix"
-                raise _invalid(problem, "FilterRule.Name", name)
+                raise _invalid("Filter by prefix or suffix.", "FilterRule.Name", name)
             if name.lower() in map(str.lower, found):
-                problem = f"Cannot specify more than one {name.lower()} rule in a filter."
+                problem = f"A filter has only one {name.lower()}. Add a rule for the other."
                 raise _invalid(problem, "FilterRule.Name", name)
             if len(value.encode()) > rule_elements.PREFIX_BYTES_MAX:
                 raise _invalid("A filter has at most 1024 bytes.", "FilterRule.Value", value)
