@@ -41,7 +41,7 @@ DELAYED = frozenset(
 WRITES = DELAYED | {"DeleteObject", "DeleteObjects", "UploadPart", "UploadPartCopy"}
 
 
-def endpoint(request: HttpRequest) -> HttpResponseBase:  # noqa: C901, PLR0915  (every request passes it)
+def endpoint(request: HttpRequest) -> HttpResponseBase:
     """Answer one S3 request; every failure becomes an S3 error."""
     started = clock.monotonic()
     ids = request_ids.begin(request.META.get(request_ids.ENVIRON_KEY, ""))
@@ -60,20 +60,8 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:  # noqa: C901, PLR0915  
                 response = _run(s3_request, operation)
             except EntryDamaged as damage:
                 response = _repair_and_retry(s3_request, operation, damage)
-    except Rs3gwError as error:
-        response = _failure(s3_request, error)
-    except OperationalError:
-        logger.exception("the database does not answer")
-        response = _failure(s3_request, S3Error("ServiceUnavailable", "Retry in a moment."))
-    except (ConnectionError, TimeoutError):
-        response = _failure(s3_request, S3Error("RequestTimeout", "The body did not arrive."))
-        response["Connection"] = "close"
-    except Exception:
-        logger.exception("a request failed")
-        response = _failure(
-            s3_request,
-            S3Error("InternalError", "We encountered an internal error. Please try again."),
-        )
+    except Exception as error:  # noqa: BLE001  (logged there if it is unexpected)
+        response = _answer_exception(s3_request, error)
     if "origin" in s3_request.headers and s3_request.method != "OPTIONS":
         cors.add_headers_for(s3_request, response)
     headers = {"x-amz-request-id": s3_request.request_id, "x-amz-id-2": identity.load().node_id}
@@ -170,6 +158,21 @@ def _catch_up(request: S3Request) -> None:
             "SlowDown", "This node does not have yet what you have seen elsewhere. Retry."
         )
     request.is_behind = True
+
+
+def _answer_exception(request: S3Request, error: Exception) -> HttpResponse:
+    if isinstance(error, Rs3gwError):
+        return _failure(request, error)
+    if isinstance(error, OperationalError):
+        logger.error("the database does not answer", exc_info=error)
+        return _failure(request, S3Error("ServiceUnavailable", "Retry in a moment."))
+    if isinstance(error, ConnectionError | TimeoutError):
+        response = _failure(request, S3Error("RequestTimeout", "The body did not arrive."))
+        response["Connection"] = "close"
+        return response
+    logger.error("a request failed", exc_info=error)
+    message = "We encountered an internal error. Please try again."
+    return _failure(request, S3Error("InternalError", message))
 
 
 def _failure(request: S3Request, error: Rs3gwError) -> HttpResponse:
