@@ -227,6 +227,8 @@ def test_many_regions_become_a_matrix(world, open_page):
 def test_the_pages_are_accessible(world, work, past, open_page, scheme):
     page = open_page(scheme=scheme, is_judged=True)
     page.locator("svg.chart").wait_for()
+    page.locator("[data-fragment=links]").get_by_role("button", name="Pause").first.click()
+    page.locator("#toasts li").wait_for()
     assert axe.violations(page) == []
     page.goto("/admin/work/")
     assert axe.violations(page) == []
