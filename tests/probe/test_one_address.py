@@ -1,5 +1,6 @@
 """Two sites behind one address: health checks, read-through, and the recipes of the docs."""
 
+import io
 import json
 import socket
 from contextlib import contextmanager
@@ -113,6 +114,24 @@ def test_encrypted_objects_are_read_through(behind):
     assert read(eu, "copy", "in/sse") == b"one"
     assert eu.get_object(Bucket="copy", Key="in/own", **own)["Body"].read() == b"two"
     assert answer(eu.get_object, Bucket="copy", Key="in/own")["status"] == 400
+
+
+@pytest.mark.parametrize("kind", ["plain", "sse-s3", "sse-c"])
+def test_multipart_objects_are_read_through(behind, kind):
+    us, eu = behind
+    own = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32} if kind == "sse-c" else {}
+    encryption = {"ServerSideEncryption": "AES256"} if kind == "sse-s3" else own
+    body, border = body_of(2, 9 * MIB), 8 * MIB
+    us.upload_fileobj(io.BytesIO(body), "origin", f"out/{kind}", encryption)
+    there = {"Bucket": "copy", "Key": f"in/{kind}", **own}
+    for asked, expected in [
+        ({"ChecksumMode": "ENABLED"}, body),
+        ({"ChecksumMode": "ENABLED", "PartNumber": 2}, body[border:]),
+        ({"Range": f"bytes={border - 3}-{border + 2}"}, body[border - 3 : border + 3]),
+    ]:
+        found = eu.get_object(**there, **asked)
+        assert found["ResponseMetadata"]["HTTPHeaders"]["x-rs3gw-served-from"] == US
+        assert found["Body"].read() == expected
 
 
 def test_filters_and_permissions_hold(sites, behind):

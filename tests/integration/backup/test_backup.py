@@ -1,6 +1,7 @@
 """A backup gives back the node that it was made of, whole or not at all."""
 
 import io
+import json
 import secrets
 
 import pytest
@@ -16,11 +17,15 @@ from rs3gw.backup import tables
 from rs3gw.backup.core.records import BackupBroken, BackupError
 from rs3gw.backup.keys import BackupKey, read_key
 from rs3gw.common import identity
-from rs3gw.s3.accounts import access_keys
+from rs3gw.config import services as config
+from rs3gw.s3.accounts import access_keys, sessions
 from rs3gw.s3.models import AccessKey
 from rs3gw.storage import blobs, clock_shards, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import Bucket, ObjectVersion
+from tests.integration.console.test_policies_and_groups import READ, allowed
+from tests.integration.console.test_sts import using
+from tests.integration.s3.in_process import client_with
 from tests.servers import free_port
 
 KEY = BackupKey("k" * 64, is_passphrase=False)
@@ -104,6 +109,34 @@ def test_a_backup_without_bodies_knows_everything_but_the_objects(node):
         for field in model._meta.concrete_fields:
             target = field.related_model
             assert target is None or target._meta.label_lower in known, f"{model} needs {target}"
+
+
+@pytest.mark.parametrize("has_bodies", [True, False])
+def test_permissions_sessions_history_and_targets_survive(node, has_bodies):
+    wanted = {
+        "policies": {"read": {"policy": json.loads(READ)}},
+        "groups": {"staff": {"attached_policies": ["read"]}},
+        "users": {"shop": {"account_id": "root", "groups": ["staff"]}},
+        "access_keys": {
+            "SHOP": {"owner": "shop", "policy": json.loads(READ), "secret_from_env": "S"}
+        },
+        "buckets": {"photos": {"history": {"days": 3}}},
+        "notification_targets": {
+            "hook": {"endpoint": "http://127.0.0.1:9", "secret_from_env": "S"}
+        },
+    }
+    config.apply(config.plan(wanted), secret_of=lambda _: "s" * 16, author="")
+    sts = client_with("SHOP", "s" * 16, service="sts")
+    running, ended = sts.get_session_token(), sts.get_session_token()
+    sessions.end(access_key_id=ended["Credentials"]["AccessKeyId"])
+    exported = config.export()
+
+    restore(made(has_bodies=has_bodies))
+
+    put("cat", b"x")
+    assert (allowed(using(running)), allowed(using(ended))) == ({"read"}, set())
+    assert config.export() == exported
+    assert config.plan(exported, is_pruning=True).changes == ()
 
 
 def test_what_is_wrong_with_a_backup_leaves_the_node_as_it_is(node, tmp_path, settings):
