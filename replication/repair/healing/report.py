@@ -27,7 +27,8 @@ from rs3gw.storage.selectors import whole_usage
 
 _SINGLE = (
     "SELECT sha256, MAX(size_bytes) FROM storage_objectversion "
-    "WHERE sha256 > %s AND state = 'live' GROUP BY sha256 ORDER BY sha256 LIMIT %s"
+    "WHERE sha256 > %s AND NOT (sha256 = '') AND state = 'live' "
+    "GROUP BY sha256 ORDER BY sha256 LIMIT %s"
 )
 PAGE_ROWS = 5000
 PARTED_ROWS = 100

@@ -195,8 +195,10 @@ def _size_of(sha256: str, reading: Reading) -> int:
 
 def named_size(sha256: str) -> int | None:
     """Return the stored size of a body by the index, None when no object needs it."""
-    versions = ObjectVersion.objects.filter(sha256=sha256).values_list("pk", flat=True)
-    parts = ObjectVersion.objects.filter(partreference__sha256=sha256).values_list("pk", flat=True)
+    ids = ObjectVersion.objects.values_list("pk", flat=True)
+    # SQLite uses the partial index only if the query repeats its condition.
+    versions = ids.filter(sha256=sha256).exclude(sha256="")
+    parts = ids.filter(partreference__sha256=sha256)
     for pk in (versions.first(), parts.first()):
         for entry in rows.intact_entries(rows.read_rows([pk] if pk is not None else [])):
             return dict(entry.bodies()).get(sha256)

@@ -1,8 +1,11 @@
 """Sweeps look up every body by its hash, so one lookup must not scan all objects."""
 
+import re
+
 from django.db import connection
 
 from replication.log import moved_bodies
+from replication.repair.healing import report, scrub
 from rs3gw.common import clock
 from rs3gw.storage import collector, rows
 
@@ -19,9 +22,16 @@ def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
     with connection.execute_wrapper(record):
         assert collector.collect(now=clock.now() + 60, grace_seconds=1) == 1
         assert not moved_bodies.belongs_on_disks(sha256)
+        assert scrub.named_size(sha256) is None
+        assert report.shard_loads() == {}
 
-    lookups = [(sql, params) for sql, params in statements if "storage_objectversion" in sql]
-    assert len(lookups) == 3
+    lookups = [
+        (sql, params)
+        for sql, params in statements
+        if re.search(r'objectversion(".| WHERE | v WHERE v.)"?sha256"? [=>]', sql)
+        and (sha256 in params or "GROUP BY" in sql)
+    ]
+    assert len(lookups) == 5
     for sql, params in lookups:
         with connection.cursor() as cursor:
             cursor.execute(f"EXPLAIN QUERY PLAN {sql}", params)
