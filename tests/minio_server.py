@@ -4,11 +4,13 @@ import base64
 import json
 import os
 import subprocess
+from contextlib import ExitStack
 
 from tests.crash.client import SECRET_KEY
 from tests.probe.cluster import DevCluster
 from tests.programs import program
 from tests.servers import ENDS_WITH_US, _Server, wait_until
+from tests.webhooks import webhook
 
 ROOT_USER = "minio-root"
 
@@ -44,29 +46,42 @@ class MinioServer(_Server):
 
     def __enter__(self):
         self.url = f"http://127.0.0.1:{self.port}"
+        self.mc = Mc(self.directory, "old", self.url, ROOT_USER, SECRET_KEY)
+        self.s3 = self.client(ROOT_USER)
+        self._kms_key = base64.b64encode(os.urandom(32)).decode()
+        with ExitStack() as stack:
+            self._hook = stack.enter_context(webhook())
+            stack.callback(self.stop)
+            self.start()
+            self._stack = stack.pop_all()
+        return self
+
+    def __exit__(self, *_):
+        self._stack.close()
+
+    def start(self):
         env = {
             "HOME": self.directory,
             "MINIO_ROOT_USER": ROOT_USER,
             "MINIO_ROOT_PASSWORD": SECRET_KEY,
-            "MINIO_KMS_SECRET_KEY": f"key:{base64.b64encode(os.urandom(32)).decode()}",
+            "MINIO_KMS_SECRET_KEY": f"key:{self._kms_key}",
             "MINIO_NOTIFY_WEBHOOK_ENABLE_HOOK": "on",
-            "MINIO_NOTIFY_WEBHOOK_ENDPOINT_HOOK": "http://127.0.0.1:9",
+            "MINIO_NOTIFY_WEBHOOK_ENDPOINT_HOOK": self._hook.url,
             **dict.fromkeys(("MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"), "off"),
         }
         words = ["server", "--address", f"127.0.0.1:{self.port}", self.directory / "data"]
         pairs = [f"{name}={value}" for name, value in env.items()]
         self._launch([*ENDS_WITH_US, "env", "-i", *pairs, program("minio"), *words])
-        self.mc = Mc(self.directory, "old", self.url, ROOT_USER, SECRET_KEY)
-        self.s3 = self.client(ROOT_USER)
         wait_until(
             lambda: "readwrite" in self.mc("admin policy ls old", check=False),
             seconds=60,
             what="MinIO answers",
         )
-        return self
 
-    def __exit__(self, *_):
-        self.stop()
+    def kill(self):
+        """End the process, and keep its data for `start`."""
+        self._process.kill()
+        self._process.wait()
 
     def client(self, key, **config):
         return DevCluster.client_with(

@@ -343,8 +343,7 @@ def _new_entry(bucket: Bucket, key: str, headers: ObjectHeaders, **known: Any) -
         **known,
         bucket_id=bucket.id,
         key=key,
-        # The copy of a moved version is a new one, on the disks.
-        headers=replace(headers, tier="") if headers.tier else headers,
+        headers=headers,
         origin_node=identity.load().node_id,
         origin_region=settings.RS3GW_REGION,
     )

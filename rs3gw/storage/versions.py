@@ -92,6 +92,9 @@ def write_entry(
         placing=HERE,
         is_latest=True,
     )
+    if entry.headers.tier:
+        # A move belongs to the old dot, so the new version is on the disks.
+        stamped.headers = replace(entry.headers, tier="")
     # Readers see a write that follows all values. Only a conflict, or a deleted version that
     # uncovers another one, needs the whole join.
     has_others = len(siblings) > 1 or (siblings and siblings[0].version_id != entry.version_id)

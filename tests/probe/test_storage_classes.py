@@ -2,14 +2,18 @@
 
 import secrets
 import shutil
+import signal
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.crash.client import ACCESS_KEY, SECRET_KEY
-from tests.integration.foreign.servers import MinioServer, client_of
+from rs3gw.server.devcluster import control, state
+from tests.crash.client import SECRET_KEY
+from tests.minio_server import ROOT_USER, MinioServer
 from tests.probe.cluster import wait_until
+from tests.probe.test_one_address import health
 from tests.probe.test_remote import laptop  # noqa: F401
 
 QUICK = {
@@ -31,11 +35,11 @@ RULE = {
 
 class Site:
     def __init__(self, cluster, minio):
-        self.cluster, self.minio, self.far = cluster, minio, client_of(minio.url)
+        self.cluster, self.minio, self.far = cluster, minio, minio.s3
         self.nodes = cluster.in_region("us-east-1")
         self.clients = [cluster.s3(node) for node in self.nodes]
         cluster.wait_healthy()
-        keys = {"access_key": ACCESS_KEY, "secret_key": SECRET_KEY}
+        keys = {"access_key": ROOT_USER, "secret_key": SECRET_KEY}
         self.post("regions", name="far", kind="s3", endpoints=[minio.url], **keys)
         self.post("storage-classes", name="STANDARD_IA", endpoint="far", bucket="cold", prefix="a")
         self.clients[0].create_bucket(**B)
@@ -51,7 +55,8 @@ class Site:
         return self.cluster.api(self.nodes[0], "GET", "/api/storage-classes/STANDARD_IA/")["cost"]
 
     def there(self):
-        return [one["Size"] for one in self.far.list_objects_v2(Bucket="cold").get("Contents", [])]
+        pages = self.far.get_paginator("list_objects_v2").paginate(Bucket="cold")
+        return [one["Size"] for page in pages for one in page.get("Contents", [])]
 
     def files(self):
         return [file for node in self.nodes for file in directory(node).glob("blobs/*/*")]
@@ -72,9 +77,8 @@ def versions(s3):
 
 @pytest.fixture
 def minio():
-    server = MinioServer()
-    yield server
-    server.close()
+    with MinioServer() as server:
+        yield server
 
 
 def test_objects_move_are_read_copied_and_deleted(clusters, minio):  # noqa: PLR0915
@@ -123,7 +127,7 @@ def test_objects_move_are_read_copied_and_deleted(clusters, minio):  # noqa: PLR
     assert compared()["differing"] == 0
     other.copy_object(**B, Key="copy", CopySource={**B, "Key": "old/plain"})
 
-    minio.stop()
+    minio.kill()
     assert {one["StorageClass"] for one in versions(west)} == {"STANDARD"}
     assert (get(west, "old/parts"), get(west, "old/sse")) == (large + b"end", data)
     assert get(s3, "copy") == data
@@ -184,3 +188,87 @@ def test_nodes_are_killed_and_replaced_and_objects_come_back(clusters, minio, la
     command("create COLD far cold --prefix rs3gw/")
     assert "COLD" in command("")
     assert {key: get(other, key) for key in objects} == objects
+
+
+@pytest.mark.slow
+def test_many_objects_with_one_copy_each_outlast_a_frozen_mover(clusters, minio):
+    settings = {**QUICK, "RS3GW_REPLICATION_FACTOR": "1", "RS3GW_LIFECYCLE_DAY_SECONDS": "20"}
+    cluster = clusters.get(topology="us-east-1:2", mode="async", settings=settings)
+    site = Site(cluster, minio)
+    s3, other = site.clients
+    objects = {f"old/{n}": secrets.token_bytes(17_000) for n in range(1030)}
+    for key, data in objects.items():
+        s3.put_object(**B, Key=key, Body=data)
+    wait_until(lambda: not cluster.waiting_events(site.nodes[0]), 120, "both nodes know all")
+    site.add_rule()
+    wait_until(site.there, 60, "the move has begun")
+    mover = state.load(cluster.directory)["nodes"][0]
+    control.send_signal(mover, signal.SIGSTOP)
+    try:
+        count = len(site.there())
+        wait_until(lambda: len(site.there()) > count + 20, 120, "the other node moves its share")
+    finally:
+        control.send_signal(mover, signal.SIGCONT)
+    wait_until(lambda: not site.files(), 180, "the disks are freed")
+    wait_until(lambda: site.cost()["stored_bytes"] == 1030 * 17_032, 90, "all pages are counted")
+    assert {key: get(other, key) for key in objects} == objects
+
+    other.delete_objects(
+        **B, Delete={"Objects": [{"Key": objects.popitem()[0]} for _ in range(1000)]}
+    )
+    cluster.api(site.nodes[0], "PATCH", "/api/storage-classes/STANDARD_IA/", {"brings_back": True})
+    wait_until(lambda: not site.cost()["stored_bytes"], 180, "all is deleted or back")
+    assert (site.there(), len(site.files())) == ([], 30)
+    assert {key: get(s3, key) for key in objects} == objects
+
+
+@pytest.mark.slow
+def test_other_features_read_moved_objects(clusters, minio):
+    cluster = clusters.get(topology="us-east-1:1,eu-west-1:1", settings=QUICK)
+    site, west = Site(cluster, minio), cluster.s3(cluster.in_region("eu-west-1")[0])
+    [s3], [node], bucket = site.clients, site.nodes, B["Bucket"]
+    old, new = secrets.token_bytes(200_000), secrets.token_bytes(200_000)
+    s3.put_bucket_versioning(**B, VersioningConfiguration={"Status": "Enabled"})
+    site.post("rules", name="west", bucket=bucket, region="eu-west-1", read_through=True)
+    far = cluster.in_region("eu-west-1")[0]
+    wait_until(lambda: health(far, bucket, "fresh").ok, 60, "the other region knows the rule")
+    site.post("rules/west/pause")
+    s3.put_object(**B, Key="old/a", Body=old)
+    then = datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=1)
+    wait_until(lambda: datetime.now(UTC) > then + timedelta(seconds=1), 10, "the moment is over")
+    s3.put_object(**B, Key="old/a", Body=new)
+    site.add_rule()
+    wait_until(lambda: not site.files(), 60, "the disk is freed")
+    s3.delete_bucket_lifecycle(**B)
+
+    assert (get(west, "old/a"), versions(west)) == (new, [])
+    past = {"Bucket": f"{bucket}--at-{then:%Y%m%d-%H%M%S}", "Key": "old/a"}
+    assert s3.get_object(**past)["Body"].read() == old
+    upload = {**B, "Key": "part"}
+    upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
+    part = s3.upload_part_copy(
+        **upload, PartNumber=1, CopySource=past, CopySourceRange="bytes=9-70000"
+    )
+    parts = [{"PartNumber": 1, "ETag": part["CopyPartResult"]["ETag"]}]
+    s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+
+    with MinioServer() as mirror:
+        keys = {"access_key": ROOT_USER, "secret_key": SECRET_KEY}
+        site.post("regions", name="mirror", kind="s3", endpoints=[mirror.url], **keys)
+        minio.kill()
+        site.post("rules", name="mirror", bucket=bucket, region="mirror")
+
+        def states():
+            jobs = cluster.api(node, "GET", "/api/jobs/")["results"]
+            return {job["state"] for job in jobs if job["region"] == "mirror"}
+
+        wait_until(lambda: states() == {"done"}, 60, "the copy job has skipped what is moved")
+        assert [one["Key"] for one in versions(mirror.s3)] == ["part"]
+        minio.start()
+        cluster.manage(node["node_id"], "compare", "--region", "mirror", "--repair")
+        assert get(mirror.s3, "old/a") == new
+
+    site.post(f"buckets/{bucket}/restore", as_of=then.isoformat())
+    wait_until(lambda: get(s3, "old/a") == old, 60, "the bucket is restored")
+    minio.kill()
+    assert (get(s3, "old/a"), get(s3, "part")) == (old, old[9:70001])

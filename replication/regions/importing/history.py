@@ -143,7 +143,7 @@ class KeyHistory:
         lock = now.headers.lock
         if lock.get("hold") == "ON" or lock.get("until", "") > clock.utcnow().isoformat():
             return []
-        headers = replace(now.headers, imported={"etag": "delete"}, encryption={}, lock={}, tier="")
+        headers = replace(now.headers, imported={"etag": "delete"}, encryption={}, lock={})
         bare = replace(now, headers=headers, etag="", sha256="", parts=(), is_delete_marker=False)
         return [_dated(replace(bare, is_tombstone=True))]
 

@@ -28,6 +28,7 @@ def apply_register(name: str, value: registers.Value) -> None:
     uid = name.rpartition("/")[2]
     if value is None:
         StorageClass.objects.filter(uid=uid).delete()
+        marks.forget_class(uid)
     else:
         fields = {field: value[field] for field in FIELDS}
         first = {**fields, "actor": identity.load().actor}

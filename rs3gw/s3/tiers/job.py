@@ -88,6 +88,7 @@ class _Run:
                 self.tiers[tier.uid] = tier
         # The classes whose endpoint has failed in this phase: a full one must still take deletes.
         self.failed: set[str] = set()
+        self.checked: set[Copy] = set()
 
     def reach(self, position: object) -> None:
         self.position = position
@@ -109,7 +110,8 @@ class _Run:
             self._report(tier, f"{what}: {error}")
 
     def move_all(self) -> bool:
-        taking = {t.name: t for t in reversed(self.tiers.values()) if not t.brings_back}
+        # Paused classes count too, or their objects would move back to an earlier step of the rule.
+        taking = {t.name: t for t in StorageClass.objects.filter(brings_back=False).reverse()}
         at_bucket, at_key = self.position or ("", "")
         now = clock.utcnow()
         for bucket in sorted(selectors.list_buckets(), key=lambda bucket: bucket.name):
@@ -122,7 +124,7 @@ class _Run:
             after = at_key if bucket.name == at_bucket else ""
             for part in parts_of(listing.all_versions(bucket, prefix, after=after), now=now):
                 for entry, name in classes_of(rules, part, now):
-                    if name and _is_due(entry, taking[name]):
+                    if name and taking[name].uid in self.tiers and _is_due(entry, taking[name]):
                         with self._trying(taking[name], f"{bucket}/{entry.key}"):
                             self._move(entry, taking[name])
                     self.job.done_bodies += len(entry.bodies())
@@ -177,11 +179,8 @@ class _Run:
                 arrived_at = blobs.file_path(sha256).stat().st_mtime
             if arrived_at >= cutoff or moved_bodies.belongs_on_disks(sha256):
                 continue
-            store = open_store(tier)
             # A file that came after the move, from healing or a backup, may be the only good copy.
-            is_later = arrived_at > moved_at
-            if not (store.is_intact(copy, size, self.paced) if is_later else store.has(copy, size)):
-                store.put(copy, size, bodies.open_one(sha256, size, 0, size), self.paced)
+            self._ensure(tier, copy, size, reads=arrived_at > moved_at)
             with collector.unless_held() as may_drop:
                 is_spare = may_drop and not moved_bodies.belongs_on_disks(sha256)
                 if is_spare and body_upkeep.drop(sha256, older_than=cutoff):
@@ -203,6 +202,8 @@ class _Run:
                     for copy in self._unused(tier, page):
                         if self.turn.is_halted():
                             return False
+                        if not self._has_replacement(copy, uid):
+                            continue
                         store.delete(copy)
                         UnusedCopy.objects.filter(storage_class=tier, name=str(copy)).delete()
                         del page[copy]
@@ -217,13 +218,42 @@ class _Run:
                 store.abort_old_uploads()
         return True
 
+    def _has_replacement(self, old: Copy, uid: str) -> bool:
+        """If a moved version has the same bytes, check and repair its copy before `old` goes.
+
+        Reads use any copy of a body, so `old` may be the last good one without anybody noticing.
+        """
+        dot = moved_bodies.moved_version(old.sha256)
+        if dot is None:
+            return True
+        entry, mark = marks.version(*dot), moved_bodies.mark_of(*dot)
+        copy, tier = Copy(old.sha256, *dot, mark.move), self.tiers.get(mark.uid)
+        if (
+            entry is None
+            or tier is None
+            or tier.uid in self.failed
+            or (copy, tier.uid) == (old, uid)
+        ):
+            return False
+        if copy not in self.checked:
+            with self._trying(tier, entry.key):
+                # The copy of a version that has moved on was checked when it was written.
+                reads = dot != (old.actor, old.seq)
+                self._ensure(tier, copy, dict(entry.bodies())[copy.sha256], reads=reads)
+                self.checked.add(copy)
+        return copy in self.checked
+
+    def _ensure(self, tier: StorageClass, copy: Copy, size: int, *, reads: bool) -> None:
+        """Upload a copy again if it is missing, or if it `reads` the copy and finds damage."""
+        store = open_store(tier)
+        if not (store.is_intact(copy, size, self.paced) if reads else store.has(copy, size)):
+            store.put(copy, size, bodies.open_one(copy.sha256, size, 0, size), self.paced)
+
     def _unused(self, tier: StorageClass, page: Mapping[Copy, int]) -> list[Copy]:
         """Return the copies that no node needs now, and none needed a grace period ago.
 
         That covers requests under way, such as a download of an object that is deleted meanwhile.
         """
-        for copy in page if tier.brings_back else ():
-            marks.give_up(copy)
         names = [str(copy) for copy, use in members.uses(tier, page).items() if use != Use.NEEDED]
         if names:
             answers = members.ask(tier.uid, copies=names)
@@ -231,6 +261,10 @@ class _Run:
                 self._report(tier, f"Deletes at the endpoint wait: {why}.")
                 return []
             told = [one.get("uses", {}) for one in answers.by_node.values()]
+            # After a job without problems, no rule asks for the moves that are still unfinished.
+            for copy in page if tier.brings_back or tier.uid not in self.problems else ():
+                if all(uses.get(str(copy)) == Use.UNFINISHED for uses in told):
+                    marks.give_up(copy)
             names = [n for n in names if may_delete([uses.get(n, Use.NEEDED) for uses in told])]
         now, rows = clock.utcnow(), UnusedCopy.objects.filter(storage_class=tier)
         rows.filter(name__in=set(map(str, page)).difference(names)).delete()

@@ -40,6 +40,11 @@ def has_objects(tier: StorageClass) -> bool:
     return _MARKS.filter(value__uid=tier.uid).exists()
 
 
+def forget_class(uid: str) -> None:
+    """Delete the marks of replicas that a rule has removed, because those may be sent again."""
+    VersionAttribute.objects.filter(~Exists(_ITS_VERSION), name=TIER, value__uid=uid).delete()
+
+
 def copies_of(entry: Entry, move: int) -> dict[Copy, int]:
     """Return the copies that a move of a version makes, with the sizes of their bodies."""
     return {Copy(name, entry.actor, entry.seq, move): size for name, size in entry.bodies() if size}
@@ -59,8 +64,7 @@ def marked(after: int = 0) -> Iterator[tuple[int, Entry, Mark, float]]:
 
 def give_up(copy: Copy) -> None:
     """If the move that made a copy was never finished, use its number up, so that it never is."""
-    is_open = mark_of(copy.actor, copy.seq).move == copy.move - 1
-    if is_open and (entry := version(copy.actor, copy.seq)):
+    if entry := version(copy.actor, copy.seq):
         write(entry, Mark(copy.move))
 
 

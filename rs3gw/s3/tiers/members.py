@@ -111,8 +111,9 @@ def uses(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, Use]:
 def _use(tier: StorageClass, copy: Copy) -> Use:
     if marks.is_live(copy.actor, copy.seq):
         mark = moved_bodies.mark_of(copy.actor, copy.seq)
-        is_under_way = mark.move < copy.move
-        if is_under_way or (mark.uid, mark.move) == (tier.uid, copy.move):
+        if mark.move < copy.move:
+            return Use.UNFINISHED
+        if (mark.uid, mark.move) == (tier.uid, copy.move):
             return Use.NEEDED
     if not moved_bodies.belongs_on_disks(copy.sha256):
         return Use.UNUSED

@@ -14,7 +14,6 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.crash.node import CrashNode
-from tests.programs import program
 from tests.servers import ENDS_WITH_US, free_port, scratch_directory, wait_until
 
 PROGRAMS = Path(__file__).resolve().parents[3] / ".venv-foreign" / "bin"
@@ -123,16 +122,6 @@ class MotoServer(ProgramServer):
             super().start()
         else:
             self._process.send_signal(signal.SIGCONT)
-
-
-class MinioServer(ProgramServer):
-    def command(self):
-        return [
-            *("env", f"MINIO_ROOT_USER={ACCESS_KEY}", f"MINIO_ROOT_PASSWORD={SECRET_KEY}"),
-            *("MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off"),
-            *(f"HOME={self.directory}", program("minio"), "server", "--quiet"),
-            *("--address", f"127.0.0.1:{self.port}", self.directory / "data"),
-        ]
 
 
 class SeaweedServer(ProgramServer):

@@ -2,6 +2,7 @@
 
 import io
 import secrets
+from dataclasses import replace
 
 import pytest
 from django.contrib.auth import get_user_model
@@ -12,7 +13,7 @@ from replication.log import bodies, bucket_writes, object_writes
 from replication.log.doorbell import Doorbell
 from replication.log.errors import ControlError
 from replication.log.publishing import delete_register
-from replication.models import HealingItem, StorageClass
+from replication.models import HealingItem, ReplicationRegion, StorageClass
 from replication.regions import connecting
 from replication.regions.core.shared_settings import REGION_SCOPE
 from replication.regions.region_writes import S3Options, save_s3_region
@@ -28,13 +29,13 @@ from rs3gw.s3 import setting_documents
 from rs3gw.s3.admin.setting_forms import LifecycleForm
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.tiers import classes, job, marks
-from rs3gw.storage import blobs, clock_shards, selectors
+from rs3gw.storage import blobs, clock_shards, commit, rows, selectors, versions
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyLost
 from tests import webhooks
-from tests.crash.client import ACCESS_KEY, SECRET_KEY
-from tests.integration.foreign.servers import MinioServer, client_of
+from tests.crash.client import SECRET_KEY
 from tests.integration.s3.in_process import client_of_views
+from tests.minio_server import ROOT_USER, MinioServer
 from tests.servers import free_port
 
 DATA = secrets.token_bytes(200_000)
@@ -43,10 +44,8 @@ KEY = BackupKey("k" * 64, is_passphrase=False)
 
 @pytest.fixture(scope="module")
 def minio():
-    server = MinioServer()
-    server.s3 = client_of(server.url)
-    yield server
-    server.close()
+    with MinioServer() as server:
+        yield server
 
 
 @pytest.fixture(autouse=True)
@@ -65,9 +64,9 @@ def tier(transactional_db, settings, monkeypatch, minio):
     identity.load.cache_clear()
 
 
-def connect(url):
-    options = S3Options(access_key=ACCESS_KEY, secret_key=SECRET_KEY)
-    return save_s3_region(name="far", endpoints=[url], options=options)
+def connect(url, name="far"):
+    options = S3Options(access_key=ROOT_USER, secret_key=SECRET_KEY)
+    return save_s3_region(name=name, endpoints=[url], options=options)
 
 
 def photos():
@@ -183,15 +182,106 @@ def test_two_movers_make_one_copy_and_one_mark(tier, monkeypatch):
     assert (written, len(there(tier)), read("old/a")) == ([False], 2, DATA)
 
 
-def test_an_unfinished_move_frees_nothing_and_is_cleaned_up(tier, monkeypatch):
+@pytest.mark.parametrize("brings_back", [True, False])
+def test_an_unfinished_move_frees_nothing_and_is_cleaned_up(tier, monkeypatch, brings_back):
     name = put("old/a").sha256
     with monkeypatch.context() as killed:
         killed.setattr(marks, "write", lambda *_: False)
         run(3)
     assert blobs.has_file(name)
     assert there(tier)
-    classes.change(tier, brings_back=True, author="")
+    if brings_back:
+        classes.change(tier, brings_back=True, author="")
+    else:
+        client_of_views().delete_bucket_lifecycle(Bucket="photos")
+    run(3)
+    assert (there(tier), read("old/a")) == ([], DATA)
+
+
+@pytest.mark.parametrize("is_missing", [True, False])
+def test_the_last_good_copy_of_equal_objects_is_not_lost_with_its_object(tier, minio, is_missing):
+    put("old/a")
+    [copy] = marks.copies_of(put("old/b"), 1)
+    run()
+    named = {"Bucket": "cold", "Key": f"{tier.folder}{copy}"}
+    minio.s3.put_object(**named, Body=bytes(minio.s3.head_object(**named)["ContentLength"]))
+    if is_missing:
+        minio.s3.delete_object(**named)
+    delete("old/a")
     run(2)
+    assert (read("old/b"), there(tier)) == (DATA, [named["Key"]])
+
+
+def withdraw(entry):
+    """Remove a replica as a rule of its region does; return a function that sends it again."""
+    commit.run(lambda: rows.delete_versions([entry.row_id], keeps_attributes=True))
+
+    def send_again():
+        blobs.stage([DATA]).install()
+        commit.run(lambda: versions.merge_copy(replace(entry, row_id=None)))
+
+    return send_again
+
+
+def test_a_replica_that_returns_survives_an_equal_object(tier):
+    put("old/a")
+    replica = put("old/b")
+    run()
+    send_again = withdraw(replica)
+    run(2)
+    send_again()
+    run()
+    delete("old/a")
+    run(2)
+    assert (read("old/b"), len(there(tier))) == (DATA, 1)
+
+
+def test_a_replica_that_returns_is_not_in_a_removed_class(tier):
+    replica = put("old/a")
+    run()
+    send_again = withdraw(replica)
+    run(2)
+    classes.remove(tier, author="")
+    send_again()
+    assert selectors.find_entry(photos(), "old/a").headers.tier == ""
+
+
+def test_a_version_that_an_import_writes_again_can_come_back(tier):
+    put("old/a")
+    run()
+    moved = selectors.find_entry(photos(), "old/a")
+    object_writes.write_entries(photos(), "old/a", lambda _: [moved], None)
+    classes.change(tier, brings_back=True, author="")
+    run()
+    heal()
+    run(2)
+    assert (there(tier), read("old/a")) == ([], DATA)
+
+
+def test_a_copy_survives_the_delete_of_its_source_during_the_request(tier):
+    put("old/a")
+    run()
+    source = selectors.find_entry(photos(), "old/a")
+    delete("old/a")
+    run()
+    object_writes.copy_object(bucket=photos(), key="new", source=source, headers=source.headers)
+    run()
+    assert (there(tier), read("new")) == ([], DATA)
+
+
+def test_objects_stay_in_their_class_while_its_endpoint_is_paused(tier, minio, settings):
+    settings.RS3GW_LIFECYCLE_DAY_SECONDS = 0.001
+    connect(minio.url, "further")
+    last = classes.create({"name": "ICE", "endpoint": "further", "bucket": "cold"}, author="")
+    steps = [{"Days": 0, "StorageClass": "COLD"}, {"Days": 1, "StorageClass": "ICE"}]
+    rules = {"Rules": [{"Status": "Enabled", "Filter": {}, "Transitions": steps}]}
+    put("old/a")
+    s3 = client_of_views()
+    s3.put_bucket_lifecycle_configuration(Bucket="photos", LifecycleConfiguration=rules)
+    run()
+    assert (len(there(tier)), len(there(last))) == (0, 1)
+    ReplicationRegion.objects.filter(name="further").update(is_enabled=False)
+    run()
     assert (there(tier), read("old/a")) == ([], DATA)
 
 

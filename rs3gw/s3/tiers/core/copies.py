@@ -34,10 +34,12 @@ def parse(name: str) -> Copy | None:
 class Use(StrEnum):
     """What one node says about a copy.
 
-    With `ON_MY_DISK` and `ON_OTHER_DISKS`, an object that was not moved has the same bytes.
+    With `ON_MY_DISK` and `ON_OTHER_DISKS`, an object that was not moved has the same bytes. With
+    `UNFINISHED`, the node knows no mark of the move that made the copy.
     """
 
     NEEDED = "needed"
+    UNFINISHED = "unfinished"
     ON_MY_DISK = "on_my_disk"
     ON_OTHER_DISKS = "on_other_disks"
     UNUSED = "unused"
