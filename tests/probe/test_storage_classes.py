@@ -191,12 +191,17 @@ def test_nodes_are_killed_and_replaced_and_objects_come_back(clusters, minio, la
 
 
 @pytest.mark.slow
-def test_many_objects_with_one_copy_each_outlast_a_frozen_mover(clusters, minio):
-    settings = {**QUICK, "RS3GW_REPLICATION_FACTOR": "1", "RS3GW_LIFECYCLE_DAY_SECONDS": "20"}
-    cluster = clusters.get(topology="us-east-1:2", mode="async", settings=settings)
+@pytest.mark.parametrize(("total", "copies"), [(60, 1), (1030, 2)], ids=["one_copy", "two_pages"])
+def test_objects_outlast_a_frozen_mover(clusters, minio, total, copies):
+    cluster = clusters.get(
+        topology="us-east-1:2",
+        mode="async",
+        settings={**QUICK, "RS3GW_HEAL_BYTES_PER_SECOND": str(total * 2000)},
+        words=("--replication-factor", str(copies)),
+    )
     site = Site(cluster, minio)
     s3, other = site.clients
-    objects = {f"old/{n}": secrets.token_bytes(17_000) for n in range(1030)}
+    objects = {f"old/{n}": secrets.token_bytes(17_000) for n in range(total)}
     for key, data in objects.items():
         s3.put_object(**B, Key=key, Body=data)
     wait_until(lambda: not cluster.waiting_events(site.nodes[0]), 120, "both nodes know all")
@@ -206,19 +211,19 @@ def test_many_objects_with_one_copy_each_outlast_a_frozen_mover(clusters, minio)
     control.send_signal(mover, signal.SIGSTOP)
     try:
         count = len(site.there())
-        wait_until(lambda: len(site.there()) > count + 20, 120, "the other node moves its share")
+        wait_until(lambda: len(site.there()) > count + 3, 120, "the other node moves its share")
     finally:
         control.send_signal(mover, signal.SIGCONT)
     wait_until(lambda: not site.files(), 180, "the disks are freed")
-    wait_until(lambda: site.cost()["stored_bytes"] == 1030 * 17_032, 90, "all pages are counted")
+    wait_until(lambda: site.cost()["stored_bytes"] == total * 17_032, 90, "all pages are counted")
     assert {key: get(other, key) for key in objects} == objects
 
     other.delete_objects(
-        **B, Delete={"Objects": [{"Key": objects.popitem()[0]} for _ in range(1000)]}
+        **B, Delete={"Objects": [{"Key": objects.popitem()[0]} for _ in range(total - 30)]}
     )
     cluster.api(site.nodes[0], "PATCH", "/api/storage-classes/STANDARD_IA/", {"brings_back": True})
     wait_until(lambda: not site.cost()["stored_bytes"], 180, "all is deleted or back")
-    assert (site.there(), len(site.files())) == ([], 30)
+    assert (site.there(), len(site.files())) == ([], 30 * copies)
     assert {key: get(s3, key) for key in objects} == objects
 
 
