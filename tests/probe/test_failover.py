@@ -22,7 +22,7 @@ SECONDS = 120
 class Sites:
     def __init__(self, cluster, stack):
         self.cluster = cluster
-        self.east, self.east_2 = cluster.in_region(EAST)
+        self.east, self.east_2 = cluster.in_region(EAST)[0], cluster.in_region(EAST)[-1]
         (self.west,) = cluster.in_region(WEST)
         self.s3 = {node["node_id"]: cluster.s3(node) for node in cluster.nodes}
         self.cables, self.promised = [], {}
@@ -91,9 +91,9 @@ class Sites:
 
 
 @pytest.fixture
-def sites(clusters):
+def sites(clusters, east_nodes, mode):
     settings = {"RS3GW_WEB_PROCESSES": "1"}
-    cluster = clusters.get(topology=f"{EAST}:2,{WEST}:1", mode="async", settings=settings)
+    cluster = clusters.get(topology=f"{EAST}:{east_nodes},{WEST}:1", mode=mode, settings=settings)
     with ExitStack() as stack:
         stack.callback(clusters.end)
         made = Sites(cluster, stack)
@@ -121,6 +121,9 @@ def fail_over_during_a_cut(sites):
     sites.write(west, "both")
 
 
+@pytest.mark.parametrize(
+    ("east_nodes", "mode"), [(1, "async"), pytest.param(2, "async", marks=pytest.mark.slow)]
+)
 def test_failover_drill_and_return_lose_nothing(sites):
     cluster, east, west = sites.cluster, sites.east, sites.west
     fail_over_during_a_cut(sites)
@@ -147,6 +150,7 @@ def test_failover_drill_and_return_lose_nothing(sites):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("east_nodes", "mode"), [(3, "quorum")])
 def test_a_planned_failover_drains_every_node_and_outlasts_restarts_at_both_sites(sites):
     cluster, west = sites.cluster, sites.west
     with sites.writing(sites.east, sites.east_2):
@@ -157,3 +161,4 @@ def test_a_planned_failover_drains_every_node_and_outlasts_restarts_at_both_site
         sites.wait(lambda: sites.row(west)["main_site"] == WEST, "the west takes over")
     assert sites.content(west) == sites.promised
     sites.expect_main(WEST)
+    assert "passed" in cluster.manage(sites.east_2["node_id"], "drill")

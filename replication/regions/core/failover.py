@@ -124,7 +124,9 @@ class BucketReport:
         return "" if self.is_held else f"Not all nodes hold the writes to {self.bucket}."
 
     def is_compared(self, decision: Decision) -> bool:
-        return not self.is_sending or (self.compared, self.compared_for) == ("done", decision.at_ms)
+        """Return whether a comparison for this decision has left no key different."""
+        is_done = self.compared == "done" and self.compared_for == decision.at_ms
+        return not self.is_sending or (is_done and not self.left)
 
 
 def parse(kind: type[T], value: object) -> T:
@@ -167,7 +169,7 @@ def advance(
             replace(one, phase=Phase.DONE)
             for one, report in zip(group, reports, strict=True)
             if one.phase is Phase.SWITCHED and one.main != own and not report.undelivered
-            if not one.is_forced or (report.is_compared(one) and not report.left)
+            if not one.is_forced or report.is_compared(one)
         ]
     slowest = min(going, key=lambda one: one.rank)
     is_new_site = slowest.main == own
@@ -194,9 +196,7 @@ def _next_phase(
         is_ready = decision.phase is Phase.DRAINED and not any(r.arriving for r in reports)
         return Phase.SWITCHED if is_ready else None
     if decision.phase is Phase.COMPARING:
-        is_ready = all(
-            r.is_compared(decision) and not (r.left or r.is_copying or r.blocker) for r in reports
-        )
+        is_ready = all(r.is_compared(decision) and not (r.is_copying or r.blocker) for r in reports)
         return Phase.HOLDING if is_ready else None
     is_ready = decision.phase is Phase.HOLDING and not any(r.undelivered for r in reports)
     return Phase.DRAINED if is_ready else None

@@ -23,7 +23,7 @@ from replication.regions.core.shared_settings import Share
 from replication.regions.failover import decisions, reports
 from rs3gw.audit import services as audit
 from rs3gw.common import clock, trail
-from rs3gw.storage.models import Bucket
+from rs3gw.storage.models import Bucket, ObjectVersion
 
 PATH = "/_cluster/failover"
 ASK_SECONDS = 10.0
@@ -107,7 +107,8 @@ def _hear(region: str, message: Mapping[str, Any]) -> None:
             raise ValueError("a decision names a third region")
         if one.at_ms > clock.now_ms() + AHEAD_MS_MAX or one.hold_seconds > HOLD_SECONDS_MAX:
             raise ValueError("a decision is too far in the future; check the clocks")
-        if one.rank > known[one.bucket].rank if one.bucket in known else _is_common(region, one):
+        former = known.get(one.bucket)
+        if one.rank > former.rank if former else is_common(region, one.bucket):
             news.append(one)
     if not news:
         return
@@ -118,8 +119,11 @@ def _hear(region: str, message: Mapping[str, Any]) -> None:
         audit.record(audit.Doing(who=who, via="api", action=f"POST {PATH}", changes=changes))
 
 
-def _is_common(region: str, decision: Decision) -> bool:
+def is_common(region: str, bucket: str) -> bool:
     """Return whether a bucket is copied to or from a region, which has no say about others."""
-    came_from_there = Bucket.objects.filter(name=decision.bucket, region=region, delete_hlc=None)
-    goes_there = decisions.rules_to(region).filter(bucket=decision.bucket)
-    return goes_there.exists() or came_from_there.exists()
+    lives = Bucket.objects.filter(name=bucket, delete_hlc=None)
+    return (
+        decisions.rules_to(region).filter(bucket=bucket).exists()
+        or lives.filter(region=region).exists()
+        or ObjectVersion.objects.filter(bucket__in=lives, origin_region=region).exists()
+    )

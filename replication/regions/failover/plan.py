@@ -1,5 +1,6 @@
 """Shows the main site of each common bucket, and what a fail-over to this region would lose."""
 
+import math
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -103,7 +104,9 @@ def status_of(decision: Decision | None, region: str) -> str:
     if decision is None or not decision.main:
         return "No main site: both regions take writes."
     old = settings.RS3GW_REGION if decision.main == region else region
-    return _STEPS[decision.phase].format(main=decision.main, old=old, note=decision.note)
+    is_complete = decision.phase is Phase.SWITCHED and not decision.is_forced
+    text = _STEPS[Phase.DONE if is_complete else decision.phase]
+    return text.format(main=decision.main, old=old, note=decision.note)
 
 
 def last_report(region: str) -> tuple[SiteReport, list[BucketReport]]:
@@ -138,6 +141,9 @@ def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> Fail
     loss = f"This node has no report from {region}, so it cannot tell what would be lost."
     if heard.heard_at:
         loss = _loss(region, rows, None if is_reachable else age_seconds)
+    shown = [theirs[row.bucket] for row in rows if row.bucket in theirs]
+    if not is_reachable and any(one.is_copying or one.blocker for one in shown):
+        loss += " That report may be incomplete, and older objects missing too: see each bucket."
     return FailoverPlan(
         other_region=region,
         is_reachable=is_reachable,
@@ -159,6 +165,8 @@ def _row(
         unfit = f"{own} has no bucket {name}."
     elif there.owner not in ("", bucket.owner):
         unfit = f"It has another owner in {region}, so it is not a copy."
+    elif not decision and not exchange.is_common(region, name):
+        unfit = f"Nothing of it has arrived from {region} yet."
     elif bucket.writes_held_for not in ("", region):
         unfit = f"Its main site is {bucket.writes_held_for}."
     notes = list(there.notes)
@@ -178,7 +186,7 @@ def _row(
         missing_changes=there.waiting,
         missing_bytes=there.waiting_bytes,
         seconds_at_risk=round(there.waiting_seconds + silent_seconds, 1),
-        estimated_changes=round(there.changes_per_minute * silent_seconds / 60),
+        estimated_changes=math.ceil(there.changes_per_minute * silent_seconds / 60),
         unsent_changes=here.waiting,
         conflicts=conflicts,
         status=status_of(decision, region),

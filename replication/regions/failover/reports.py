@@ -67,8 +67,10 @@ def of_node(region: str) -> list[BucketReport]:
     sums = Count("pk"), Sum("event__body_size_bytes"), Min("event__created_at")
     set_aside = {bucket: Unsent(*values) for bucket, *values in aside.annotate(*sums)}
     parked = set(aside.filter(state=DeliveryState.PARKED).distinct())
+    # Without an upper bound, SQLite reads the whole log.
+    now, minute = clock.utcnow(), timedelta(minutes=1)
     recent = ReplicationEventRecord.objects.filter(
-        created_at__gte=clock.utcnow() - timedelta(minutes=1), origin_region=settings.RS3GW_REGION
+        created_at__range=(now - minute, now + minute), origin_region=settings.RS3GW_REGION
     )
     rates = dict(recent.exclude(key="").values_list("bucket").annotate(Count("pk")))
     found = []
@@ -100,8 +102,9 @@ def of_node(region: str) -> list[BucketReport]:
 def _arriving(region: str) -> Counter[str]:
     running = [node.node_id for node in cluster.routable()]
     behind = Q(pk__in=[])
-    for lane in Lane.objects.filter(destination_kind="member", destination__in=running):
-        behind |= Q(shard=lane.shard, position__gt=lane.cursor)
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER, destination__in=running)
+    for shard, cursor in lanes.values_list("shard").annotate(Min("cursor")):
+        behind |= Q(shard=shard, position__gt=cursor)
     events = ReplicationEventRecord.objects.filter(behind, origin_region=region)
     return Counter(dict(events.values_list("bucket").annotate(Count("pk"))))
 
@@ -202,11 +205,11 @@ def _notes(rules: Sequence[Rule], enabled: Sequence[Rule]) -> Iterator[str]:
 
 
 def _with_jobs(report: BucketReport, region: str) -> BucketReport:
-    if not report.is_sending:
-        return report
     jobs = CopyJob.objects.filter(region=region, bucket__in=["", report.bucket])
     copies = jobs.filter(kind__in=[CopyKind.BACKFILL, CopyKind.RESYNC], is_dry_run=False)
-    report = replace(report, is_copying=copies.filter(state__in=OPEN_STATES).exists())
+    report = replace(
+        report, is_copying=report.is_sending and copies.filter(state__in=OPEN_STATES).exists()
+    )
     job = jobs.filter(kind=CopyKind.RESYNC, bucket=report.bucket).first()
     if job is None:
         return report

@@ -57,6 +57,9 @@ class Sites:
     def settle(self):
         for site in (EAST, WEST) * 5:
             self.work(site)
+            known = decisions.find(WEST, "photos")
+            if site == WEST and known and known.phase is Phase.DONE:
+                return
 
     def promote(self, site, **options):
         with self.at(site):
@@ -275,6 +278,19 @@ def test_a_region_has_a_say_only_about_common_buckets_and_only_by_agreement(site
     with pytest.raises(PeerError, match="has not agreed"):
         tell()
     assert not decisions.by_region()
+
+
+def test_a_bucket_of_which_nothing_has_arrived_is_not_copied_back(sites, west):
+    for site in OTHER:
+        with sites.at(site):
+            bucket_writes.create_bucket(name="other")
+    region_writes.save_rule(name="other", bucket="other", region=west)
+    sites.work(WEST)
+    sites.regions.is_down = True
+    with pytest.raises(ControlError, match="report may be incomplete"):
+        sites.promote(WEST)
+    with pytest.raises(ControlError, match="Nothing of it has arrived"):
+        sites.promote(WEST, force=True)
 
 
 def test_only_admins_switch_and_operators_may_practise(sites, client):
