@@ -154,13 +154,14 @@ def rule_of(
     return rule
 
 
-def save_rule(
+def save_rule(  # noqa: PLR0913  (what a rule's form holds)
     *,
     name: str,
     bucket: str,
     region: ReplicationRegion,
     copies_existing: bool | None = None,
     left: Left | None = None,
+    sends_offer: bool = True,
     author: str = "",
     **options: Unpack[RuleOptions],
 ) -> BucketReplicationConfig:
@@ -172,6 +173,7 @@ def save_rule(
         copies_existing: Whether to copy existing objects; None keeps the setting, and means yes for
             a new rule.
         left: Whether to keep or remove copies that the rule no longer selects.
+        sends_offer: Whether to tell the region now that it may read through.
         options: As in `replication.core.rules.Rule`; omitted ones get their defaults.
 
     Raises:
@@ -187,7 +189,7 @@ def save_rule(
     )
     if body_steps(wanted):
         _refuse_lossy_ring(wanted, region)
-    if wanted.read_through and wanted.is_enabled:
+    if sends_offer and wanted.read_through and wanted.is_enabled:
         offers.send(wanted)
     places_since_ms = _places_since_ms(wanted, former)
     removal = None if former is None else _removal(former, wanted, left, places_since_ms)

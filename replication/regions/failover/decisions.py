@@ -18,6 +18,7 @@ from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions import pairing_keys, region_writes
 from replication.regions.core.failover import BucketReport, Decision, Phase, parse
 from replication.regions.core.shared_settings import Share
+from replication.regions.serving import offers
 
 SCOPE = "main-site"
 # Rules that are off only because another region is the main site.
@@ -157,6 +158,10 @@ def _switch(row: BucketReplicationConfig, *, is_enabled: bool) -> None:
         bucket=row.bucket,
         region=row.region,
         left=Left.KEEP,
+        sends_offer=False,
         author=AUTHOR,
         **options,
     )
+    if is_enabled and rule.read_through:
+        # No transaction may wait for a region that is cut off.
+        transaction.on_commit(lambda: offers.send(rule), robust=True)

@@ -293,6 +293,18 @@ def test_a_bucket_of_which_nothing_has_arrived_is_not_copied_back(sites, west):
         sites.promote(WEST, force=True)
 
 
+def test_read_through_is_turned_round_and_offered_after_the_commit(
+    sites, monkeypatch, django_capture_on_commit_callbacks
+):
+    offered = []
+    monkeypatch.setattr("replication.regions.serving.offers.send", offered.append)
+    BucketReplicationConfig.objects.update(read_through=True)
+    with django_capture_on_commit_callbacks(execute=True):
+        sites.promote(WEST, force=True)
+        assert not offered
+    assert [(rule.region, rule.target_bucket) for rule in offered] == [(EAST, "photos")]
+
+
 def test_only_admins_switch_and_operators_may_practise(sites, client):
     pages = f"/admin/failover/{WEST}"
     client.force_login(people.make_person(username="viewer", role="viewer"))
