@@ -9,7 +9,7 @@ from datetime import timedelta
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Count, Min, Q, Sum
+from django.db.models import Count, F, Min, Q, Sum
 
 from cluster import selectors as cluster
 from cluster import transport
@@ -65,8 +65,10 @@ def of_node(region: str) -> list[BucketReport]:
         lane__in=lanes, state__in=[DeliveryState.RETRY, DeliveryState.PARKED]
     ).values_list("event__bucket")
     sums = Count("pk"), Sum("event__body_size_bytes"), Min("event__created_at")
-    set_aside = {bucket: Unsent(*values) for bucket, *values in aside.annotate(*sums)}
-    parked = set(aside.filter(state=DeliveryState.PARKED).distinct())
+    # Those that the lane has not passed yet were counted in the log.
+    passed = aside.filter(event__position__lte=F("lane__cursor"))
+    set_aside = {bucket: Unsent(*values) for bucket, *values in passed.annotate(*sums)}
+    states = set(aside.values_list("event__bucket", "state").distinct())
     # Without an upper bound, SQLite reads the whole log.
     now, minute = clock.utcnow(), timedelta(minutes=1)
     recent = ReplicationEventRecord.objects.filter(
@@ -80,7 +82,7 @@ def of_node(region: str) -> list[BucketReport]:
         blocker = ""
         if any(r.is_paused or not r.region.is_enabled or not is_running for r in own):
             blocker = f"Replication of {bucket} to {region} is paused or stopped: resume it."
-        elif (bucket,) in parked:
+        elif (bucket, DeliveryState.PARKED) in states:
             blocker = f"{region} refuses changes of {bucket}: retry or skip them under Events."
         found.append(
             BucketReport(
@@ -88,7 +90,8 @@ def of_node(region: str) -> list[BucketReport]:
                 other_bucket=other_bucket,
                 is_sending=bool(own),
                 is_held=bucket in held,
-                waiting=waits.changes,
+                # A lane may have gone back between the two counts.
+                waiting=waits.changes or int((bucket, DeliveryState.RETRY) in states),
                 waiting_bytes=int(waits.size_bytes),
                 waiting_seconds=waits.seconds,
                 changes_per_minute=rates.get(bucket, 0),

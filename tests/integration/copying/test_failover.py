@@ -10,7 +10,14 @@ from cluster.errors import PeerError
 from replication.jobs import turns
 from replication.log import bucket_writes, object_writes
 from replication.log.errors import ControlError, WritesHeld
-from replication.models import BucketReplicationConfig, CopyJob, Lane, ReplicationRegion
+from replication.models import (
+    BucketReplicationConfig,
+    CopyJob,
+    Delivery,
+    Lane,
+    ReplicationEventRecord,
+    ReplicationRegion,
+)
 from replication.regions import region_writes, share_agreements
 from replication.regions.core.failover import Decision, Phase
 from replication.regions.failover import (
@@ -303,6 +310,17 @@ def test_read_through_is_turned_round_and_offered_after_the_commit(
         sites.promote(WEST, force=True)
         assert not offered
     assert [(rule.region, rule.target_bucket) for rule in offered] == [(EAST, "photos")]
+
+
+def test_a_change_that_a_lane_has_set_aside_is_counted_once(sites):
+    sites.write(EAST, "large")
+    event, lane = ReplicationEventRecord.objects.get(key="large"), Lane.objects.get()
+    Delivery.objects.create(lane=lane, event=event, state="retry", created_at=clock.utcnow())
+    for cursor in (lane.cursor, event.position):
+        Lane.objects.update(cursor=cursor)
+        with sites.at(WEST):
+            (row,) = plan.make(EAST).buckets
+        assert (row.missing_changes, row.missing_bytes) == (1, 1)
 
 
 def test_only_admins_switch_and_operators_may_practise(sites, client):
