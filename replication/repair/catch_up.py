@@ -119,8 +119,8 @@ class _Watch:
             known = _begin(now, is_serving=True)
             if self._is_cut_off:
                 # Ask those that were silent: an answer shows earlier than a
-                # heartbeat that they are back.
-                peers = [n for n in peers if not n.is_routable]
+                # heartbeat that they are back. One that is stopping answers too, but will be gone.
+                peers = [n for n in peers if not n.is_routable and not n.is_stopping]
         if known is None:
             return
         _go_on(known, peers)

@@ -1,12 +1,14 @@
 """A node that was away serves nothing old, and clients are sent to it when it has caught up."""
 
+import os
+import signal
 import time
 
 import pytest
 import requests
 from botocore.exceptions import ClientError
 
-from tests.probe.cluster import wait_until
+from tests.probe.cluster import is_running, wait_until
 from tests.probe.objects import list_all, put_many, read
 
 SETTLE_SECONDS = 60
@@ -92,3 +94,19 @@ def test_a_node_that_was_away_leaves_nothing_out(pair, absence):
     for bucket in buckets:
         assert set(list_all(reader, bucket)) == {*BEFORE, *MEANWHILE}
         assert read(reader, bucket, "before-00") == b"newer"
+
+
+def test_a_node_goes_on_serving_when_the_other_one_stops_with_unsent_changes(pair):
+    first, second = pair.nodes
+    bucket, _ = two_buckets(pair, "stop")
+    pair.steer_lanes(second, "pause")
+    put_many(pair.s3(second), bucket, {"unsent": b"new"})
+    web = pair.status_of(second["node_id"])["pids"]["web"]
+    os.kill(web, signal.SIGTERM)
+    wait_until(lambda: not is_running(web), SETTLE_SECONDS, "the second node has stopped")
+    try:
+        wait_until(lambda: read(pair.s3(first), bucket, "before-00") == b"old", 10, "reads go on")
+    finally:
+        pair.restart(second["node_id"])
+        pair.steer_lanes(second, "resume")
+    wait_until(lambda: read(pair.s3(first), bucket, "unsent"), SETTLE_SECONDS, "the change arrives")
