@@ -38,6 +38,10 @@ SOUND = {
     "rules": ("photos-to-eu", {"bucket": "photos", "region": "eu-west-1"}),
     "bandwidth": ("node", {"bytes_per_second": 4096}),
     "alert_rules": ("late", {"title": "Late", "measure": "oldest_waiting"}),
+    "policies": ("readers", {}),
+    "groups": ("staff", {}),
+    "drills": ("eu-west-1", {"interval_seconds": 604_800}),
+    "storage_classes": ("GLACIER", {"endpoint": "archive", "bucket": "old-objects"}),
     "notification_targets": ("bus", {"endpoint": "nats://127.0.0.1:9", "topic": "s3"}),
 }
 
