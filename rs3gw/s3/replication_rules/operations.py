@@ -13,7 +13,7 @@ from django.http import HttpResponse
 from replication.core.rules import OPTION_NAMES, Left, Rule, by_rank
 from replication.log import selectors
 from replication.log.errors import ControlError
-from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.models import BucketReplicationConfig, ReplicationRegion, StorageClass
 from replication.regions import region_writes
 from replication.regions.importing.imports import exact_sources
 from replication.regions.insight.draft import HERE, S3Call
@@ -109,7 +109,12 @@ def put_replication(request: S3Request) -> HttpResponse:
 
 
 def _check_destinations(plan: Plan) -> list[str]:
-    """Refuse destinations without versioning; return the regions that did not answer."""
+    """Refuse unfit destinations; return the regions that did not answer."""
+    for rule in plan.saves:
+        # Such a bucket holds the only copy of other accounts' objects.
+        if StorageClass.objects.filter(endpoint=rule.region, bucket=rule.target_bucket).exists():
+            message = f"{rule.target_bucket} belongs to a storage class. Choose another bucket."
+            raise S3Error("InvalidRequest", message)
     without, silent = without_versions([rule for rule in plan.saves if rule.is_enabled])
     if without:
         raise S3Error(

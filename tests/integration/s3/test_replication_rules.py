@@ -6,7 +6,7 @@ from botocore.exceptions import ClientError
 from replication.core.filters import ReplicationFilter
 from replication.log import bucket_writes
 from replication.log.doorbell import Doorbell
-from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.models import BucketReplicationConfig, ReplicationRegion, StorageClass
 from replication.regions import region_writes
 from rs3gw.common import identity
 from rs3gw.storage import clock_shards
@@ -95,6 +95,13 @@ def test_what_is_put_comes_back_and_is_a_rule_like_any_other(s3):
     assert row.filter.matches("a/1", {"k": "v"}) and not row.filter.matches("a/1", {})
     assert (row.delete_markers, row.replica_changes, row.rpo_seconds) == (False, True, 900)
     assert row.storage_class == "STANDARD_IA"
+
+
+def test_no_client_replicates_into_the_bucket_of_a_storage_class(s3):
+    StorageClass.objects.create(uid="1", name="COLD", endpoint="eu-west-1", bucket="old-objects")
+    code, message = refusal(put, s3, rule(Destination={"Bucket": "arn:aws:s3:::old-objects"}))
+    assert (code, "storage class" in message) == ("InvalidRequest", True)
+    assert not BucketReplicationConfig.objects.exists()
 
 
 def test_a_rule_of_the_first_version_stays_one(s3):
