@@ -46,7 +46,9 @@ begin "Static checks" 5 make --no-print-directory lint
 begin "Shared cluster" 0 "${pytest[@]}" -v tests/probe -m "shared_cluster and not slow"
 begin "Other clusters" 0 "${pytest[@]}" -v tests/probe -m "own_cluster and not slow"
 begin "Single nodes" 1 "${pytest[@]}" -v tests/probe -m "not (shared_cluster or own_cluster or slow)"
-begin "SQLite" 2 "${pytest[@]}" tests --ignore=tests/{browser,chaos,probe,property,simulation}
+begin "S3 and admin" 2 "${pytest[@]}" tests/integration/{console,s3}
+begin "SQLite" 2 "${pytest[@]}" tests \
+    --ignore=tests/{browser,chaos,probe,property,simulation,integration/console,integration/s3}
 # Code with SQL of its own. `make integration-postgres` runs all tests on PostgreSQL.
 begin "PostgreSQL" 5 "${pytest_newest[@]}" --database postgres \
     tests/integration/{backup,copying,healing,replication,storage} \

@@ -64,7 +64,8 @@ def _drive(cluster):
 def _typical(directory, periods):
     """Return the typical trips of each row."""
     files = Path(directory).glob("*.jsonl")
-    everything = [json.loads(line) for file in files for line in file.read_text().splitlines()]
+    # A node may have been stopped in the middle of its last line.
+    everything = [json.loads(line) for file in files for line in file.read_text().split("\n")[:-1]]
 
     def middle(name, period):
         trips = [trip for trip in everything if trip["trip"] == name]
