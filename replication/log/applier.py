@@ -32,7 +32,7 @@ from replication.log.core.applied import AppliedRanges
 from replication.log.core.envelope import Batch, ItemResult
 from replication.log.doorbell import doorbell
 from replication.log.notifier import NOTIFY
-from rs3gw.common import clock, hlc
+from rs3gw.common import clock, database, hlc
 from rs3gw.common.errors import SealError
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import attributes, clock_shards, commit, rows, versions
@@ -126,7 +126,7 @@ def apply_batch(batch: Batch, sender: Sender) -> list[ItemResult]:
             lambda: _apply_all(accepted, _BatchState(batch, sender), has_savepoints=True)
         )
     # A lane back to the sender only skips these events, which can wait for the sweep.
-    if shards and rows.fetch_one(_OTHER_LANE, (sender.region,)):
+    if shards and database.fetch_one(_OTHER_LANE, (sender.region,)):
         for shard in shards:
             doorbell.ring(shard)
     has_retries = False
@@ -274,7 +274,7 @@ def _apply_all(
             shards.add(shard)
     _save_ranges(ranges, new, regions)
     for actor, seq in state.sent_through.items():
-        rows.execute(_NOTE_SETTLED, (seq, actor, seq))
+        database.execute(_NOTE_SETTLED, (seq, actor, seq))
     return results, shards
 
 
@@ -497,7 +497,7 @@ def _load_ranges(actors: set[int]) -> dict[int, AppliedRanges]:
     # SQLite has one writer at a time anyway.
     lock = " FOR UPDATE" if connection.features.has_select_for_update else ""
     found = dict.fromkeys(actors, AppliedRanges())
-    for actor, frontier, islands in rows.fetch_all(statement + lock, sorted(actors)):
+    for actor, frontier, islands in database.fetch_all(statement + lock, sorted(actors)):
         found[actor] = AppliedRanges(frontier, tuple(map(tuple, json.loads(islands))))
     return found
 
@@ -528,4 +528,4 @@ def _save_ranges(
                 len(seqs),
                 now if seqs else None,
             )
-            rows.execute(_SAVE, values)
+            database.execute(_SAVE, values)

@@ -25,7 +25,7 @@ from replication.log.core.applied import AppliedRanges
 from replication.log.core.envelope import Batch, decode_batch, encode_batch
 from replication.log.transport import bucket_records
 from replication.models import AppliedActor, Register
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, database, identity
 from rs3gw.common.database import release_connections
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import attributes, clock_shards, commit, rows, versions
@@ -54,7 +54,7 @@ _WRITTEN = (
 
 def encode_page(after_row_id: int) -> bytes:
     """Return a page of index entries as a batch; its `through` has the last row id."""
-    return _encode_rows(rows.fetch_all(_PAGE, (after_row_id, PAGE_ROWS)))
+    return _encode_rows(database.fetch_all(_PAGE, (after_row_id, PAGE_ROWS)))
 
 
 def encode_written(actor: int, after_seq: int, after_row_id: int) -> bytes:
@@ -65,15 +65,15 @@ def encode_written(actor: int, after_seq: int, after_row_id: int) -> bytes:
         after_row_id: Where the previous page ended; 0 for the first page.
     """
     parameters = (after_row_id, actor, after_seq, actor, after_seq, PAGE_ROWS)
-    return _encode_rows(rows.fetch_all(_WRITTEN, parameters))
+    return _encode_rows(database.fetch_all(_WRITTEN, parameters))
 
 
 def encode_dots(dots: Sequence[tuple[int, int]]) -> bytes:
     """Return the entries with these dots that are still here; at most `PAGE_ROWS`."""
-    return _encode_rows([row for dot in dots for row in rows.fetch_all(_BY_DOT, dot)])
+    return _encode_rows([row for dot in dots for row in database.fetch_all(_BY_DOT, dot)])
 
 
-def _encode_rows(found: Sequence[rows.Row]) -> bytes:
+def _encode_rows(found: Sequence[database.Row]) -> bytes:
     """Return rows as a batch without the damaged ones; the next page begins behind all of them."""
     batch = batch_of(rows.intact_entries(found))
     through = {0: int(found[-1][0])} if found else {}

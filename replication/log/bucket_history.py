@@ -6,7 +6,7 @@ from replication.core.failures import Cause, tell
 from replication.log import bucket_writes, entries
 from replication.log.core.envelope import ItemResult
 from replication.log.errors import ControlError
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.common.cache import cached
 from rs3gw.storage import history, rows, selectors, versions
 from rs3gw.storage.core.history import DAYS_MAX, History, needed_versions
@@ -47,7 +47,7 @@ def save(bucket: Bucket, *, days: int = 0, delete_older: bool = False, author: s
 def _protected_names(_: str) -> frozenset[str]:
     return frozenset(
         name
-        for (name,) in rows.fetch_all("SELECT name FROM storage_bucket WHERE history <> ''", ())
+        for (name,) in database.fetch_all("SELECT name FROM storage_bucket WHERE history <> ''", ())
     )
 
 

@@ -48,10 +48,10 @@ from replication.log.routes import route_of
 from replication.log.senders import Parcel, Route, Sender
 from replication.log.transport import PeerSender
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane
-from rs3gw.common import clock, identity, request_ids, stopping
+from rs3gw.common import clock, database, identity, request_ids, stopping
 from rs3gw.common.database import release_connections
 from rs3gw.common.log_lines import fields
-from rs3gw.storage import commit, rows
+from rs3gw.storage import commit
 
 SAVE_SECONDS = 0.25
 WATCH_SECONDS = 0.5
@@ -284,7 +284,7 @@ class BatchPipeline:
 
     def _due_retries(self, count_max: int, under_way: Collection[int]) -> Retries:
         """Return what to send once more; settle what is no longer meant for the destination."""
-        if rows.fetch_one(_ANY_RETRY, (self._lane.pk,)) is None:
+        if database.fetch_one(_ANY_RETRY, (self._lane.pk,)) is None:
             return ()
         due = Delivery.objects.filter(
             lane=self._lane,

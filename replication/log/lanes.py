@@ -23,8 +23,7 @@ from replication.models import (
     LaneState,
     ReplicationEventRecord,
 )
-from rs3gw.common import clock, identity
-from rs3gw.storage import rows
+from rs3gw.common import clock, database, identity
 from rs3gw.storage.clock_shards import shard_count
 from rs3gw.storage.models import ClockShard
 
@@ -122,7 +121,7 @@ def grown_lane_ids(shards: Collection[int], *, for_members: bool = True) -> list
     """
     now = clock.utcnow()
     backoff_end, lease_end = _longest_ends(now)
-    found = rows.fetch_all(_GROWN, (for_members, identity.load().node_id))
+    found = database.fetch_all(_GROWN, (for_members, identity.load().node_id))
     return [
         lane_id
         for lane_id, shard, backoff_until, leased_until in found
@@ -134,12 +133,12 @@ def grown_lane_ids(shards: Collection[int], *, for_members: bool = True) -> list
 
 def is_anything_waiting() -> bool:
     """Return whether any event waits for a destination, or is on its way there."""
-    row = rows.fetch_one(_WAITING, ())
+    row = database.fetch_one(_WAITING, ())
     return row is not None and bool(row[0])
 
 
 def _is_within(moment: object, start: datetime, end: datetime) -> bool:
-    return moment is not None and start < rows.moment(moment) <= end
+    return moment is not None and start < database.moment(moment) <= end
 
 
 def due_lane_ids() -> list[int]:
@@ -203,8 +202,8 @@ def update_leased(lane: Lane, **fields: object) -> bool:
 
 
 def is_leased(lane: Lane) -> bool:
-    row = rows.fetch_one(_LEASE, (lane.pk, lane.lease_token))
-    return row is not None and rows.moment(row[0]) > clock.utcnow()
+    row = database.fetch_one(_LEASE, (lane.pk, lane.lease_token))
+    return row is not None and database.moment(row[0]) > clock.utcnow()
 
 
 def release(lane: Lane, **fields: object) -> None:

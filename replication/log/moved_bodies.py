@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 
-from rs3gw.storage import rows
+from rs3gw.common import database
 from rs3gw.storage.core.attributes import TIER, Mark
 from rs3gw.storage.models import VersionAttribute
 
@@ -30,12 +30,12 @@ _ONE_MOVED = f"SELECT actor, seq FROM ({_VERSIONS}) n WHERE {_MOVED} LIMIT 1"  #
 
 def belongs_on_disks(sha256: str) -> bool:
     """Return whether anything that was not moved needs a body: objects share equal bodies."""
-    return rows.fetch_one(_ON_DISKS, (sha256, sha256, _HAS_UID, sha256, sha256)) is not None
+    return database.fetch_one(_ON_DISKS, (sha256, sha256, _HAS_UID, sha256, sha256)) is not None
 
 
 def moved_version(sha256: str) -> tuple[int, int] | None:
     """Return the dot of a moved version that has this body."""
-    found = rows.fetch_one(_ONE_MOVED, (sha256, sha256, _HAS_UID))
+    found = database.fetch_one(_ONE_MOVED, (sha256, sha256, _HAS_UID))
     return None if found is None else (found[0], found[1])
 
 

@@ -7,8 +7,8 @@ from typing import Any
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.models import ReplicationEventRecord
-from rs3gw.common import clock, hlc
-from rs3gw.common.vector_clock import VectorClock
+from rs3gw.common import clock, database, hlc
+from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
 from rs3gw.storage import rows
 
 _COLUMNS = (
@@ -39,7 +39,7 @@ class LogEntry:
 
 def append(event: ReplicationEvent, *, shard: int, position: int) -> None:
     """Write an event to the log, in the transaction of the change that it reports."""
-    rows.execute(
+    database.execute(
         _INSERT,
         (
             shard,
@@ -72,7 +72,7 @@ def take_out(event: ReplicationEvent) -> None:
 
 def read_after(shard: int, position: int, limit: int) -> list[LogEntry]:
     """Return up to `limit` entries of a shard behind `position`, in order."""
-    return _entries(rows.fetch_all(_AFTER, (shard, position, limit)))
+    return _entries(database.fetch_all(_AFTER, (shard, position, limit)))
 
 
 def read_rows(row_ids: Sequence[int]) -> list[LogEntry]:
@@ -80,7 +80,7 @@ def read_rows(row_ids: Sequence[int]) -> list[LogEntry]:
     if not row_ids:
         return []
     marks = ", ".join(["%s"] * len(row_ids))
-    return _entries(rows.fetch_all(f"{_BY_ID}({marks}) ORDER BY id", row_ids))
+    return _entries(database.fetch_all(f"{_BY_ID}({marks}) ORDER BY id", row_ids))
 
 
 def logged(dots: Iterable[tuple[int, int]]) -> frozenset[tuple[int, int]]:
@@ -94,7 +94,7 @@ def logged(dots: Iterable[tuple[int, int]]) -> frozenset[tuple[int, int]]:
         # Without the inner SELECT, SQLite reads the whole log.
         f"WHERE (actor, seq) IN (SELECT * FROM (VALUES {marks}) AS dots)"
     )
-    found = rows.fetch_all(statement, [number for dot in wanted for number in dot])
+    found = database.fetch_all(statement, [number for dot in wanted for number in dot])
     return frozenset((int(actor), int(seq)) for actor, seq in found)
 
 
@@ -104,7 +104,7 @@ def find(event: ReplicationEvent) -> LogEntry | None:
         f"SELECT id, {_COLUMNS} FROM replication_replicationeventrecord "  # noqa: S608
         "WHERE bucket = %s AND key = %s AND kind = %s ORDER BY hlc DESC LIMIT 100"
     )
-    found = rows.fetch_all(statement, (event.bucket, event.key, str(event.kind)))
+    found = database.fetch_all(statement, (event.bucket, event.key, str(event.kind)))
     for entry in _entries(found):
         if entry.event.payload.get("etag") == event.payload.get("etag"):
             return entry
@@ -112,7 +112,7 @@ def find(event: ReplicationEvent) -> LogEntry | None:
 
 
 def last_position(shard: int) -> int:
-    row = rows.fetch_one("SELECT position FROM storage_clockshard WHERE shard = %s", (shard,))
+    row = database.fetch_one("SELECT position FROM storage_clockshard WHERE shard = %s", (shard,))
     return 0 if row is None else int(row[0])
 
 
@@ -121,26 +121,26 @@ def position_confirmed(shard: int, cursor: int, actor: int, frontier: int) -> in
 
     The first entry that the frontier does not cover ends it.
     """
-    row = rows.fetch_one(
+    row = database.fetch_one(
         "SELECT MIN(position) FROM replication_replicationeventrecord "
         "WHERE shard = %s AND position > %s AND NOT (actor = %s AND seq <= %s)",
         (shard, cursor, actor, frontier),
     )
     if row is not None and row[0] is not None:
         return int(row[0]) - 1
-    row = rows.fetch_one(
+    row = database.fetch_one(
         "SELECT MAX(position) FROM replication_replicationeventrecord WHERE shard = %s", (shard,)
     )
     return max(cursor, int(row[0])) if row is not None and row[0] is not None else cursor
 
 
-def _entries(found: Sequence[rows.Row]) -> list[LogEntry]:
+def _entries(found: Sequence[database.Row]) -> list[LogEntry]:
     # Parsing one long text takes half the time of many short ones.
     payloads = json.loads(f"[{','.join([row[18] for row in found])}]")
     return list(map(_entry, found, payloads))
 
 
-def _entry(row: rows.Row, payload: Mapping[str, Any]) -> LogEntry:
+def _entry(row: database.Row, payload: Mapping[str, Any]) -> LogEntry:
     event = ReplicationEvent(
         actor=row[3],
         seq=row[4],
@@ -155,9 +155,7 @@ def _entry(row: rows.Row, payload: Mapping[str, Any]) -> LogEntry:
         bucket_incarnation=row[12],
         key=row[13],
         version_id=row[14],
-        context=rows.NOTHING_SEEN
-        if row[15] == "{}"
-        else VectorClock.from_json(json.loads(row[15])),
+        context=NOTHING_SEEN if row[15] == "{}" else VectorClock.from_json(json.loads(row[15])),
         body_sha256=row[16],
         body_size_bytes=row[17],
         payload=payload,

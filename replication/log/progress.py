@@ -22,8 +22,7 @@ from replication.models import (
     ReplicationEventRecord,
     SkippedEvent,
 )
-from rs3gw.common import clock, identity
-from rs3gw.storage import rows
+from rs3gw.common import clock, database, identity
 
 SHARD_MASK = 0xFF
 STORE_INTERVAL_SECONDS = 2.0
@@ -74,7 +73,7 @@ def own_progress() -> MemberProgress:
 
 def own_settled() -> dict[int, int]:
     """Return the number up to which no event of this node's own writers is in its log."""
-    found = rows.fetch_all(_SETTLED, ())
+    found = database.fetch_all(_SETTLED, ())
     return {actor: seq if least is None else min(seq, least - 1) for actor, seq, least in found}
 
 
@@ -198,14 +197,14 @@ def open_evictions() -> list[Eviction]:
 
 
 def evicted_ids() -> set[str]:
-    return {node_id for (node_id,) in rows.fetch_all(_EVICTED, (identity.load().node_id,))}
+    return {node_id for (node_id,) in database.fetch_all(_EVICTED, (identity.load().node_id,))}
 
 
 def is_outdated(node_id: str) -> bool:
     """Return whether events of a node must be refused, because it was evicted or removed."""
     row = cluster_selectors.snapshot().rows.get(node_id)
     has_left = row is not None and row.state == Lifecycle.LEFT
-    return has_left or rows.fetch_one(_OPEN_EVICTION, (node_id,)) is not None
+    return has_left or database.fetch_one(_OPEN_EVICTION, (node_id,)) is not None
 
 
 def own_eviction() -> Eviction | None:
@@ -214,7 +213,7 @@ def own_eviction() -> Eviction | None:
 
 
 def is_rejoining() -> bool:
-    return rows.fetch_one(_OPEN_EVICTION, (identity.load().node_id,)) is not None
+    return database.fetch_one(_OPEN_EVICTION, (identity.load().node_id,)) is not None
 
 
 def is_active_member() -> bool:

@@ -25,7 +25,7 @@ from replication.log.core.envelope import Batch, decode_batch, encode_batch
 from replication.log.errors import KeyClaimed, ReadRefused
 from replication.log.selectors import frontiers
 from replication.log.session_tokens import is_met
-from rs3gw.common import clock, identity, shared
+from rs3gw.common import clock, database, identity, shared
 from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -49,7 +49,7 @@ CLAIMS_MAX = 100_000
 
 def entries_of(bucket: Bucket, key: str) -> list[Entry]:
     """Return all versions of a key on this node, deletes too, the newest first."""
-    return rows.intact_entries(rows.fetch_all(_OF_KEY, (bucket.pk, key, VERSIONS_MAX)))
+    return rows.intact_entries(database.fetch_all(_OF_KEY, (bucket.pk, key, VERSIONS_MAX)))
 
 
 def state_of(bucket: Bucket, key: str) -> Batch:

@@ -30,8 +30,7 @@ from replication.models import (
     Lane,
     ReplicationEventRecord,
 )
-from rs3gw.common import clock
-from rs3gw.storage import rows
+from rs3gw.common import clock, database
 from rs3gw.storage.models import ClockShard, ConflictCount
 
 # The cursors of a shard divide the waiting events into pieces, which are summed up separately.
@@ -110,7 +109,7 @@ def events_to_read(lanes: Iterable[Behind]) -> int:
 def bytes_behind_cursors() -> dict[tuple[int, int], int]:
     """Return the size of all bodies behind each cursor, by shard and cursor."""
     found: dict[tuple[int, int], int] = {}
-    for shard, pieces in groupby(rows.fetch_all(_PIECES, ()), key=lambda piece: piece[0]):
+    for shard, pieces in groupby(database.fetch_all(_PIECES, ()), key=lambda piece: piece[0]):
         total_bytes = 0
         for _, cursor, size_bytes in pieces:
             total_bytes += int(size_bytes)

@@ -15,8 +15,7 @@ from replication.models import RegionPairing, ReplicationRegion
 from replication.regions.core import shared_settings as core
 from replication.regions.core.pairing import Keys
 from replication.regions.core.shared_settings import Share
-from rs3gw.common import clock, secretbox
-from rs3gw.storage import rows
+from rs3gw.common import clock, database, secretbox
 
 PAIRING_SCOPE = "pairing"
 PARTNER_SCOPE = "partner"
@@ -54,7 +53,7 @@ def apply_partner(name: str, value: registers.Value) -> None:
 
 def keys_of(region_name: str) -> Keys:
     # Each batch that arrives asks for them.
-    row = rows.fetch_one(_KEYS, (region_name,))
+    row = database.fetch_one(_KEYS, (region_name,))
     if row is None or not row[0]:
         return Keys("")
     sealed, sealed_next, next_from_ms = row
@@ -77,7 +76,7 @@ def accepted_secrets(region_name: str) -> Sequence[str]:
 
 def agreed(region_name: str) -> Mapping[Share, int]:
     """Return what this region and another one share, and since when in ms since 1970."""
-    row = rows.fetch_one(_SHARES, (region_name,))
+    row = database.fetch_one(_SHARES, (region_name,))
     return {} if row is None else core.agreed(*(core.wish_from(json.loads(text)) for text in row))
 
 

@@ -18,9 +18,9 @@ from replication.log.transport import PeerSender, exchange
 from replication.regions import rewriting
 from replication.regions.core import rewriting as shape
 from replication.regions.secrets_between_regions import for_region
+from rs3gw.common import database
 from rs3gw.common.errors import SealError
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import rows
 from rs3gw.storage.errors import BodyMissing
 
 _VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
@@ -98,7 +98,7 @@ def _results(
         code, reason = sent if isinstance(sent, tuple) else _UNANSWERED
         for event in sent if isinstance(sent, list) else ():
             code, reason = by_dot.get((event.actor, event.seq), _UNANSWERED)
-            if code == "need_body" and not rows.fetch_one(_VERSION, (event.actor, event.seq)):
+            if code == "need_body" and not database.fetch_one(_VERSION, (event.actor, event.seq)):
                 # The version was deleted or replaced here before its bytes were sent.
                 code, reason = "superseded", ""
             if code not in DELIVERED_CODES:

@@ -35,9 +35,8 @@ from replication.regions.core.replication_status import (
     report_from_json,
     report_to_json,
 )
-from rs3gw.common import clock, hlc, identity, shared
+from rs3gw.common import clock, database, hlc, identity, shared
 from rs3gw.common.cache import Expiring
-from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
 
 logger = logging.getLogger(__name__)
@@ -121,7 +120,7 @@ def read_own() -> dict[str, dict[int, Progress]]:
     """Return how far this node's own changes were sent, by region and writer."""
     # Read in this order, or a change could be reported as delivered too early.
     rules_at = _rules_at()
-    lanes = rows.fetch_all(_LANES, ())
+    lanes = database.fetch_all(_LANES, ())
     if not lanes:
         return {}
     aside, end = _aside()

@@ -24,7 +24,7 @@ from replication.core.rules import Rule, facts_of
 from replication.log import bodies, entries
 from replication.regions.core import rewriting
 from replication.regions.core.rewriting import Step
-from rs3gw.common import keyring
+from rs3gw.common import database, keyring
 from rs3gw.storage import attributes, blobs, commit, rows
 from rs3gw.storage.attributes import VersionDot
 from rs3gw.storage.core.objects import Entry
@@ -150,7 +150,7 @@ def leaving(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
 def _tagged_version(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return the event of the version whose tags an event changes, None when it is not ours."""
     version, _ = entries.event_attribute(event)
-    row = rows.fetch_one(_BY_DOT, (version.actor, version.seq))
+    row = database.fetch_one(_BY_DOT, (version.actor, version.seq))
     if row is None:
         return None
     entry = rows.to_entry(row)

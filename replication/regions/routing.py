@@ -19,8 +19,7 @@ from replication.regions import pairing_keys
 from replication.regions.core.shared_settings import Share
 from replication.regions.delete_guard import GuardedSender
 from replication.regions.region_sender import RegionSender
-from rs3gw.common import identity
-from rs3gw.storage import rows
+from rs3gw.common import database, identity
 
 # Each object is a request of its own there, and a lane's lease lasts a minute.
 S3_EVENTS_MAX = 100
@@ -33,7 +32,7 @@ _SETTINGS = (
     "LEFT JOIN replication_bucketreplicationconfig c ON c.region_id = r.id AND c.is_enabled "
     "WHERE r.name = %s AND r.is_enabled ORDER BY c.id"
 )
-_routes: dict[str, tuple[list[rows.Row], Route | None]] = {}
+_routes: dict[str, tuple[list[database.Row], Route | None]] = {}
 
 
 def region_route(name: str, former: Sequence[Rule] = ()) -> Route | None:
@@ -47,7 +46,7 @@ def region_route(name: str, former: Sequence[Rule] = ()) -> Route | None:
     if former:
         return _build_route(name, former)
     # The settings are read first, so the next call notices a change made in between.
-    found, known = rows.fetch_all(_SETTINGS, (name,)), _routes.get(name)
+    found, known = database.fetch_all(_SETTINGS, (name,)), _routes.get(name)
     if known is None or known[0] != found:
         known = _routes[name] = (found, _build_route(name, ()))
     return known[1]

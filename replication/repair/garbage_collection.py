@@ -51,7 +51,7 @@ from replication.models import (
 )
 from replication.repair import eviction
 from replication.repair.anti_entropy import index_sums
-from rs3gw.common import clock, hlc
+from rs3gw.common import clock, database, hlc
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import commit, conflicts, resolution, rows, versions
 from rs3gw.storage.core.placing import decided_hlc
@@ -109,7 +109,7 @@ def _walk(common: CommonProgress, before: int) -> int:
     kept = set(Bucket.objects.filter(name__in=selectors.importing_buckets()).values_list("pk"))
     while looked_at < TOMBSTONES_LOOKED_AT_MAX:
         at_hlc, at_id = _reached[0]
-        found = rows.fetch_all(_TOMBSTONES, (before, before, at_hlc, at_hlc, at_id, BATCH_ROWS))
+        found = database.fetch_all(_TOMBSTONES, (before, before, at_hlc, at_hlc, at_id, BATCH_ROWS))
         going = [row for row in found if (row[1],) not in kept and common.is_settled(_sibling(row))]
         places = sorted({(row[1], row[2], row[3]) for row in going})
         if places:
@@ -187,7 +187,7 @@ def _forget_attributes(before: int) -> int:
     applied = selectors.applied()
     removed = looked_at = after = 0
     while looked_at < ATTRIBUTES_MAX:
-        found = rows.fetch_all(_ORPHANS, (after, before, BATCH_ROWS))
+        found = database.fetch_all(_ORPHANS, (after, before, BATCH_ROWS))
         gone = [
             row_id
             for row_id, actor, seq in found

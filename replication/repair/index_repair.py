@@ -23,7 +23,7 @@ from replication.log import backfill, polling
 from replication.log.core.envelope import Batch, MalformedBatch, decode_batch
 from replication.log.quorum_reads import KEY_PATH
 from replication.models import DamagedBody
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.storage import clock_shards, commit, damaged_rows, rows, versions
 from rs3gw.storage.core import row_sums
 from rs3gw.storage.errors import EntryDamaged
@@ -136,7 +136,7 @@ def _commit_repair(change: Callable[[], None]) -> None:
         if not getattr(error.__cause__, "sqlite_errorname", "").startswith("SQLITE_CORRUPT"):
             raise
         logger.warning("rebuilding the database's indexes of objects; writes wait meanwhile")
-        commit.run(partial(rows.execute, "REINDEX storage_objectversion", ()))
+        commit.run(partial(database.execute, "REINDEX storage_objectversion", ()))
         commit.run(change)
 
 
@@ -150,9 +150,9 @@ def _lock_key(bucket_id: int, key: str) -> None:
     rows.observe_clock(clock_shards.shard_of(name, key), 0)
 
 
-def _damaged_beside(row: rows.Row) -> list[rows.Row]:
+def _damaged_beside(row: database.Row) -> list[database.Row]:
     """Return a damaged row and the others of its key: none can be replaced while one is left."""
-    beside = rows.fetch_all(_KEY_ROWS, (row[1], row[2])) if is_text(row[2]) else []
+    beside = database.fetch_all(_KEY_ROWS, (row[1], row[2])) if is_text(row[2]) else []
     return [row, *(r for r in beside if r[0] != row[0] and not row_sums.is_intact(r))]
 
 
@@ -161,7 +161,7 @@ def is_text(value: object) -> bool:
     return isinstance(value, str) and not _SURROGATE.search(value)
 
 
-def _ask(known: Sequence[rows.Row]) -> list[Batch]:
+def _ask(known: Sequence[database.Row]) -> list[Batch]:
     """Return what members hold under the dots of damaged rows, and of their key."""
     members = [node for node in cluster_selectors.routable() if not node.is_self]
     questions = [(ENTRIES_PATH, {"dots": [[row[4], row[5]] for row in known]})]
@@ -193,7 +193,7 @@ def _decoded(data: bytes) -> Batch | None:
         return None
 
 
-def _is_known(known: Sequence[rows.Row], batches: Iterable[Batch]) -> bool:
+def _is_known(known: Sequence[database.Row], batches: Iterable[Batch]) -> bool:
     """Return whether members returned as many entries as are damaged here.
 
     An entry is recognised by its dot. If its dot is damaged too, it is among those that are not
@@ -219,7 +219,7 @@ def _replace(row_ids: Sequence[int], bucket_id: int, key: str, batches: Iterable
         backfill.join_page(batch)
 
 
-def _keep(row: rows.Row) -> None:
+def _keep(row: database.Row) -> None:
     """Save a damaged row in quarantine, and record the damage once."""
     if DamagedBody.objects.filter(entry_row=row[0], repaired_at=None).exists():
         return

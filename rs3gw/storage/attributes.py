@@ -8,6 +8,7 @@ import json
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
+from rs3gw.common import database
 from rs3gw.storage import rows
 from rs3gw.storage.core.attributes import TIER, Attribute, applied, supersedes
 from rs3gw.storage.core.objects import Entry
@@ -39,7 +40,7 @@ def read(version: VersionDot, *, with_tier: bool = False) -> list[Attribute]:
     """Return the attributes that were set after a version was written; `TIER` is for members."""
     return [
         Attribute(name, json.loads(value), Stamp(actor, seq, hlc))
-        for name, value, actor, seq, hlc in rows.fetch_all(_READ, (version.actor, version.seq))
+        for name, value, actor, seq, hlc in database.fetch_all(_READ, (version.actor, version.seq))
         if with_tier or name != TIER
     ]
 
@@ -52,7 +53,7 @@ def changed(dots: Iterable[Dot]) -> set[Dot]:
     return {
         (actor, row[0])
         for actor, seqs in by_actor.items()
-        for row in rows.fetch_in(_CHANGED, (actor,), seqs)
+        for row in database.fetch_in(_CHANGED, (actor,), seqs)
     }
 
 
@@ -66,7 +67,7 @@ def write(version: VersionDot, attribute: Attribute) -> bool:
     if known is not None and not supersedes(attribute, known):
         return False
     stamp = attribute.stamp
-    rows.execute(
+    database.execute(
         _WRITE,
         (
             version.actor,
@@ -78,7 +79,7 @@ def write(version: VersionDot, attribute: Attribute) -> bool:
             stamp.hlc,
         ),
     )
-    found = rows.fetch_one(_FIND, (version.actor, version.seq))
+    found = database.fetch_one(_FIND, (version.actor, version.seq))
     if found is not None:
         [entry] = rows.read_entries([found[0]])
         rows.change_labels(found[0], applied(entry.headers, [attribute]))

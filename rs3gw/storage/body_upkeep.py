@@ -8,6 +8,7 @@ from pathlib import Path
 
 from django.conf import settings
 
+from rs3gw.common import database
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage import blobs, file_sums, rows, s3_bodies
 from rs3gw.storage.models import InlineBody
@@ -37,7 +38,7 @@ class Reading:
 
 def is_in_upload(sha256: str) -> bool:
     """Return whether an unfinished upload needs a body; only this node has such a body."""
-    return rows.fetch_one(_IN_UPLOAD, (sha256,)) is not None
+    return database.fetch_one(_IN_UPLOAD, (sha256,)) is not None
 
 
 def drop(sha256: str, *, older_than: float) -> bool:

@@ -44,7 +44,7 @@ _DELETE_INLINE = (
 
 def is_named(sha256: str) -> bool:
     """Return whether anything on this node needs a body."""
-    if rows.fetch_one(_IS_NAMED, (sha256,) * 4) is not None:
+    if database.fetch_one(_IS_NAMED, (sha256,) * 4) is not None:
         return True
     # A loss of power must not bring back an object whose body was deleted meanwhile.
     database.wait_for_sync()
@@ -170,7 +170,7 @@ def _collect_inline(*, now: float, grace_seconds: float) -> int:
         )
         for sha256 in batch:
             if not is_named(sha256):
-                rows.execute(_DELETE_INLINE, (sha256, cutoff, *(sha256,) * 4))
+                database.execute(_DELETE_INLINE, (sha256, cutoff, *(sha256,) * 4))
                 deleted += 1
         if len(batch) < BATCH_ROWS:
             return deleted

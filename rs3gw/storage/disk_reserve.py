@@ -7,7 +7,7 @@ from functools import lru_cache
 from django.conf import settings
 from django.db import connection
 
-from rs3gw.storage import rows
+from rs3gw.common import database
 
 RESERVE_BYTES = 256 * 2**20
 RESERVE_SHARE = 0.05
@@ -30,5 +30,5 @@ def has_room_in_database(_moment: int) -> bool:
     if has_room() or connection.vendor != "sqlite":
         return True
     # SQLite's file does not shrink, but the pages of deleted objects are used again.
-    row = rows.fetch_one(_UNUSED, ())
+    row = database.fetch_one(_UNUSED, ())
     return has_room(more_bytes=int(row[0]) if row else 0)

@@ -12,6 +12,7 @@ from datetime import datetime
 from functools import partial
 from typing import Generic, NamedTuple, TypeVar, cast
 
+from rs3gw.common import database
 from rs3gw.common.database import own_connection
 from rs3gw.storage import history, resolution, rows
 from rs3gw.storage.core import listing
@@ -92,7 +93,7 @@ class Listed(NamedTuple):
 
 
 # Faster than `Listed._make`, which is written in Python.
-_listed = cast(Callable[[rows.Row], Listed], partial(tuple.__new__, Listed))
+_listed = cast(Callable[[database.Row], Listed], partial(tuple.__new__, Listed))
 E = TypeVar("E", Entry, Listed)
 
 
@@ -118,7 +119,7 @@ class _Range(Generic[E]):
 
     bucket_id: int
     columns: str
-    make: Callable[[int, list[rows.Row]], list[E]]
+    make: Callable[[int, list[database.Row]], list[E]]
     position: str
     is_inclusive: bool
     end: str | None
@@ -132,7 +133,7 @@ class _Range(Generic[E]):
             (self.position,) if self.end is None else (self.position, self.end)
         )
         with _sqlite_turn if own_connection().vendor == "sqlite" else nullcontext():
-            found = rows.fetch_all(statement, (self.bucket_id, *bounds, limit))
+            found = database.fetch_all(statement, (self.bucket_id, *bounds, limit))
         return self.make(self.bucket_id, found)
 
     def shows(self, entry: E) -> bool:
@@ -213,18 +214,18 @@ def list_lines(
     return _list(bucket, make, prefix, delimiter, start_after, max_keys)
 
 
-def _entries(_: int, found: list[rows.Row]) -> list[Entry]:
+def _entries(_: int, found: list[database.Row]) -> list[Entry]:
     return [rows.to_entry(row) for row in found]
 
 
-def _lines(bucket_id: int, found: list[rows.Row]) -> list[Listed]:
+def _lines(bucket_id: int, found: list[database.Row]) -> list[Listed]:
     rows.check_lines(bucket_id, found)
     return list(map(_listed, found))
 
 
 def _list(
     bucket: Bucket,
-    make: tuple[str, Callable[[int, list[rows.Row]], list[E]]],
+    make: tuple[str, Callable[[int, list[database.Row]], list[E]]],
     prefix: str,
     delimiter: str,
     start_after: str,
@@ -286,13 +287,13 @@ def all_versions(bucket: Bucket, prefix: str = "", *, after: str = "") -> Iterat
 
 
 def _older_versions(bucket: Bucket, key: str, version_id: str, limit: int) -> list[Entry]:
-    marker = rows.fetch_one(_POSITION, (bucket.pk, key, version_id))
+    marker = database.fetch_one(_POSITION, (bucket.pk, key, version_id))
     return [] if marker is None else _older_than(bucket.pk, key, marker, limit)
 
 
 def _older_than(bucket_id: int, key: str, dot: Sequence[int], limit: int) -> list[Entry]:
     """Return the versions of a key before the one with this (hlc, actor, seq)."""
-    found = rows.fetch_all(_OLDER, (bucket_id, key, *dot, limit))
+    found = database.fetch_all(_OLDER, (bucket_id, key, *dot, limit))
     return [entry for entry in map(rows.to_entry, found) if _is_shown(entry)]
 
 

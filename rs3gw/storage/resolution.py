@@ -16,7 +16,7 @@ from typing import Any
 from django.conf import settings
 from django.utils.module_loading import import_string
 
-from rs3gw.common import hlc
+from rs3gw.common import database, hlc
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
@@ -138,7 +138,7 @@ def _limited(function: Resolver) -> Resolver:
 
 def strategy_text(bucket_id: int) -> str:
     """Return the strategy of a bucket as it is stored; "" for the last write."""
-    row = rows.fetch_one(_RESOLUTION, (bucket_id,))
+    row = database.fetch_one(_RESOLUTION, (bucket_id,))
     return "" if row is None else str(row[0])
 
 

@@ -4,7 +4,7 @@ import json
 
 from django.db import connection
 
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.storage import commit, damaged_rows, rows
 from rs3gw.storage.core import row_sums
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -27,7 +27,7 @@ def check_next_rows(after: int) -> tuple[int, list[int]]:
     Returns:
         The id of the last of them, 0 when there are no more, and those that are damaged.
     """
-    found = rows.fetch_all(_PAGE, (after, PAGE_ROWS))
+    found = database.fetch_all(_PAGE, (after, PAGE_ROWS))
     lacking = [int(row[0]) for row in found if None in row[24:]]
     if lacking and clock.now() >= damaged_rows.sums_begin_at():
         commit.run(lambda: _complete(lacking))
@@ -46,7 +46,7 @@ def _complete(row_ids: list[int]) -> None:
         cursor.executemany(_COMPLETE, changes)
 
 
-def _locked(row_ids: list[int]) -> list[rows.Row]:
+def _locked(row_ids: list[int]) -> list[database.Row]:
     """Return rows that nobody changes before the transaction ends."""
     list(ObjectVersion.objects.select_for_update().filter(pk__in=row_ids).values_list("pk"))
     return rows.read_rows(row_ids)

@@ -15,15 +15,16 @@ from typing import Any, NoReturn
 from django.db.models import F
 
 from rs3gw.common import clock, hlc
-from rs3gw.common.database import Row as Row
-from rs3gw.common.database import execute as execute
-from rs3gw.common.database import execute_many, insert
-from rs3gw.common.database import fetch_all as fetch_all
-from rs3gw.common.database import fetch_in as fetch_in
-from rs3gw.common.database import fetch_one as fetch_one
-from rs3gw.common.database import moment as moment
-from rs3gw.common.vector_clock import NOTHING_SEEN as NOTHING_SEEN
-from rs3gw.common.vector_clock import VectorClock
+from rs3gw.common.database import (
+    Row,
+    execute,
+    execute_many,
+    fetch_all,
+    fetch_in,
+    fetch_one,
+    insert,
+)
+from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
 from rs3gw.storage import damaged_rows
 from rs3gw.storage.core import row_sums
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders, PartInfo, Settlement

@@ -11,6 +11,7 @@ from django.db import connection
 from django.db.models import Q, Sum
 from django.db.models.base import ModelState
 
+from rs3gw.common import database
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import attributes, resolution, rows
 from rs3gw.storage.attributes import VersionDot
@@ -57,7 +58,7 @@ def get_bucket(name: str) -> Bucket:
 
 def find_bucket(name: str) -> Bucket | None:
     """Return the bucket that a name stands for now, or None."""
-    row = rows.fetch_one(_BUCKET_SQL, (name,))
+    row = database.fetch_one(_BUCKET_SQL, (name,))
     return None if row is None else _bucket_of(row)
 
 
@@ -72,11 +73,11 @@ def find_life(incarnation: str, *, only: bool = False) -> Bucket | None:
         ValueError: `incarnation` is no UUID.
     """
     value = Bucket._meta.get_field("incarnation").get_db_prep_value(UUID(incarnation), connection)
-    row = rows.fetch_one(_LIFE_SQL + (_IS_ONLY_LIFE if only else ""), (value,))
+    row = database.fetch_one(_LIFE_SQL + (_IS_ONLY_LIFE if only else ""), (value,))
     return None if row is None else _bucket_of(row)
 
 
-def _bucket_of(row: rows.Row) -> Bucket:
+def _bucket_of(row: database.Row) -> Bucket:
     """Return a new model instance for a row, without the cost of the ORM."""
     bucket = Bucket.__new__(Bucket)
     bucket.__dict__.update(_bucket_values(row))
@@ -86,11 +87,11 @@ def _bucket_of(row: rows.Row) -> Bucket:
 
 
 @lru_cache(maxsize=1024)
-def _bucket_values(row: rows.Row) -> Mapping[str, Any]:
+def _bucket_values(row: database.Row) -> Mapping[str, Any]:
     """Return the fields of a row; SQLite keeps UUIDs, dates and JSON as text."""
     values = dict(zip(_BUCKET_FIELDS, row, strict=True))
     values["incarnation"] = UUID(str(values["incarnation"]))
-    values["created_at"] = rows.moment(values["created_at"])
+    values["created_at"] = database.moment(values["created_at"])
     if isinstance(values["delete_context"], str):
         values["delete_context"] = json.loads(values["delete_context"])
     return values
@@ -160,7 +161,7 @@ def find_version(bucket: Bucket, key: str, version_id: str | None = None) -> Ent
     else:
         condition = "version_id = %s ORDER BY hlc DESC, actor DESC, seq DESC LIMIT 1"
         parameters = (bucket.pk, key, version_id)
-    row = rows.fetch_one(_FIND_SQL + condition, parameters)
+    row = database.fetch_one(_FIND_SQL + condition, parameters)
     if row is None:
         rows.check_absence(bucket.pk, key)
         return None
@@ -179,7 +180,7 @@ def newest_entries(bucket: Bucket, keys: Sequence[str]) -> dict[str, Entry]:
             f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608
             f"WHERE bucket_id = %s AND is_latest AND key IN ({', '.join(['%s'] * len(some))})"
         )
-        entries = map(rows.to_entry, rows.fetch_all(statement, (bucket.pk, *some)))
+        entries = map(rows.to_entry, database.fetch_all(statement, (bucket.pk, *some)))
         found |= {entry.key: entry for entry in entries}
     return found
 
@@ -231,7 +232,7 @@ def is_bucket_empty(bucket: Bucket) -> bool:
         "SELECT 1 FROM storage_objectversion WHERE bucket_id = %s AND state <> 'tombstone' "
         "AND (is_latest OR version_id <> 'null') LIMIT 1"
     )
-    return rows.fetch_one(statement, (bucket.pk,)) is None
+    return database.fetch_one(statement, (bucket.pk,)) is None
 
 
 def list_uploads(

@@ -16,8 +16,8 @@ from datetime import timedelta
 
 from django.db.models import Count, F, Min, Q, Sum
 
-from rs3gw.common import clock
-from rs3gw.storage import commit, rows
+from rs3gw.common import clock, database
+from rs3gw.storage import commit
 from rs3gw.storage.core.listing import successor
 from rs3gw.storage.core.quotas import Amount
 from rs3gw.storage.models import Bucket, BucketState, BucketUsage, ObjectVersion
@@ -67,7 +67,7 @@ class _Newest:
 
     def look(self) -> None:
         """Start a run."""
-        row = rows.fetch_one(_NEWEST, ())
+        row = database.fetch_one(_NEWEST, ())
         assert row is not None
         self.before, self.now = self.now, int(row[0])
 
@@ -100,7 +100,7 @@ def _note_changed() -> None:
     since = counted.aggregate(least=Min("through_id"))["least"]
     if since is None or since >= _newest.now:
         return
-    changed = [bucket_id for (bucket_id,) in rows.fetch_all(_CHANGED, (since,))]
+    changed = [bucket_id for (bucket_id,) in database.fetch_all(_CHANGED, (since,))]
     commit.run(lambda: counted.filter(bucket__in=changed).update(through_id=0))
     if _newest.before > since:
         commit.run(lambda: counted.update(through_id=_newest.before))
@@ -119,7 +119,7 @@ def _next_buckets() -> list[Bucket]:
 def _count_step(usage: BucketUsage) -> bool:
     """Count the next rows of a bucket; return whether it was the last step."""
     start = usage.next_key
-    row = rows.fetch_one(_END_OF_STEP, (usage.bucket_id, start, STEP_ROWS))
+    row = database.fetch_one(_END_OF_STEP, (usage.bucket_id, start, STEP_ROWS))
     end = None if row is None else str(row[0])
     if end == start:
         # One key has more versions than a step has rows; this is the least key after it.
@@ -139,7 +139,7 @@ def _count_step(usage: BucketUsage) -> bool:
 def _sums(usage: BucketUsage, start: str, end: str | None) -> _Sums:
     upper = "" if end is None else "AND key < %s"
     bounds = (start, usage.counting_to_id, *([] if end is None else [end]))
-    row = rows.fetch_one(_SUMS.format(upper=upper), (usage.bucket_id, *bounds))
+    row = database.fetch_one(_SUMS.format(upper=upper), (usage.bucket_id, *bounds))
     assert row is not None
     return _Sums(*map(int, row))
 
@@ -167,14 +167,14 @@ def held_now(buckets: Sequence[int], *, is_exact: bool = False) -> Amount:
         if usage is None or not usage.counted_to_id:
             # It was never counted, or by a release that did not note up to which row.
             usage = BucketUsage()
-        row = rows.fetch_one(_NEWER, (usage.counted_to_id, bucket_id))
+        row = database.fetch_one(_NEWER, (usage.counted_to_id, bucket_id))
         assert row is not None
         held += Amount(usage.object_count, usage.size_bytes) + Amount(int(row[0]), int(row[1]))
     return held
 
 
 def _recount(buckets: Sequence[int]) -> None:
-    row = rows.fetch_one(_NEWEST, ())
+    row = database.fetch_one(_NEWEST, ())
     assert row is not None
     for bucket_id in buckets:
         usage, _ = BucketUsage.objects.get_or_create(bucket_id=bucket_id)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from django.conf import settings
 from django.db.models import F
 
-from rs3gw.common import clock, hlc
+from rs3gw.common import clock, database, hlc
 from rs3gw.common.database import execute_many
 from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
 from rs3gw.storage import attributes, commit, conflicts, resolution, rows
@@ -292,7 +292,7 @@ def keys_without_versions(wanted: Sequence[Key]) -> frozenset[Key]:
             by_bucket[bucket_id].append(key)
     free: set[Key] = set()
     for bucket_id, keys in by_bucket.items():
-        held = {row[0] for row in rows.fetch_in(_HELD, (bucket_id,), keys)}
+        held = {row[0] for row in database.fetch_in(_HELD, (bucket_id,), keys)}
         free.update((bucket_id, key) for key in keys if key not in held)
     return frozenset(free)
 
@@ -326,7 +326,7 @@ def merge_copy(entry: Entry) -> Merged:
 
 def _may_move(entry: Entry) -> bool:
     """Return whether a rule's decision about a copy applies; if so, free its former key."""
-    row = rows.fetch_one(_PLACE, (entry.actor, entry.seq))
+    row = database.fetch_one(_PLACE, (entry.actor, entry.seq))
     if row is None:
         return True
     bucket_id, key, version_id, placing, region = row

@@ -16,7 +16,7 @@ from replication.log.senders import Original, Parcel
 from replication.models import AppliedActor, Register
 from replication.regions.core.copies import ATTRIBUTE, change_detail
 from replication.regions.core.rewriting import brought_back, new_key
-from rs3gw.common import hlc, identity, request_ids
+from rs3gw.common import database, hlc, identity, request_ids
 from rs3gw.storage import clock_shards, rows
 from rs3gw.storage.core.attributes import TAGGING, Attribute
 from rs3gw.storage.core.objects import Entry
@@ -61,14 +61,14 @@ def read_page(bucket_id: int, after: str, rows_max: int, *, until: str = "") -> 
     statement = _PAGE.format(upper="AND key <= %s" if until else "")
     bounds = (after, until) if until else (after,)
     found = [
-        rows.to_entry(row) for row in rows.fetch_all(statement, (bucket_id, *bounds, rows_max))
+        rows.to_entry(row) for row in database.fetch_all(statement, (bucket_id, *bounds, rows_max))
     ]
     last = ""
     if len(found) == rows_max:
         whole = [entry for entry in found if entry.key != found[-1].key]
         if not whole:
             key = found[-1].key
-            whole = [rows.to_entry(row) for row in rows.fetch_all(_KEY, (bucket_id, key))]
+            whole = [rows.to_entry(row) for row in database.fetch_all(_KEY, (bucket_id, key))]
         found, last = whole, whole[-1].key
     changes = _changes(bucket_id, after, found[-1].key) if found else {}
     return Page(found, last, changes)
@@ -76,7 +76,7 @@ def read_page(bucket_id: int, after: str, rows_max: int, *, until: str = "") -> 
 
 def _changes(bucket_id: int, after: str, until: str) -> dict[Dot, list[Attribute]]:
     found: dict[Dot, list[Attribute]] = {}
-    for actor, seq, name, value, *stamp in rows.fetch_all(_CHANGES, (bucket_id, after, until)):
+    for actor, seq, name, value, *stamp in database.fetch_all(_CHANGES, (bucket_id, after, until)):
         attribute = Attribute(str(name), _object(value), Stamp(*stamp))
         found.setdefault((actor, seq), []).append(attribute)
     return found
@@ -98,7 +98,7 @@ def held_dots(dots: Sequence[Dot]) -> set[Dot]:
             f"WHERE (actor, seq) IN (SELECT * FROM (VALUES {marks}) AS dots) "
             f'AND "placing" %% 2 = {HERE}'
         )
-        rows_found = rows.fetch_all(statement, [number for dot in some for number in dot])
+        rows_found = database.fetch_all(statement, [number for dot in some for number in dot])
         found |= {(int(actor), int(seq)) for actor, seq in rows_found}
     return found
 

@@ -15,7 +15,7 @@ from replication.models import BucketReplicationConfig, Lane, ReplicationRegion
 from replication.regions import routing
 from replication.regions.core.preview import Leaving, Sample, Tally, deciding, time_left_seconds
 from replication.regions.core.rewriting import choose_former, may_leave
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import BodyMissing
@@ -175,7 +175,7 @@ def leaving(wanted: Rule, *, seconds_max: float | None = None) -> Leaving:
 
 def _objects(bucket_id: int) -> Iterator[Entry]:
     last = ""
-    while page := rows.fetch_all(_PAGE, (bucket_id, last, PAGE_ROWS)):
+    while page := database.fetch_all(_PAGE, (bucket_id, last, PAGE_ROWS)):
         yield from rows.intact_entries(page)
         last = page[-1][2]
 

@@ -21,6 +21,7 @@ from replication.models import (
     JobState,
 )
 from replication.repair.healing import transfers
+from rs3gw.common import database
 from rs3gw.storage import rows
 from rs3gw.storage.models import ObjectVersion
 from rs3gw.storage.selectors import whole_usage
@@ -162,7 +163,7 @@ def shard_loads() -> dict[int, Load]:
 
 def _all_bodies() -> Iterator[tuple[str, int]]:
     last = ""
-    while page := rows.fetch_all(_SINGLE, (last, PAGE_ROWS)):
+    while page := database.fetch_all(_SINGLE, (last, PAGE_ROWS)):
         yield from ((str(sha256), int(size_bytes)) for sha256, size_bytes in page)
         last = page[-1][0]
     yield from _bodies_of_parts()

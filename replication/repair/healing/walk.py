@@ -16,7 +16,7 @@ from replication.log.placement import holder_ids
 from replication.models import HealingJob, ItemKind, JobKind
 from replication.repair.healing import transfers
 from replication.repair.healing.peers import Body
-from rs3gw.common import identity
+from rs3gw.common import database, identity
 from rs3gw.storage import blobs, rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import ObjectState, ObjectVersion, PartReference
@@ -82,7 +82,7 @@ def lost_text() -> str:
 
 def next_page(job: HealingJob) -> list[Entry]:
     before = int(job.cursor or _END)
-    return rows.intact_entries(rows.fetch_all(_PAGE, (before, PAGE_ROWS)))
+    return rows.intact_entries(database.fetch_all(_PAGE, (before, PAGE_ROWS)))
 
 
 def page_done(turn: Turn[HealingJob], page: Sequence[Entry]) -> None:

@@ -6,13 +6,13 @@ from dataclasses import dataclass
 from datetime import datetime
 from functools import lru_cache
 
+from rs3gw.common import database
 from rs3gw.common.cache import cached
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.core.policies.acl_documents import Directory
 from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.core.policies.documents import parse_user_policy
 from rs3gw.s3.core.policies.model import Policy, Principal
-from rs3gw.storage import rows
 
 _FIND_KEY = (
     "SELECT k.sealed_secret, k.owner, k.is_enabled, k.ends_at, u.account_id, "
@@ -100,7 +100,7 @@ def is_known(canonical_id: str) -> bool:
 
 def find_by_email(email: str) -> str | None:
     """Return the id of the user with an e-mail address, in any case; one query."""
-    row = rows.fetch_one(_FIND_EMAIL, (email.lower(),))
+    row = database.fetch_one(_FIND_EMAIL, (email.lower(),))
     return None if row is None else str(row[0])
 
 
@@ -109,7 +109,7 @@ DIRECTORY = Directory(known=is_known, resolve=find_by_email)
 
 @cached
 def key(access_key_id: str) -> KeyFacts | None:
-    row = rows.fetch_one(_FIND_KEY, (access_key_id,))
+    row = database.fetch_one(_FIND_KEY, (access_key_id,))
     if row is None:
         return None
     sealed, user_id, is_enabled, ends_at, account_id, *enabled = row[:7]
@@ -133,7 +133,7 @@ def key(access_key_id: str) -> KeyFacts | None:
         account_id=account_id,
         is_enabled=bool(is_enabled),
         is_user_enabled=is_missing_root or bool(enabled[0] and (is_account or enabled[1])),
-        ends_at=None if ends_at is None else rows.moment(ends_at),
+        ends_at=None if ends_at is None else database.moment(ends_at),
         rights=rights,
     )
 
@@ -150,14 +150,14 @@ def policies_of(names: Iterable[str], groups: Iterable[str] = ()) -> tuple[Polic
 
 @cached
 def policy(name: str) -> Policy | None:
-    row = rows.fetch_one(_FIND_POLICY, (name,))
+    row = database.fetch_one(_FIND_POLICY, (name,))
     return None if row is None else parsed(row[0])
 
 
 @cached
 def group(name: str) -> tuple[str, ...] | None:
     """Return the names of a group's policies; empty if it is disabled, None if it is unknown."""
-    row = rows.fetch_one(_FIND_GROUP, (name,))
+    row = database.fetch_one(_FIND_GROUP, (name,))
     return None if row is None else tuple(json.loads(row[0]) if row[1] else ())
 
 
@@ -165,7 +165,7 @@ def group(name: str) -> tuple[str, ...] | None:
 def user(user_id: str) -> UserFacts | None:
     if not user_id or "\0" in user_id:
         return None
-    row = rows.fetch_one(_FIND, (user_id,))
+    row = database.fetch_one(_FIND, (user_id,))
     if row is None:
         return _ROOT_FACTS if user_id == ROOT else None
     found_id, account_id, name, email, is_enabled, quota, account_enabled = row

@@ -14,6 +14,7 @@ from replication.log import backfill, bodies, bucket_writes, object_writes, poll
 from replication.models import DamagedBody, HealingJob
 from replication.repair import index_repair
 from replication.repair.healing import report, worker
+from rs3gw.common import database
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.attributes import TAGGING
 from rs3gw.storage.errors import EntryDamaged
@@ -114,13 +115,13 @@ def test_a_row_that_differs_from_sqlites_own_index_is_repaired(member, bucket, p
     entry = put("k")
     before = all_rows()
     member.remember(bucket)
-    [text] = rows.fetch_one("SELECT sql FROM sqlite_master WHERE name = 'storage_ov_key'", ())
+    [text] = database.fetch_one("SELECT sql FROM sqlite_master WHERE name = 'storage_ov_key'", ())
     define_index(f"{text} WHERE 0")
     rot("version_id", entry.row_id)
     define_index(text)
     assert index_repair.repair_rows(entry.row_id)
     assert all_rows() == before
-    assert rows.fetch_all("SELECT * FROM pragma_integrity_check", ()) == [("ok",)]
+    assert database.fetch_all("SELECT * FROM pragma_integrity_check", ()) == [("ok",)]
 
 
 def test_two_damaged_versions_of_one_key_are_mended_together(member, bucket, put):

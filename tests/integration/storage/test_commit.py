@@ -5,7 +5,7 @@ import threading
 import pytest
 from django.db import IntegrityError, connection
 
-from rs3gw.common import clock, request_ids
+from rs3gw.common import clock, database, request_ids
 from rs3gw.storage import clock_shards, commit, rows
 from rs3gw.storage.models import ClockShard
 
@@ -75,7 +75,9 @@ def test_a_commit_that_fails_is_not_tried_again():
     def change():
         runs.append(rows.take_stamp(0, clock.now_ms()))
         # That there is no such version is found out by the commit.
-        rows.execute("INSERT INTO storage_partreference (version_id, sha256) VALUES (%s, '')", (9,))
+        database.execute(
+            "INSERT INTO storage_partreference (version_id, sha256) VALUES (%s, '')", (9,)
+        )
 
     with pytest.raises(IntegrityError):
         commit.run(change)
