@@ -104,6 +104,7 @@ def test_applications_move_with_their_keys_under_load_and_lose_nothing(two, mini
         try:
             work(10)
             start_import(two, first, minio)
+            wait_until(lambda: not two.waiting_events(first), 60, "both nodes know of the import")
             early[0].s3, early[1].s3 = new
             wait_for("phase", "ready")
             work(5)

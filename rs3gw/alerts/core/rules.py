@@ -172,6 +172,17 @@ DEFAULTS = (
         "Rs3gwDiskFull", "A disk is nearly full", "disk_used", threshold=90.0, clears_at=85.0
     ),
     Rule("Rs3gwChannelFails", "Alerts cannot be sent", "channel_fails", for_seconds=_MINUTE),
+    Rule(
+        "Rs3gwQuotaLow", "A quota is nearly used up", "quota_used", threshold=80.0, clears_at=78.0
+    ),
+    Rule(
+        "Rs3gwQuotaFull",
+        "A quota is used up",
+        "quota_used",
+        threshold=95.0,
+        clears_at=93.0,
+        severity=Severity.CRITICAL,
+    ),
     Rule("Rs3gwNotificationsFail", "A notification target fails", "notification_fails"),
     Rule(
         "Rs3gwNotificationsLate",
@@ -185,16 +196,5 @@ DEFAULTS = (
         "Notifications were dropped",
         "notification_drops",
         for_seconds=_MINUTE,
-    ),
-    Rule(
-        "Rs3gwQuotaLow", "A quota is nearly used up", "quota_used", threshold=80.0, clears_at=78.0
-    ),
-    Rule(
-        "Rs3gwQuotaFull",
-        "A quota is used up",
-        "quota_used",
-        threshold=95.0,
-        clears_at=93.0,
-        severity=Severity.CRITICAL,
     ),
 )

@@ -98,6 +98,7 @@ _CHANGES = tuple(
         (r"imports(/|$)", "replication.change_copyjob"),
         (r"jobs(/|$)", "replication.change_copyjob"),
         (r"lanes(/|$)", "replication.change_lane"),
+        (r"minio(/|$)", "s3.change_accesskey"),
         (r"outage/?$", "cluster.view_node"),
         (r"quarantine(/|$)", "replication.change_quarantinedversion"),
         (r"(regions/[^/]+|replication)/(pause|resume)(/|$)", "replication.change_lane"),
