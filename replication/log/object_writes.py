@@ -170,6 +170,8 @@ def write_entries(bucket: Bucket, key: str, make: MakeSome, inline: bytes | None
     def change() -> list[ReplicationEvent]:
         rows.observe_clock(shard, 0)
         current, events = still_there(bucket), list[ReplicationEvent]()
+        if current.writes_held_for:
+            raise WritesHeld(current.writes_held_for)
         for entry in make(current):
             stamp, position = rows.take_stamp(shard, clock.now_ms())
             entry.row_id, entry.bucket_id = None, current.id

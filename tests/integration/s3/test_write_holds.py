@@ -47,6 +47,8 @@ def test_a_write_that_began_before_the_hold_is_not_committed(s3):
     hold()
     with pytest.raises(WritesHeld):
         object_writes.copy_object(bucket=bucket, key="b", source=entry, headers=entry.headers)
+    with pytest.raises(WritesHeld):
+        object_writes.write_entries(bucket, "a", lambda _: [entry], None)
     assert selectors.find_entry(bucket, "b") is None
 
 
