@@ -81,9 +81,10 @@ def test_a_database_without_free_connections_is_a_503_and_no_wrong_answer(tmp_pa
                 while True:
                     taken.append(connect())
             # The node loses what it had, and others are quicker to take its places.
-            while ended := first.execute(END_OTHERS).rowcount:
+            while first.execute(END_OTHERS).rowcount:
                 with contextlib.suppress(psycopg.OperationalError):
-                    taken += [connect() for _ in range(ended)]
+                    while True:
+                        taken.append(connect())
             for method in ("GET", "PUT", "DELETE", "HEAD"):
                 assert client.send(method, "crowded", "key").status == 503
         for connection in taken:
