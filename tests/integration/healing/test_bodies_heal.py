@@ -131,7 +131,7 @@ def test_a_copy_stays_unless_enough_holders_confirm_theirs(
     elif trouble == "few":
         settings.RS3GW_REPLICATION_FACTOR = 3
     elif trouble == "young":
-        settings.RS3GW_BLOB_GRACE_SECONDS = clock.now() - 0.5
+        settings.RS3GW_BLOB_GRACE_SECONDS = clock.now() + 3600
     else:
         new = uploads.NewUpload(key="k", headers=ObjectHeaders())
         upload = uploads.create_upload(bucket=bucket, new=new)

@@ -70,6 +70,8 @@ def allowed(s3, version_id):
             found.add(name)
             if "Body" in answer:
                 answer["Body"].read()
+        # MinIO closes the connection after some refusals, without saying so.
+        s3.close()
     return found
 
 
