@@ -24,6 +24,12 @@ def health(node, bucket, require=None):
     return requests.get(url, {"require": require}, timeout=20)
 
 
+def sources(sites, node, bucket):
+    """Return the regions that a node expects changes of a bucket from."""
+    report = sites.api(node, "GET", "/api/cluster/bucket-health")["buckets"]
+    return [s["region"] for one in report if one["bucket"] == bucket for s in one["sources"]]
+
+
 def copy(sites, source, target, bucket, **options):
     """Make a rule with the name of its bucket, and wait until the copy is fresh."""
     rule = {"name": bucket, "bucket": bucket, "region": target["region"], "read_through": True}
@@ -249,6 +255,12 @@ def test_the_recipes_follow_a_cut_a_fail_over_and_a_lost_site(sites, photos, tmp
         wait_until(lambda: health(sites.us, "photos", "fresh").ok, SECONDS, "the link is back")
         sites.api(sites.eu, "POST", "/api/failover/promote", order)
         expect(writes=EU, reads=US)
+
+        # The old site switches its rule off, so the main site cannot lag behind it.
+        wait_until(lambda: not sources(sites, sites.eu, "photos"), SECONDS, "the rule is off")
+        sites.api(sites.us, "POST", "/api/failover/release", {})
+        wait_until(lambda: US in sources(sites, sites.eu, "photos"), SECONDS, "it is on again")
+        expect(writes=US, reads=US)
 
         sites.cluster.kill(sites.us["node_id"])
         wait_until(lambda: not health(sites.eu, "photos", "fresh").ok, SECONDS, "silence is lag")
