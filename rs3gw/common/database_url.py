@@ -29,6 +29,8 @@ def database_of(
         return {
             "ENGINE": "rs3gw.common.sqlite",
             "NAME": unquote(parts.path),
+            # A new connection reads the whole schema, which takes longer than most requests.
+            "CONN_MAX_AGE": None,
             "OPTIONS": {"is_relaxed": is_relaxed, "is_read_only": is_read_only},
             "TEST": {"NAME": unquote(parts.path) + ".test"},
         }

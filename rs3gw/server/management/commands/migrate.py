@@ -1,0 +1,47 @@
+"""`rs3gw migrate`: Django's command, with a short way for an empty SQLite database."""
+
+from typing import Any
+
+from django.apps import apps
+from django.core.management.commands import migrate
+from django.core.management.sql import emit_post_migrate_signal
+from django.db import connection
+from django.db.migrations.loader import MigrationLoader
+from django.db.migrations.recorder import MigrationRecorder
+
+from rs3gw.common import clock
+from rs3gw.s3.accounts.core.checks import ROOT
+from rs3gw.s3.models import S3User
+
+# With one of these, the caller asks for something other than the newest tables.
+_OTHER_OPTIONS = ("app_label", "fake", "plan", "check_unapplied", "prune")
+
+
+class Command(migrate.Command):
+    def handle(self, *args: Any, **options: Any) -> None:
+        is_plain = connection.vendor == "sqlite" and not any(map(options.get, _OTHER_OPTIONS))
+        if not is_plain or connection.introspection.table_names():
+            super().handle(*args, **options)
+            return
+        _create_tables()
+        if options["verbosity"]:
+            self.stdout.write("Created the tables of this release.")
+
+
+def _create_tables() -> None:
+    """Create all tables from the models, in one transaction.
+
+    Replaying the migrations gives the same, and takes seconds: SQLite rebuilds a table for most
+    changes. Rows that a migration puts into an empty database must be added here too.
+    """
+    applied = MigrationRecorder.Migration
+    names = sorted(MigrationLoader(None).disk_migrations)
+    with connection.schema_editor() as editor:
+        for model in (applied, *apps.get_models()):
+            if model._meta.can_migrate(connection):
+                editor.create_model(model)
+        applied.objects.bulk_create(applied(app=app, name=name) for app, name in names)
+        S3User.objects.create(
+            user_id=ROOT, account_id=ROOT, display_name=ROOT, created_at=clock.utcnow(), revision=1
+        )
+        emit_post_migrate_signal(verbosity=0, interactive=False, db=connection.alias)
