@@ -71,7 +71,7 @@ def write_entry(
 ) -> Entry:
     """Store a local write over everything its key holds here, and return what was stored.
 
-    Runs inside the caller's transaction, after `stamp` was taken.
+    Runs inside the caller's transaction, after `stamp` was taken. It fills in `entry` itself.
 
     Args:
         inline: Its small body, if the caller has it in memory.
@@ -81,34 +81,28 @@ def write_entry(
     if siblings is None:
         siblings = rows.read_siblings(entry.bucket_id, entry.key)
     context = key_context(siblings) if siblings else NOTHING_SEEN
-    stamped = replace(
-        entry,
-        actor=stamp.actor,
-        seq=stamp.seq,
-        hlc=stamp.hlc,
-        context=context.merge(seen) if seen else context,
-        last_modified=clock.from_ms(hlc.physical_ms(stamp.hlc)),
-        settles=_settlement(siblings, entry) if len(siblings) > 1 else None,
-        placing=HERE,
-        is_latest=True,
-    )
+    entry.actor, entry.seq, entry.hlc = stamp.actor, stamp.seq, stamp.hlc
+    entry.context = context.merge(seen) if seen else context
+    entry.last_modified = clock.from_ms(hlc.physical_ms(stamp.hlc))
+    entry.settles = _settlement(siblings, entry) if len(siblings) > 1 else None
+    entry.placing, entry.is_latest = HERE, True
     if entry.headers.tier:
         # A move belongs to the old dot, so the new version is on the disks.
-        stamped.headers = replace(entry.headers, tier="")
+        entry.headers = replace(entry.headers, tier="")
     # Readers see a write that follows all values. Only a conflict, or a deleted version that
     # uncovers another one, needs the whole join.
     has_others = len(siblings) > 1 or (siblings and siblings[0].version_id != entry.version_id)
-    if stamped.settles or (entry.is_tombstone and has_others):
-        return _put(stamped, siblings, inline)[0]
+    if entry.settles or (entry.is_tombstone and has_others):
+        return _put(entry, siblings, inline)[0]
     for sibling in siblings:
         if sibling.version_id == entry.version_id:
             rows.delete_versions([sibling.row_id])
         elif sibling.is_latest is not False:
             rows.set_latest(sibling.row_id, is_latest=False)
-    stamped.row_id = rows.insert_entry(stamped, is_latest=True)
+    entry.row_id = rows.insert_entry(entry, is_latest=True)
     if inline is not None:
         rows.upsert_inline(entry.sha256, inline)
-    return stamped
+    return entry
 
 
 def _settlement(siblings: Sequence[Sibling], entry: Entry) -> Settlement | None:
