@@ -25,6 +25,7 @@ from cluster.core.node import (
 from cluster.core.removal import Removal, Removals
 from cluster.models import Node, NodeTransition, PeerView, RemovedNode, SeedContact
 from rs3gw.common import clock, database, identity, shared
+from rs3gw.common.prepared_query import prepared
 
 SNAPSHOT_SECONDS = 0.5
 # What a node reports of itself, as columns of its row and as fields of `Facts` and `NodeInfo`.
@@ -38,6 +39,8 @@ REPORTED = (
     "admin_url",
     "metadata",
 )
+_nodes = prepared(Node.objects.annotate(has_secrets=signing_keys.IS_ANY))
+_removed = prepared(RemovedNode.objects.all())
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -319,7 +322,7 @@ def own_facts(
 
 
 def _read(now: float) -> Snapshot:
-    found = Node.objects.annotate(has_secrets=signing_keys.IS_ANY)
+    found = _nodes()
     signing_keys.learn(is_any=any(row.has_secrets for row in found))
     rows: dict[str, Node] = {row.node_id: row for row in found}
     own = _own_info(rows.get(identity.load().node_id))
@@ -331,7 +334,7 @@ def _read(now: float) -> Snapshot:
             if row.node_id != own.node_id and row.state != Lifecycle.LEFT
         ]
     present = tuple(sorted([own, *others], key=lambda node: node.node_id))
-    removed = Removals(map(removal_of, RemovedNode.objects.all()))
+    removed = Removals(map(removal_of, _removed()))
     conf.epoch.known = removed.epoch
     registered_now = tuple(n for n in present if n.is_member and n.lifecycle != Lifecycle.LEFT)
     counted = [node for node in present if node.is_counted]

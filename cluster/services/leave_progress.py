@@ -8,10 +8,12 @@ from django.db.models import Q
 from cluster.models import LeaveRun, LeaveState
 from cluster.services.errors import ClusterConflict
 from rs3gw.common import clock, stopping
+from rs3gw.common.prepared_query import prepared
 
 REPORT_SECONDS = 0.5
 ABANDONED_SECONDS = 180
 OPEN_STATES = (LeaveState.WAITING, LeaveState.RUNNING)
+_open_runs = prepared(LeaveRun.objects.filter(state__in=OPEN_STATES))
 
 
 class LeaveCancelled(ClusterConflict):
@@ -64,7 +66,7 @@ class LeaveProgress:
 
 
 def open_run() -> LeaveRun | None:
-    return LeaveRun.objects.filter(state__in=OPEN_STATES).first()
+    return next(iter(_open_runs()), None)
 
 
 def begin(requested_by: str) -> LeaveRun:

@@ -13,14 +13,18 @@ from django.db import transaction
 from cluster import selectors
 from cluster.core.membership import TEXT_CHARS_MAX
 from cluster.core.node import Liveness, NodeInfo
-from cluster.models import PeerView
+from cluster.models import Node, PeerView
 from rs3gw.common import clock, identity
+from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
 SECTION = "views"
 REFRESH = timedelta(seconds=10)
 TOLD_IN_FULL_MAX = 50
 RTT_MS_MAX = 1e6
+_own_view = prepared(
+    PeerView.objects.filter(observer__in=Node.objects.filter(is_self=True).values("node_id"))
+)
 
 
 def note(peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float]) -> None:
@@ -49,7 +53,7 @@ def note(peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float]) ->
 
 
 def produce() -> dict[str, list[object]]:
-    rows = list(PeerView.objects.filter(observer=identity.load().node_id))
+    rows = _own_view()
     if len(rows) > TOLD_IN_FULL_MAX:
         rows = [row for row in rows if not row.reaches or row.liveness != Liveness.ALIVE]
     return {

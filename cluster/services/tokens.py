@@ -29,6 +29,7 @@ from cluster.models import JoinVote
 from cluster.services.broadcast import share
 from cluster.services.errors import ClusterConflict, require_enabled
 from rs3gw.common import clock, identity, secretbox
+from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
 SECTION = "tokens"
@@ -219,11 +220,13 @@ def _merge(heard: JoinToken) -> None:
             return
 
 
+_newest = prepared(Row.objects.order_by("-expires_at", "token_id")[:TOKENS_MAX])
+
+
 def produce() -> list[dict[str, object]]:
     """Return tokens for gossip; those that expired more than a day ago are left out."""
     since = clock.utcnow() - GOSSIPED_AFTER_EXPIRY
-    rows = Row.objects.filter(expires_at__gt=since).order_by("-expires_at", "token_id")
-    return [token_of(row).to_json() for row in rows[:TOKENS_MAX]]
+    return [token_of(row).to_json() for row in _newest() if row.expires_at > since]
 
 
 def consume(sender: str, section: object) -> None:

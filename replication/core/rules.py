@@ -247,11 +247,11 @@ def choose_leaving(
     if event.kind not in (EventKind.PUT_OBJECT, EventKind.PUT_OBJECT_TAGGING):
         return None
     for rule in ranked:
-        everything = replace(rule, filter=ReplicationFilter())
-        is_meant = not mismatch(everything, event, own_region=own_region)
         is_old = event.kind != EventKind.PUT_OBJECT and precedes(event, rule)
-        if rule.on_exit == OnExit.REMOVE and is_meant and not is_old:
-            return rule
+        if rule.on_exit == OnExit.REMOVE and not is_old:
+            everything = replace(rule, filter=ReplicationFilter())
+            if not mismatch(everything, event, own_region=own_region):
+                return rule
     return None
 
 

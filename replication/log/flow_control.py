@@ -34,6 +34,7 @@ from replication.models import (
 )
 from rs3gw.common import clock, identity, stopping
 from rs3gw.common.cache import Expiring
+from rs3gw.common.prepared_query import prepared
 
 REFRESH_SECONDS = 1.0
 logger = logging.getLogger(__name__)
@@ -59,11 +60,11 @@ PAUSE_SECONDS_MAX = 20.0
 
 
 def _read_limits() -> dict[tuple[str, str], Limit]:
-    return {(row.scope, row.name): row.to_limit() for row in BandwidthLimit.objects.all()}
+    return {(row.scope, row.name): row.to_limit() for row in _limit_rows()}
 
 
+_limit_rows = prepared(BandwidthLimit.objects.all())
 cached_limits = Expiring(_read_limits, REFRESH_SECONDS)
-
 forget_limits = cached_limits.forget
 
 

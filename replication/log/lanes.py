@@ -24,6 +24,7 @@ from replication.models import (
     ReplicationEventRecord,
 )
 from rs3gw.common import clock, database, identity
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.clock_shards import shard_count
 from rs3gw.storage.models import ClockShard
 
@@ -48,6 +49,11 @@ _LEASE = (
     "SELECT lease_until FROM replication_lane "
     "WHERE id = %s AND lease_token = %s AND state = 'running'"
 )
+_all_lanes = prepared(Lane.objects.all())
+first_retry = prepared(Delivery.objects.filter(state=DeliveryState.RETRY).values_list("pk")[:1])
+_regions_of_rules = prepared(
+    BucketReplicationConfig.objects.filter(is_enabled=True).values_list("region__name")
+)
 # This also ends a running lease: its worker would save a position of the old run.
 _RESET: dict[str, Any] = {
     "cursor": 0,
@@ -68,12 +74,11 @@ def ensure_lanes() -> None:
     evicted = progress.evicted_ids()
     peers = [node for node in cluster_selectors.peers() if node.node_id not in evicted]
     existing = {
-        (lane.destination_kind, lane.destination, lane.shard): lane for lane in Lane.objects.all()
+        (lane.destination_kind, lane.destination, lane.shard): lane for lane in _all_lanes()
     }
     wanted = [(DestinationKind.MEMBER.value, node.node_id) for node in peers]
-    regions = BucketReplicationConfig.objects.filter(is_enabled=True)
     shared = other_regions.known().with_shared_settings()
-    names = sorted({*regions.values_list("region__name", flat=True), *shared})
+    names = sorted({name for (name,) in _regions_of_rules()}.union(shared))
     wanted += [(DestinationKind.REGION.value, name) for name in names]
     for kind, name in wanted:
         for shard in range(shard_count()):
@@ -143,23 +148,20 @@ def _is_within(moment: object, start: datetime, end: datetime) -> bool:
 
 def due_lane_ids() -> list[int]:
     """Return the lanes with new events or due retries that no worker has leased."""
+    due = grown_lane_ids(range(shard_count()))
+    if not first_retry():
+        return due
     now = clock.utcnow()
-    lanes = Lane.objects.filter(_is_free(now), state=LaneState.RUNNING)
-    if progress.is_rejoining():
-        lanes = lanes.exclude(destination_kind=DestinationKind.MEMBER)
-    positions = dict(ClockShard.objects.values_list("shard", "position"))
-    retrying = set(
-        lanes.filter(
-            deliveries__state=DeliveryState.RETRY,
-            deliveries__stream="",
-            deliveries__next_attempt_at__lte=now,
-        ).values_list("pk", flat=True)
+    retrying = Lane.objects.filter(
+        _is_free(now),
+        state=LaneState.RUNNING,
+        deliveries__state=DeliveryState.RETRY,
+        deliveries__stream="",
+        deliveries__next_attempt_at__lte=now,
     )
-    return [
-        lane_id
-        for lane_id, shard, cursor in lanes.values_list("pk", "shard", "cursor")
-        if cursor < positions.get(shard, 0) or lane_id in retrying
-    ]
+    if progress.is_rejoining():
+        retrying = retrying.exclude(destination_kind=DestinationKind.MEMBER)
+    return sorted({*due, *retrying.values_list("pk", flat=True).distinct()})
 
 
 def _is_free(now: datetime) -> Q:
@@ -216,15 +218,14 @@ def release(lane: Lane, **fields: object) -> None:
 def free_abandoned_lanes() -> None:
     """End leases whose worker is gone.
 
-    A worker that was killed, or whose database failed, could not end them. A node has one worker
-    process, so leases of other processes are always old. A worker that is alive after all notices
-    that it has lost its lease.
+    A worker that was killed, or whose database failed, could not end them. So a process ends the
+    leases of all others once, at its start. A worker that is still alive notices that it has lost
+    its lease.
     """
     _free_leases_of_other_processes()
-    ours = Lane.objects.filter(lease_token__startswith=_PROCESS)
-    for pk, token in ours.values_list("pk", "lease_token"):
-        if token not in _in_use:
-            Lane.objects.filter(pk=pk, lease_token=token).update(lease_token="", lease_until=None)
+    for lane in _all_lanes():
+        if lane.lease_token.startswith(_PROCESS) and lane.lease_token not in _in_use:
+            update_leased(lane, lease_token="", lease_until=None)
 
 
 @lru_cache(maxsize=1)

@@ -28,6 +28,7 @@ from replication.log.errors import DestinationRefused
 from replication.models import DestinationKind, Lane, LinkTraffic, PeerLink
 from rs3gw.common import clock
 from rs3gw.common.database import release_connections
+from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
 CACHE_SECONDS = 0.5
@@ -114,6 +115,10 @@ def limits() -> BreakerLimits:
     )
 
 
+_all_links = prepared(PeerLink.objects.all())
+_destinations = prepared(Lane.objects.values_list("destination_kind", "destination"))
+
+
 class _Rows:
     """The breakers as this process knows them, with the results that it has counted itself."""
 
@@ -136,7 +141,7 @@ class _Rows:
                 # Other threads use the old rows instead of reading them too.
                 self._read_at = clock.monotonic()
         if is_old:
-            found = {key_of(row): breaker_of(row) for row in PeerLink.objects.all()}
+            found = {key_of(row): breaker_of(row) for row in _all_links()}
             with self._lock:
                 self._rows = found
         with self._lock:
@@ -324,11 +329,11 @@ def force(key: LinkKey, state: BreakerState | None, *, until: float, author: str
 def ensure_rows() -> None:
     """Create the rows of links that have lanes, and delete those of links that have none."""
     wanted = set()
-    for kind, destination in set(Lane.objects.values_list("destination_kind", "destination")):
+    for kind, destination in _destinations():
         wanted.add(LinkKey(kind, destination, LinkTraffic.DATA.value))
         if kind == DestinationKind.MEMBER:
             wanted.add(of_member(destination))
-    known = {key_of(row): row for row in PeerLink.objects.all()}
+    known = {key_of(row): row for row in _all_links()}
     for key in wanted - set(known):
         PeerLink.objects.get_or_create(
             kind=key.kind, destination=key.destination, traffic=key.traffic

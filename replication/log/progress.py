@@ -6,10 +6,10 @@ decides.
 """
 
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from django.db.models import Min
+from django.db.models import OuterRef, Subquery
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, NodeInfo
@@ -22,21 +22,22 @@ from replication.models import (
     ReplicationEventRecord,
     SkippedEvent,
 )
-from rs3gw.common import clock, database, identity
+from rs3gw.common import clock, identity
+from rs3gw.common.prepared_query import prepared
+from rs3gw.storage.models import ClockShard
 
 SHARD_MASK = 0xFF
 STORE_INTERVAL_SECONDS = 2.0
 
-# One statement reads counters and log at the same moment. It runs for each batch to another region.
-_SETTLED = (
-    "SELECT c.actor, c.seq, (SELECT MIN(e.seq) FROM replication_replicationeventrecord e "
-    "WHERE e.actor = c.actor) FROM storage_clockshard c"
+# Each statement reads a writer's number and its first event in the log at the same moment.
+_FIRST_IN_LOG = Subquery(
+    ReplicationEventRecord.objects.filter(actor=OuterRef("actor")).order_by("seq").values("seq")[:1]
 )
-
-_OPEN_EVICTION = (
-    "SELECT 1 FROM replication_eviction WHERE node_id = %s AND ended_at IS NULL LIMIT 1"
+_own_writers = prepared(ClockShard.objects.values_list("actor", "seq", _FIRST_IN_LOG))
+_remote_writers = prepared(
+    AppliedActor.objects.filter(is_remote=True).values_list("actor", "settled", _FIRST_IN_LOG)
 )
-_EVICTED = "SELECT node_id FROM replication_eviction WHERE ended_at IS NULL AND node_id <> %s"
+_open_evictions = prepared(Eviction.objects.filter(ended_at__isnull=True))
 
 # Each returns why deletes must not be forgotten now, or "", such as a comparison that is running.
 blockers: list[Callable[[], str]] = []
@@ -66,22 +67,17 @@ def own_progress() -> MemberProgress:
     frontiers = selectors.frontiers()
     settled = own_settled()
     writers = frozenset(settled)
-    remote = AppliedActor.objects.filter(is_remote=True).values_list("actor", "settled")
-    settled |= {actor: _left_log(actor, seq) for actor, seq in remote}
+    settled |= _left_log(_remote_writers())
     return MemberProgress(writers=writers, frontiers=frontiers, settled=settled)
 
 
 def own_settled() -> dict[int, int]:
     """Return the number up to which no event of this node's own writers is in its log."""
-    found = database.fetch_all(_SETTLED, ())
-    return {actor: seq if least is None else min(seq, least - 1) for actor, seq, least in found}
+    return _left_log(_own_writers())
 
 
-def _left_log(actor: int, through: int) -> int:
-    """Return the number up to which no event of a writer is in the log, at most `through`."""
-    found = ReplicationEventRecord.objects.filter(actor=actor).aggregate(least=Min("seq"))
-    least = found["least"]
-    return through if least is None else min(through, int(least) - 1)
+def _left_log(writers: Iterable[tuple[int, int, int | None]]) -> dict[int, int]:
+    return {actor: seq if first is None else min(seq, first - 1) for actor, seq, first in writers}
 
 
 def of_region() -> RegionProgress:
@@ -191,29 +187,27 @@ def forget_former_members() -> int:
 
 def open_evictions() -> list[Eviction]:
     """Return the evictions of other members that have not ended."""
-    return list(
-        Eviction.objects.filter(ended_at__isnull=True).exclude(node_id=identity.load().node_id)
-    )
+    return [row for row in _open_evictions() if row.node_id != identity.load().node_id]
 
 
 def evicted_ids() -> set[str]:
-    return {node_id for (node_id,) in database.fetch_all(_EVICTED, (identity.load().node_id,))}
+    return {row.node_id for row in open_evictions()}
 
 
 def is_outdated(node_id: str) -> bool:
     """Return whether events of a node must be refused, because it was evicted or removed."""
     row = cluster_selectors.snapshot().rows.get(node_id)
     has_left = row is not None and row.state == Lifecycle.LEFT
-    return has_left or database.fetch_one(_OPEN_EVICTION, (node_id,)) is not None
+    return has_left or any(eviction.node_id == node_id for eviction in _open_evictions())
 
 
 def own_eviction() -> Eviction | None:
     """Return the row that says that this node was evicted and has not joined again, or None."""
-    return Eviction.objects.filter(node_id=identity.load().node_id, ended_at__isnull=True).first()
+    return next((r for r in _open_evictions() if r.node_id == identity.load().node_id), None)
 
 
 def is_rejoining() -> bool:
-    return database.fetch_one(_OPEN_EVICTION, (identity.load().node_id,)) is not None
+    return own_eviction() is not None
 
 
 def is_active_member() -> bool:

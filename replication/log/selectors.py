@@ -31,8 +31,11 @@ from replication.models import (
     ReplicationEventRecord,
 )
 from rs3gw.common import clock, database
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.models import ClockShard, ConflictCount
 
+_applied_numbers = prepared(AppliedActor.objects.values_list("actor", "frontier"))
+_own_numbers = prepared(ClockShard.objects.values_list("actor", "seq"))
 # The cursors of a shard divide the waiting events into pieces, which are summed up separately.
 _PIECES = (
     "WITH ends AS (SELECT DISTINCT shard, cursor FROM replication_lane), "
@@ -169,9 +172,7 @@ class ReplicationStats:
 
 def frontiers() -> dict[int, int]:
     """Return the number up to which each writer's changes were applied here; all of its own."""
-    known = dict(AppliedActor.objects.values_list("actor", "frontier"))
-    known.update(dict(ClockShard.objects.values_list("actor", "seq")))
-    return known
+    return dict(_applied_numbers() + _own_numbers())
 
 
 def applied() -> dict[int, AppliedRanges]:
@@ -182,9 +183,7 @@ def applied() -> dict[int, AppliedRanges]:
             "actor", "frontier", "islands"
         )
     }
-    found |= {
-        actor: AppliedRanges(seq) for actor, seq in ClockShard.objects.values_list("actor", "seq")
-    }
+    found |= {actor: AppliedRanges(seq) for actor, seq in _own_numbers()}
     return {actor: ranges for actor, ranges in found.items() if ranges != AppliedRanges()}
 
 

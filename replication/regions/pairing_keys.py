@@ -16,6 +16,7 @@ from replication.regions.core import shared_settings as core
 from replication.regions.core.pairing import Keys
 from replication.regions.core.shared_settings import Share
 from rs3gw.common import clock, database, secretbox
+from rs3gw.common.prepared_query import prepared
 
 PAIRING_SCOPE = "pairing"
 PARTNER_SCOPE = "partner"
@@ -25,6 +26,8 @@ _KEYS = (
     "FROM replication_replicationregion r "
     "LEFT JOIN replication_regionpairing p ON p.region = r.name WHERE r.name = %s"
 )
+_pairings = prepared(RegionPairing.objects.all())
+_paired = prepared(ReplicationRegion.objects.exclude(sealed_pairing_key="").values_list("name"))
 _SHARES = "SELECT shares, their_shares FROM replication_regionpairing WHERE region = %s"
 
 
@@ -82,17 +85,14 @@ def agreed(region_name: str) -> Mapping[Share, int]:
 
 def partners(share: Share) -> Mapping[str, int]:
     """Return the regions with which something is shared, and since when in ms since 1970."""
-    found = {row.region: _agreed(row) for row in RegionPairing.objects.all()}
+    found = {row.region: _agreed(row) for row in _pairings()}
     return {region: shared[share] for region, shared in found.items() if share in shared}
 
 
 def sharing_regions() -> Sequence[str]:
     """Return the regions with which anything is shared."""
-    known = ReplicationRegion.objects.exclude(sealed_pairing_key="")
-    names = set(known.values_list("name", flat=True))
-    return [
-        row.region for row in RegionPairing.objects.all() if row.region in names and _agreed(row)
-    ]
+    names = {name for (name,) in _paired()}
+    return [row.region for row in _pairings() if row.region in names and _agreed(row)]
 
 
 def _agreed(row: RegionPairing) -> Mapping[Share, int]:

@@ -37,6 +37,7 @@ from replication.regions.core.replication_status import (
 )
 from rs3gw.common import clock, database, hlc, identity, shared
 from rs3gw.common.cache import Expiring
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.objects import Entry
 
 logger = logging.getLogger(__name__)
@@ -52,6 +53,11 @@ _LANES = (
     "ORDER BY e.position LIMIT 1) "
     "FROM replication_lane l JOIN storage_clockshard c ON c.shard = l.shard "
     "WHERE l.destination_kind = 'region' AND l.state <> 'resync'"
+)
+_rule_times = prepared(
+    BucketReplicationConfig.objects.filter(is_enabled=True).values_list(
+        "region__name", "selects_since_ms"
+    )
 )
 Report = Mapping[str, Mapping[int, Progress]]
 
@@ -139,8 +145,7 @@ def read_own() -> dict[str, dict[int, Progress]]:
 
 def _rules_at() -> dict[str, int]:
     found: dict[str, int] = {}
-    named = BucketReplicationConfig.objects.filter(is_enabled=True)
-    for region, since_ms in named.values_list("region__name", "selects_since_ms"):
+    for region, since_ms in _rule_times():
         found[region] = max(since_ms, found.get(region, 0))
     return found
 

@@ -36,12 +36,15 @@ from replication.models import (
 )
 from replication.repair import returned_members
 from rs3gw.common import clock, identity
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import clock_shards, commit, rows, versions
 from rs3gw.storage import selectors as storage_selectors
 from rs3gw.storage.models import Bucket, ClockShard, KeptBody
 
 logger = logging.getLogger(__name__)
 SKIPS_TOLD_MAX = 200
+_first_skips = prepared(SkippedEvent.objects.order_by("pk")[:SKIPS_TOLD_MAX])
+_ended = prepared(Eviction.objects.exclude(ended_at=None).values_list("node_id", "incarnation"))
 HISTORY_MAX = 1000
 REASON_CHARS_MAX = 255
 
@@ -139,13 +142,12 @@ def for_gossip() -> dict[str, object]:
 
 
 def _rejoined(own_id: str) -> int:
-    closed = Eviction.objects.filter(node_id=own_id, ended_at__isnull=False)
-    return max(closed.values_list("incarnation", flat=True), default=0)
+    return max((number for node_id, number in _ended() if node_id == own_id), default=0)
 
 
 def _skips() -> dict[str, list[list[int]]]:
     found: dict[str, list[list[int]]] = {}
-    for row in SkippedEvent.objects.order_by("pk")[:SKIPS_TOLD_MAX]:
+    for row in _first_skips():
         found.setdefault(row.destination, []).append([row.actor, row.low, row.high])
     return found
 

@@ -24,7 +24,9 @@ from replication.regions.core.imports import WHOLE_BYTES_MAX, Found, Options, pr
 from replication.regions.importing.history import KeyHistory, entries_of, marker_of
 from replication.regions.importing.storing import Overtaken, Transfer, bring, dressed
 from rs3gw.common import clock
+from rs3gw.common.cache import Expiring
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.models import Bucket
@@ -49,31 +51,13 @@ class SourceSilent(Rs3gwError):
     )
 
 
-class _Imports:
-    """The imports that this process reads through, read again once a second at most."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self.forget()
-
-    def forget(self) -> None:
-        """Read them again at the next question."""
-        self._read_at = float("-inf")
-        self._jobs: dict[str, CopyJob] = {}
-
-    def of(self, bucket: str) -> CopyJob | None:
-        """Return the import of a bucket, None when there is none to read through."""
-        with self._lock:
-            if clock.monotonic() - self._read_at >= KNOWN_SECONDS:
-                self._read_at = clock.monotonic()
-                found = CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=OPEN_STATES)
-                self._jobs = {
-                    job.bucket: job for job in found if Options.from_json(job.options).reads_through
-                }
-            return self._jobs.get(bucket)
+def _read_imports() -> dict[str, CopyJob]:
+    """Return the imports that read through, by bucket."""
+    return {j.bucket: j for j in _open_imports() if Options.from_json(j.options).reads_through}
 
 
-_imports = _Imports()
+_open_imports = prepared(CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=OPEN_STATES))
+_imports = Expiring(_read_imports, KNOWN_SECONDS)
 _fetches = threading.BoundedSemaphore(FETCHES_MAX)
 forget = _imports.forget
 
@@ -95,7 +79,7 @@ def seek(
         SourceSilent: The source does not answer.
         Rs3gwError: It cannot be stored.
     """
-    job = _imports.of(bucket.name)
+    job = _imports.get().get(bucket.name)
     if job is None or problem_of(key) or (held and version_id):
         return held
     if job.options.get("is_exact"):
@@ -161,7 +145,7 @@ def fetch(bucket: Bucket, entry: Entry) -> Entry:
     Raises:
         SourceSilent, Rs3gwError: As in `seek`.
     """
-    job = _imports.of(bucket.name)
+    job = _imports.get().get(bucket.name)
     has_versions = job is None or Options.from_json(job.options).has_versions
     if has_versions or entry.size_bytes > WHOLE_BYTES_MAX:
         return entry
@@ -182,7 +166,7 @@ def open_away(bucket: Bucket, entry: Entry, start: int, length: int) -> Iterator
     Raises:
         SourceSilent: The source does not answer, or has another object by now.
     """
-    job = _imports.of(bucket.name)
+    job = _imports.get().get(bucket.name)
     if job is None:
         raise SourceSilent
     with _asking(job) as source:

@@ -12,6 +12,7 @@ from django.db.models import Q
 
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.prepared_query import prepared
 from rs3gw.s3.models import AccessKey
 from rs3gw.storage import commit
 
@@ -23,6 +24,11 @@ TOLD_MAX = 500
 KEYS_MAX = 10_000
 
 _noted: dict[str, float] = {}
+_last_used = prepared(
+    AccessKey.objects.exclude(last_used_at=None)
+    .order_by("-last_used_at")
+    .values_list("access_key_id", "last_used_at")[:TOLD_MAX]
+)
 
 
 def note(access_key_id: str) -> None:
@@ -50,9 +56,7 @@ def _raise(access_key_id: str, moment: datetime) -> None:
 def say() -> dict[str, int]:
     """Return the keys that were used within the last hour, with the time in ms since 1970."""
     since = clock.utcnow() - TOLD_FOR
-    used = AccessKey.objects.filter(last_used_at__gt=since).order_by("-last_used_at")
-    found = used.values_list("access_key_id", "last_used_at")[:TOLD_MAX]
-    return {key_id: clock.to_ms(moment) for key_id, moment in found if moment is not None}
+    return {key_id: clock.to_ms(at) for key_id, at in _last_used() if at and at > since}
 
 
 def hear(node_id: str, section: object) -> None:
