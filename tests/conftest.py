@@ -33,6 +33,14 @@ def _quick_passwords():
 
 
 @pytest.fixture(autouse=True, scope="session")
+def _quick_clients():
+    """Find static files on request; otherwise each new test client reads all of them."""
+    from django.conf import settings
+
+    settings.WHITENOISE_AUTOREFRESH = True
+
+
+@pytest.fixture(autouse=True, scope="session")
 def _quick_emptying():
     from tests import emptying
 

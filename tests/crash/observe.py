@@ -71,7 +71,7 @@ def _read(client, bucket, key, item):
     if item.tag == f"{NS}DeleteMarker":
         return Version(version_id)
     answer = client.send("GET", bucket, key, query=[("versionId", version_id)])
-    check(answer.status == 200, f"{bucket}/{key} {version_id} is listed and answers {answer}")
+    check(answer.status == 200, f"{bucket}/{key} {version_id} is listed: status {answer.status}")
     listed = (item.findtext(f"{NS}ETag").strip('"'), int(item.findtext(f"{NS}Size")))
     check(listed == (answer.etag, len(answer.body)), f"{bucket}/{key}: listed as {listed}")
     return Version(

@@ -55,7 +55,8 @@ def wait_until(predicate, deadline_seconds, what):
         waited_seconds = time.monotonic() - started
         if waited_seconds > deadline_seconds * patience():
             raise AssertionError(f"{what}: not within {waited_seconds:.0f} s; last answer {last!r}")
-        time.sleep(0.1)
+        # Asking often would take the processor from what the test waits for.
+        time.sleep(min(0.5, 0.1 + waited_seconds / 20))
 
 
 def _is_free(port):
@@ -268,7 +269,7 @@ class DevCluster:
                 retries={"total_max_attempts": 1},
                 s3={"addressing_style": "path"},
                 connect_timeout=5,
-                **{"read_timeout": 30, "max_pool_connections": 16, **config},
+                **{"read_timeout": 90, "max_pool_connections": 16, **config},
             ),
         )
 

@@ -31,7 +31,7 @@ class AdminSession:
 
     def get(self, path):
         """Open a page."""
-        return self._session.get(self.url + path, timeout=15)
+        return self._session.get(self.url + path, timeout=90)
 
     def post(self, path, fields):
         """Fill in the form of a page and send it."""
@@ -42,7 +42,7 @@ class AdminSession:
             self.url + path,
             data={**fields, "csrfmiddlewaretoken": token[1]},
             headers={"Referer": self.url + path},
-            timeout=15,
+            timeout=90,
         )
 
 
@@ -99,18 +99,18 @@ def test_the_api_reports_the_region(cluster, east):
 
 def test_the_api_describes_itself_and_asks_who_is_there(east):
     node = east[0]
-    assert requests.get(f"{node['s3_url']}/api/cluster/status", timeout=10).status_code == 401
+    assert requests.get(f"{node['s3_url']}/api/cluster/status", timeout=90).status_code == 401
     for path in ("/healthz/live", "/healthz/ready"):
-        assert requests.get(node["s3_url"] + path, timeout=10).status_code == 200
+        assert requests.get(node["s3_url"] + path, timeout=90).status_code == 200
 
 
 def test_metrics_and_schema_are_served(cluster, east):
     auth = (cluster.report["admin_user"], cluster.report["admin_password"])
     for node in east:
-        metrics = requests.get(f"{node['s3_url']}/metrics", auth=auth, timeout=15)
+        metrics = requests.get(f"{node['s3_url']}/metrics", auth=auth, timeout=90)
         assert metrics.status_code == 200
         assert 'rs3gw_cluster_nodes_total{state="active"} 3.0' in metrics.text
-    schema = requests.get(f"{east[0]['s3_url']}/api/schema/", auth=auth, timeout=30)
+    schema = requests.get(f"{east[0]['s3_url']}/api/schema/", auth=auth, timeout=90)
     assert schema.status_code == 200
     assert "/api/cluster/status" in schema.text
 

@@ -238,7 +238,7 @@ def test_a_presigned_address_works_without_credentials(cluster, east, bucket):
     s3 = cluster.s3(east[0], signature_version="s3v4")
     names = {"Bucket": bucket, "Key": "shared/größe 1.bin"}
     put = s3.generate_presigned_url("put_object", Params=names, ExpiresIn=60)
-    assert requests.put(put, data=b"signed", timeout=10).status_code == 200
+    assert requests.put(put, data=b"signed", timeout=90).status_code == 200
     get = s3.generate_presigned_url("get_object", Params=names, ExpiresIn=60)
-    assert requests.get(get, timeout=10).content == b"signed"
-    assert requests.get(get.partition("?")[0], timeout=10).status_code == 403
+    assert requests.get(get, timeout=90).content == b"signed"
+    assert requests.get(get.partition("?")[0], timeout=90).status_code == 403

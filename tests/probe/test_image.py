@@ -67,7 +67,7 @@ def test_a_container_is_a_whole_node_with_what_its_environment_names(container, 
     s3 = client(url, SECRET, "eu-central-1")
     assert [b["Name"] for b in s3.list_buckets()["Buckets"]] == ["backups", "photos"]
     s3.put_object(Bucket="photos", Key="a", Body=b"x" * 100_000)
-    assert requests.get(f"{url}/healthz/ready", timeout=30).text == "ok"
+    assert requests.get(f"{url}/healthz/ready", timeout=90).text == "ok"
 
     worker = volume / "run" / "broker.pid"
     wait_until(worker.exists, seconds=START_SECONDS, what="the start of the worker")

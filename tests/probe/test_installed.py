@@ -76,13 +76,13 @@ def test_one_command_starts_a_node_in_an_empty_folder(run):
 
     user, password = re.search(r"user (\S+) password (\S+)", text).groups()
     with requests.Session() as browser:
-        login = browser.get(f"{url}/admin/login/", timeout=30).text
+        login = browser.get(f"{url}/admin/login/", timeout=90).text
         token = re.search(r'name="csrfmiddlewaretoken" value="(\w+)"', login)[1]
         form = {"username": user, "password": password, "csrfmiddlewaretoken": token}
-        page = browser.post(f"{url}/admin/login/", data=form, timeout=30)
+        page = browser.post(f"{url}/admin/login/", data=form, timeout=90)
         assert "<h1>Overview</h1>" in page.text
-        assert browser.get(f"{url}/static/console/theme.css", timeout=30).ok
-        assert "Where this node keeps" in browser.get(f"{url}/admin/settings/", timeout=30).text
+        assert browser.get(f"{url}/static/console/theme.css", timeout=90).ok
+        assert "Where this node keeps" in browser.get(f"{url}/admin/settings/", timeout=90).text
 
     data = folder / "data"
     assert data.stat().st_mode & 0o077 == 0

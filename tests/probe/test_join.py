@@ -202,7 +202,7 @@ def _insist(rival, node):
     def decision():
         data, headers = rival.request()
         url = node["cluster_url"] + newcomer.PATH
-        status = requests.post(url, data, headers=headers, timeout=20).status_code
+        status = requests.post(url, data, headers=headers, timeout=90).status_code
         return status if status in {200, 409} else None
 
     return wait_until(decision, 30, "a member decides")

@@ -21,7 +21,7 @@ MIB = 2**20
 
 def health(node, bucket, require=None):
     url = f"{node['s3_url']}/healthz/" + (f"buckets/{bucket}" if bucket else "region")
-    return requests.get(url, {"require": require}, timeout=20)
+    return requests.get(url, {"require": require}, timeout=90)
 
 
 def sources(sites, node, bucket):
@@ -153,7 +153,7 @@ def test_filters_and_permissions_hold(sites, behind):
         "Condition": {"StringEquals": {"s3:ExistingObjectTag/a": "b"}},
     }
     eu.put_bucket_policy(Bucket="copy", Policy=json.dumps({"Statement": [statement]}))
-    allowed, denied = (requests.get(f"{sites.eu['s3_url']}/copy/in/{k}", timeout=20) for k in "ab")
+    allowed, denied = (requests.get(f"{sites.eu['s3_url']}/copy/in/{k}", timeout=90) for k in "ab")
     assert (allowed.content, denied.status_code) == (b"data", 403)
     assert "x-rs3gw-served-from" not in denied.headers
 

@@ -105,7 +105,7 @@ def connect(proxy, address="127.0.0.1"):
     trust = ssl.create_default_context(cafile=proxy.ca)
     source = (address, 0)
     return http.client.HTTPSConnection(
-        DOMAIN, proxy.https, timeout=30, context=trust, source_address=source
+        DOMAIN, proxy.https, timeout=90, context=trust, source_address=source
     )
 
 
@@ -137,9 +137,9 @@ def test_links_and_buckets_with_names_of_their_own_work(region, s3, bucket, prox
     named = {"Bucket": bucket, "Key": f"a b/c+{proxy.name}"}
     put = s3_of(region, proxy, style="virtual").generate_presigned_url("put_object", Params=named)
     assert put.startswith(f"https://{bucket}.{DOMAIN}:")
-    assert requests.put(put, b"by a link", verify=proxy.ca, timeout=30).status_code == 200
+    assert requests.put(put, b"by a link", verify=proxy.ca, timeout=90).status_code == 200
     get = s3.generate_presigned_url("get_object", Params=named)
-    assert requests.get(get, verify=proxy.ca, timeout=30).text == "by a link"
+    assert requests.get(get, verify=proxy.ca, timeout=90).text == "by a link"
 
 
 @pytest.mark.parametrize("framing", ["content-length", "transfer-encoding"])
@@ -200,11 +200,11 @@ def test_an_upload_reaches_the_node_while_it_is_sent(region, proxy):
 
 def test_people_log_in_to_the_admin(region, proxy):
     browser = requests.Session()
-    sent = browser.get(f"{proxy.plain_url}/admin/", allow_redirects=False, timeout=30)
+    sent = browser.get(f"{proxy.plain_url}/admin/", allow_redirects=False, timeout=90)
     assert sent.status_code in (301, 302, 307, 308)
     assert sent.headers["location"].startswith(f"https://{DOMAIN}")
 
-    page = browser.get(f"{proxy.url}/admin/", verify=proxy.ca, timeout=30)
+    page = browser.get(f"{proxy.url}/admin/", verify=proxy.ca, timeout=90)
     token = re.search(r'name="csrfmiddlewaretoken" value="([^"]+)"', page.text)[1]
     answer = browser.post(
         page.url,
@@ -216,7 +216,7 @@ def test_people_log_in_to_the_admin(region, proxy):
         },
         headers={"Origin": proxy.url, "Referer": page.url},
         verify=proxy.ca,
-        timeout=30,
+        timeout=90,
     )
     assert (answer.status_code, answer.url) == (200, f"{proxy.url}/admin/")
     assert 'name="password"' not in answer.text

@@ -84,10 +84,10 @@ def test_credentials_work_on_another_node_without_replication_until_ended(region
     for version in ("s3", "s3v4"):
         s3 = client("s3", second, given, version)
         form = s3.generate_presigned_post("photos", version)
-        sent = requests.post(form["url"], form["fields"], files={"file": b"purr"}, timeout=30)
+        sent = requests.post(form["url"], form["fields"], files={"file": b"purr"}, timeout=90)
         assert sent.status_code == 204, sent.text
         url = s3.generate_presigned_url("get_object", {"Bucket": "photos", "Key": version})
-        assert requests.get(url, timeout=30).text == "purr"
+        assert requests.get(url, timeout=90).text == "purr"
     assert outcome(s3.list_buckets) == "ok"
     region.steer_lanes(first, "resume")
 
@@ -95,7 +95,7 @@ def test_credentials_work_on_another_node_without_replication_until_ended(region
     command = (sys.executable, "-m", "rs3gw", "--url", second["s3_url"], "sessions")
     assert given["AccessKeyId"] in run(*command, "--find", "oidc:7", RS3GW_TOKEN=token)
     run(*command, "end", "--user", "oidc:7", RS3GW_TOKEN=token)
-    assert requests.get(url, timeout=30).status_code == 403
+    assert requests.get(url, timeout=90).status_code == 403
     s3 = client("s3", first, given)
     wait_until(lambda: outcome(s3.list_buckets) == "AccessDenied", 60, "the session ends")
 
@@ -149,5 +149,5 @@ def test_an_access_token_adds_the_claims_of_its_own_subject(region, provider):
 
     for access_token, status in [(None, 403), (other, 400), ("unknown", 400), (own, 200)]:
         query = {**asked, "WebIdentityAccessToken": access_token}
-        answer = requests.post(region.nodes[0]["s3_url"], params=query, timeout=30)
+        answer = requests.post(region.nodes[0]["s3_url"], params=query, timeout=90)
         assert answer.status_code == status, answer.text

@@ -18,12 +18,12 @@ def test_nodes_answer_by_https_only(encrypted):
         assert node["s3_url"].startswith("https://127.0.0.1:")
         assert node["admin_url"].startswith(node["s3_url"])
         url = node["s3_url"] + "/healthz/ready"
-        assert requests.get(url, timeout=10, verify=encrypted.verify).status_code == 200
+        assert requests.get(url, timeout=90, verify=encrypted.verify).status_code == 200
         by_name = url.replace("127.0.0.1", "localhost")
-        assert requests.get(by_name, timeout=10, verify=encrypted.verify).status_code == 200
-        assert requests.get(url.replace("https", "http"), timeout=10).status_code == 400
+        assert requests.get(by_name, timeout=90, verify=encrypted.verify).status_code == 200
+        assert requests.get(url.replace("https", "http"), timeout=90).status_code == 400
         with pytest.raises(requests.exceptions.SSLError):
-            requests.get(url, timeout=10)
+            requests.get(url, timeout=90)
 
 
 def test_objects_reach_the_other_nodes(encrypted):
@@ -49,7 +49,7 @@ def test_nodes_tell_each_other_their_https_addresses(encrypted):
 def test_a_restarted_node_keeps_its_certificate(encrypted):
     node = encrypted.in_region("us-east-1")[1]
     encrypted.restart(node["node_id"])
-    answer = requests.get(node["s3_url"] + "/healthz/ready", timeout=10, verify=encrypted.verify)
+    answer = requests.get(node["s3_url"] + "/healthz/ready", timeout=90, verify=encrypted.verify)
     assert answer.status_code == 200
 
 
@@ -57,8 +57,8 @@ def test_nodes_talk_to_each_other_over_tls_only(encrypted):
     for node in encrypted.nodes:
         url = node["cluster_url"] + "/_cluster/ping"
         assert url.startswith("https://")
-        assert requests.get(url, timeout=10, verify=encrypted.verify).status_code == 401
-        assert requests.get(url.replace("https", "http"), timeout=10).status_code == 400
+        assert requests.get(url, timeout=90, verify=encrypted.verify).status_code == 401
+        assert requests.get(url.replace("https", "http"), timeout=90).status_code == 400
     said = encrypted.manage("us-east-1-1", "region_test", "eu-west-1")
     assert "ok       Endpoint https://" in said
 

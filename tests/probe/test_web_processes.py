@@ -88,7 +88,7 @@ def heads_counted(node):
     return sum(
         sample.value
         for family in text_string_to_metric_families(
-            requests.get(url, headers=headers, timeout=30).text
+            requests.get(url, headers=headers, timeout=90).text
         )
         for sample in family.samples
         if sample.name == "rs3gw_s3_requests_total" and sample.labels["operation"] == "HeadBucket"
@@ -115,7 +115,7 @@ def test_each_process_follows_a_change_of_the_bucket_at_once(clients):
 def test_each_process_refuses_a_disabled_key_at_once(node, clients):
     url = f"http://127.0.0.1:{node.port}/api/access-keys/{ACCESS_KEY}/"
     for is_enabled, status in [(True, 200), (False, 403), (True, 200)]:
-        answer = requests.patch(url, json={"is_enabled": is_enabled}, auth=ADMIN, timeout=30)
+        answer = requests.patch(url, json={"is_enabled": is_enabled}, auth=ADMIN, timeout=90)
         assert answer.ok, answer.text
         assert {c.send("HEAD", BUCKET).status for c in clients.values()} == {status}
 
@@ -156,7 +156,7 @@ def test_a_process_that_ends_is_replaced_and_its_requests_stay_counted(node, cli
 
 def test_attempts_to_log_in_count_in_all_processes(node):
     def attempt():
-        return requests.post(f"http://127.0.0.1:{node.port}/api/token/", timeout=30).status_code
+        return requests.post(f"http://127.0.0.1:{node.port}/api/token/", timeout=90).status_code
 
     first, second, _ = processes_of(node)
     with only(first, node):

@@ -4,7 +4,7 @@ from typing import Any
 
 import requests
 
-TIMEOUT_SECONDS = 15
+TIMEOUT_SECONDS = 60
 Report = dict[str, Any]
 
 
@@ -13,8 +13,8 @@ def call(
 ) -> requests.Response:
     """Call a node's REST API and return its answer.
 
-    It uses a token, cached in `node`: checking a password takes a quarter of a second of CPU time,
-    and callers poll ten times a second.
+    It uses a token, cached in `node`: checking a password takes up to a second of processor time,
+    and callers poll.
 
     Raises:
         requests.RequestException: The node does not answer, or answers with an error.

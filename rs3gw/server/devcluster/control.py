@@ -23,7 +23,7 @@ from rs3gw.server.devcluster.state import State, broker_pid, node_state, process
 # For busy machines; a node whose process has ended is not waited for.
 READY_SECONDS = 600.0
 STOP_SECONDS = 20.0
-POLL_SECONDS = 0.1
+POLL_SECONDS = 0.25
 LOG_TAIL_BYTES = 3000
 ADMIN_USER = "admin"
 

@@ -2,6 +2,7 @@
 
 import contextlib
 from inspect import unwrap
+from itertools import chain
 from types import SimpleNamespace
 
 from django.conf import settings
@@ -68,8 +69,8 @@ def _swap_rows(new):
             if old[table]:
                 cursor.execute(f"DELETE FROM {table}")
             if found := new.get(table):
-                marks = ", ".join(["%s"] * len(found[0]))
-                cursor.executemany(f"INSERT INTO {table} VALUES ({marks})", found)
+                marks = ", ".join([f"({', '.join(['%s'] * len(found[0]))})"] * len(found))
+                cursor.execute(f"INSERT INTO {table} VALUES {marks}", list(chain(*found)))
     return old
 
 

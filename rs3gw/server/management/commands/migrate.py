@@ -34,7 +34,7 @@ def _create_tables() -> None:
     Replaying the migrations gives the same, and takes seconds: SQLite rebuilds a table for most
     changes. Rows that a migration puts into an empty database must be added here too.
     """
-    applied = MigrationRecorder.Migration
+    applied: Any = MigrationRecorder.Migration
     names = sorted(MigrationLoader(None).disk_migrations)
     with connection.schema_editor() as editor:
         for model in (applied, *apps.get_models()):
