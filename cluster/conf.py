@@ -101,8 +101,8 @@ def metadata() -> Mapping[str, str]:
         labels[LABEL_TLS] = settings.RS3GW_CLUSTER_TLS
     if keys.label:
         labels[LABEL_SECRETS] = keys.label
-    if protocol.told():
-        labels[LABEL_PROTOCOL] = protocol.told()
+    if protocol.advertised():
+        labels[LABEL_PROTOCOL] = protocol.advertised()
     if commit():
         labels[LABEL_COMMIT] = commit()
     labels[LABEL_FEATURES] = (

@@ -253,9 +253,9 @@ def nodes_without(feature: str) -> list[str]:
 
 def differing_settings() -> dict[str, dict[str, list[str]]]:
     """Return settings that should be the same on all nodes but are not, by value and node."""
-    told = {node.node_id: node.metadata.get(LABEL_SETTINGS, "") for node in snapshot().members}
+    labels = {node.node_id: node.metadata.get(LABEL_SETTINGS, "") for node in snapshot().members}
     return shared_settings.differences(
-        {node_id: shared_settings.from_label(text) for node_id, text in told.items()}
+        {node_id: shared_settings.from_label(text) for node_id, text in labels.items()}
     )
 
 

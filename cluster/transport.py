@@ -315,10 +315,10 @@ class PeerClient:
             connection.close()
 
     def _judged(self, response: PeerResponse) -> PeerResponse:
-        told = response.headers.get(protocol.HEADER, "")
+        versions = response.headers.get(protocol.HEADER, "")
         # A refusal may come from a proxy, which does not send the peer's versions.
-        if told or response.status < 400:
-            spoken[self.address] = told
+        if versions or response.status < 400:
+            spoken[self.address] = versions
         if response.status >= 400:
             after = response.headers.get("Retry-After", "")
             raise self._refused(response.status, response.body, after)

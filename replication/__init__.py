@@ -1,1 +1,1 @@
-"""What changed, who must hear of it, and which version wins."""
+"""Replication: the event log, repair between nodes, and copying between regions."""

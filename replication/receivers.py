@@ -107,5 +107,5 @@ def _consume_frontiers(node_id: str, section: object) -> None:
     frontiers = {int(actor): int(seq) for actor, seq in section.items()}
     if writer_ids.is_behind(frontiers):
         joining.begin_again()
-    reads.hear(node_id, frontiers)
+    reads.note_frontiers(node_id, frontiers)
     lanes.confirm_frontiers(node_id, frontiers)

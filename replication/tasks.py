@@ -59,7 +59,7 @@ def carry(*, lane_id: int, stream: str, **_: object) -> None:
     time_limit=60,
 )
 def sweep(**_: object) -> bool:
-    """Start to send what waits in lanes that nobody was told about, and notifications.
+    """Start the lanes whose wake-up message was lost, and send waiting notifications.
 
     Returns:
         Whether nothing waits, so that only a change can bring something; see `rs3gw.server.beat`.

@@ -36,12 +36,12 @@ APPS = [
 
 
 def _tick(task: str, queue: str, interval_seconds: float) -> dict[str, object]:
-    """Return a schedule entry that is worthless once the next one is due.
+    """Return a schedule entry; a run that has not begun when the next is due is dropped.
 
     Args:
         task: Name of the task.
-        queue: With which other ticks it shares threads.
-        interval_seconds: How often it comes.
+        queue: Tasks of one queue share threads.
+        interval_seconds: How often it runs.
     """
     return {
         "task": task,
@@ -68,9 +68,9 @@ def make_app(name: str) -> Celery:
 
 
 def _set_up_django(application: Celery) -> None:
-    """Have the models before the tasks are imported, also where Celery's own command starts us.
+    """Load Django before the tasks are imported, also under the `celery` command.
 
-    This stands for Celery's fixup for Django, which closes the thread's database connection before
+    This replaces Celery's fixup for Django, which closes the thread's database connection before
     and after each task. A connection to SQLite that is opened anew reads the whole schema.
     """
     import_modules.connect(lambda **_: django.setup(), sender=application, weak=False)
@@ -111,7 +111,7 @@ def _configuration() -> dict[str, object]:
 
 
 def _schedule() -> dict[str, object]:
-    """Return what a node does by itself, and how often."""
+    """Return the scheduled tasks of a node."""
     return {
         "heartbeat": _tick(
             "cluster.tasks.heartbeat", "pulse", settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS
@@ -130,7 +130,7 @@ def _schedule() -> dict[str, object]:
             "replication.tasks.send_canaries", "maintain", settings.RS3GW_CANARY_INTERVAL_SECONDS
         ),
         **_comparisons(),
-        # Three times a minute: the first that comes in a minute writes it down.
+        # Three times a minute: the first run of each minute saves the sample.
         "take-history": _tick("replication.tasks.take_history", "maintain", 20.0),
         "watch-for-alerts": _tick("rs3gw.alerts.tasks.watch", "maintain", 15.0),
         "send-alerts": _tick("rs3gw.alerts.tasks.send", "maintain", 15.0),

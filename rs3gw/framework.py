@@ -1,4 +1,4 @@
-"""Settings of Django and its libraries that no variable changes; `rs3gw.settings` takes them up."""
+"""Settings of Django and its libraries that no variable changes; `rs3gw.settings` imports them."""
 
 import sys
 from typing import Any
@@ -63,10 +63,10 @@ MIDDLEWARE = [
     "django_prometheus.middleware.PrometheusAfterMiddleware",
 ]
 
-# The body of a request to the admin or the API, but for the objects that are uploaded by it.
+# Limits requests to the admin and the API, except uploads of objects.
 DATA_UPLOAD_MAX_MEMORY_SIZE = 4 * 2**20
 SILENCED_SYSTEM_CHECKS = [
-    # Hosts below ours are somebody else's to decide about: buckets, and whatever the domain has.
+    # HSTS for subdomains would also bind hosts that are not this node's.
     "security.W005",
     "security.W021",
     # A port speaks HTTP or HTTPS; where a proxy has both, it is the proxy that redirects.
@@ -105,7 +105,7 @@ MFA_ADAPTER = "rs3gw.people.adapters.SecondFactorAdapter"
 MFA_ALLOW_UNVERIFIED_EMAIL = True
 MFA_SUPPORTED_TYPES = ["totp", "recovery_codes"]
 MFA_TOTP_ISSUER = "rs3gw"
-# One step of 30 seconds either way, for telephones whose clock is off.
+# One step of 30 seconds either way, for phones whose clock is off.
 MFA_TOTP_TOLERANCE = 1
 SOCIALACCOUNT_ADAPTER = "rs3gw.people.adapters.SignOnAdapter"
 SOCIALACCOUNT_OPENID_CONNECT_URL_PREFIX = ""
@@ -140,7 +140,7 @@ def logging_at(level: str, *, log_format: str, region: str) -> dict[str, Any]:
             },
         },
         "filters": {
-            # A node that is not ready says so in its answer, ten times a second to whoever asks.
+            # Health checks would log every 503 of a node that is not ready.
             "not_unready": {
                 "()": "django.utils.log.CallbackFilter",
                 "callback": lambda record: getattr(record, "status_code", 0) != 503,
@@ -151,7 +151,7 @@ def logging_at(level: str, *, log_format: str, region: str) -> dict[str, Any]:
         "loggers": {
             "django.request": {"level": "ERROR", "filters": ["not_unready"]},
             "celery": {"level": "WARNING"},
-            # It tells of each attempt while a collector is away.
+            # It logs each failed attempt while a collector is down.
             "opentelemetry": {"level": "ERROR"},
         },
     }
@@ -188,7 +188,7 @@ REST_FRAMEWORK = {
         "rs3gw.console.api.parsers.KnownFormParser",
         "rs3gw.console.api.parsers.KnownMultiPartParser",
     ],
-    # Addresses are those of connections: anybody can write another one into X-Forwarded-For.
+    # Use the connection's address: any client can forge X-Forwarded-For.
     "NUM_PROXIES": 0,
 }
 SPECTACULAR_SETTINGS = {

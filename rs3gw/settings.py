@@ -253,7 +253,7 @@ RS3GW_LOCAL_TARGETS = envlist(
 RS3GW_S3_REGION_CONNECTIONS = envint("RS3GW_S3_REGION_CONNECTIONS", 4, minimum=1, maximum=64)
 RS3GW_S3_REGION_TIMEOUT_SECONDS = envduration("RS3GW_S3_REGION_TIMEOUT", 30, minimum=1, maximum=600)
 
-# --- bodies: where they lie, placement, rebuilding, scrub -----------------------------------
+# --- bodies: their store, placement, rebuilding, scrub --------------------------------------
 RS3GW_BODY_STORE = envchoice("RS3GW_BODY_STORE", "file", {"file", "s3"})
 RS3GW_BODY_ENDPOINT = body_endpoint(
     envstr("RS3GW_BODY_STORE_URL"),

@@ -40,8 +40,8 @@ TONES = {
 }
 
 
-def state_badge_of(word: str) -> SafeString:
-    return badge(word.capitalize() or "Unknown", TONES.get(word, "off"))
+def state_badge_of(state: str) -> SafeString:
+    return badge(state.capitalize() or "Unknown", TONES.get(state, "off"))
 
 
 class TransitionInline(_TabularInline):

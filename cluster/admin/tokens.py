@@ -62,9 +62,9 @@ class JoinTokenAdmin(ServiceModelAdmin):
 
     @admin.display(description="state", ordering="state")
     def status(self, row: JoinToken) -> SafeString:
-        word = tokens.shown_state(row)
-        shown = "Waits for approval" if word == "waiting" else word.capitalize()
-        return badge(shown, TONES.get(word, "off"))
+        state = tokens.shown_state(row)
+        shown = "Waits for approval" if state == "waiting" else state.capitalize()
+        return badge(shown, TONES.get(state, "off"))
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
         if obj is None:

@@ -47,8 +47,8 @@ class NodeView(APIView):
     def get(self, request: Request, node_id: str) -> object:
         """Return a node and the latest changes of its state."""
         node = _find(node_id)
-        told = ("commit", "is_stopping", "protocol", "shown_state", "waits_because")
-        values: dict[str, object] = {**asdict(node), **{n: getattr(node, n) for n in told}}
+        names = ("commit", "is_stopping", "protocol", "shown_state", "waits_because")
+        values: dict[str, object] = {**asdict(node), **{n: getattr(node, n) for n in names}}
         values["transitions"] = selectors.transitions(node_id)
         return values
 
@@ -74,8 +74,8 @@ class NodeLeaveView(APIView):
             return Response(LeaveRunSerializer(run).data, status.HTTP_202_ACCEPTED)
         is_forced = wish.validated_data["is_forced"]
         leaving.remove(node_id, is_forced=is_forced, removed_by=name)
-        told = [peer.node_id for peer in selectors.routable() if not peer.is_self]
-        return Response(LeftSerializer({"node_id": node_id, "told": told}).data)
+        names = [peer.node_id for peer in selectors.routable() if not peer.is_self]
+        return Response(LeftSerializer({"node_id": node_id, "told": names}).data)
 
     @operation("cluster_nodes_leave_cancel", answer=LeaveRunSerializer)
     def delete(self, request: Request, node_id: str) -> object:

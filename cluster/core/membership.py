@@ -112,7 +112,7 @@ def merge_records(ours: MemberRecord, theirs: MemberRecord) -> MemberRecord:
 
 
 def ignore_rumours(record: MemberRecord, *, is_heard_directly: bool) -> MemberRecord:
-    """Ignore doubts about a node that this one hears itself."""
+    """Ignore reports that a node is down while it answers this one."""
     if is_heard_directly and record.status in {Status.SUSPECT, Status.FAILED}:
         return replace(record, status=Status.ALIVE)
     return record

@@ -17,7 +17,7 @@ def own() -> str:
     return f"{OLDEST}-{NEWEST}"
 
 
-def told() -> str:
+def advertised() -> str:
     """Return the versions that this node reports; "" for version 1 only."""
     return "" if own() == FIRST_ONLY else own()
 

@@ -125,8 +125,8 @@ def signed(
                 if not error.retryable:
                     raise
                 response = problem(503, error)
-            if protocol.told():
-                response.headers[protocol.HEADER] = protocol.told()
+            if protocol.advertised():
+                response.headers[protocol.HEADER] = protocol.advertised()
             return response
 
         return wrapper

@@ -87,7 +87,7 @@ def receive_join(sender: str, data: object) -> dict[str, object]:
             f"{sender} is the name of a node that is up at {row.address}. Give the node at "
             f"{record.facts.address} another RS3GW_CLUSTER_NODE_ID."
         )
-    return _take_word(record)
+    return _take_record(record)
 
 
 def _is_other_node(row: Node, record: MemberRecord) -> bool:
@@ -112,7 +112,7 @@ def receive_probe(sender: str, data: object) -> dict[str, object]:
 def receive_leave(sender: str, data: object) -> dict[str, object]:
     """Note that a node is leaving or has left."""
     require_enabled()
-    return _take_word(_senders_record(sender, data))
+    return _take_record(_senders_record(sender, data))
 
 
 def _senders_record(sender: str, data: object) -> MemberRecord:
@@ -127,7 +127,7 @@ def _senders_record(sender: str, data: object) -> MemberRecord:
     return record
 
 
-def _take_word(record: MemberRecord) -> dict[str, object]:
+def _take_record(record: MemberRecord) -> dict[str, object]:
     if record.node_id != identity.load().node_id:
         member_table.absorb([record])
     now = selectors.read()
@@ -157,5 +157,5 @@ def endpoint(receive: Callable[[str, object], dict[str, object]]) -> PeerView:
 @signed(scopes=("cluster", "pair"))
 @require_GET
 def ping(request: HttpRequest) -> HttpResponse:
-    """Answer who this is; paired regions also use it to test an endpoint."""
+    """Return this node's identity; paired regions also use it to test an endpoint."""
     return JsonResponse({"node_id": identity.load().node_id})

@@ -41,11 +41,11 @@ def consume(sender: str, section: object) -> None:
     if section is None:
         _forget(sender)
         return
-    told = _read(section)
-    if told is None:
+    space = _read(section)
+    if space is None:
         logger.warning("%s sent malformed disk space", sender)
         return
-    _note(sender, *told)
+    _note(sender, *space)
 
 
 def _read(section: object) -> tuple[int, int] | None:

@@ -41,14 +41,14 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
     # wait for the members that it counts. So a copy made after this announcement is complete.
     broadcast.announce()
     now = selectors.read()
-    own, told = now.own, _ask_members(now)
-    member_sets = _member_sets(now, told).union(before)
+    own, headers = now.own, _ask_members(now)
+    member_sets = _member_sets(now, headers).union(before)
     if own.is_member:
         # This node has just begun to count. Other nodes have the writes confirmed before.
         member_sets = {members for members in member_sets if own.node_id not in members}
     kept = {own.node_id} if own.metadata.get(LABEL_COUNTED) == SAME_DISK else set[str]()
     missing = awaited(own.node_id, member_sets, kept.union(memory.copied))
-    for source in _sources(memory, now, told):
+    for source in _sources(memory, now, headers):
         if memory.copied and missing is None:
             break
         _copy(memory, source)
@@ -104,21 +104,21 @@ def _ask_members(now: Snapshot) -> dict[str, str]:
     return found
 
 
-def _member_sets(now: Snapshot, told: Mapping[str, str]) -> set[frozenset[str]]:
+def _member_sets(now: Snapshot, headers: Mapping[str, str]) -> set[frozenset[str]]:
     """Return the sets of members over which this node and the others count majorities."""
     counted = frozenset(node.node_id for node in now.members if node.is_counted)
     found = {counted, now.electorate.settled}
-    for members in told.values():
+    for members in headers.values():
         found.update(sets_from_header(members))
     return found - {frozenset()}
 
 
-def _sources(memory: WorkerMemory, now: Snapshot, told: Mapping[str, str]) -> list[NodeInfo]:
+def _sources(memory: WorkerMemory, now: Snapshot, headers: Mapping[str, str]) -> list[NodeInfo]:
     """Return the members to copy from, starting with another one after each failure."""
     found = [
         node
         for node in copy_sources([node for node in now.members if not node.is_self])
-        if node.node_id in told and node.node_id not in memory.copied
+        if node.node_id in headers and node.node_id not in memory.copied
     ]
     first = memory.copy_failures % max(1, len(found))
     return found[first:] + found[:first]

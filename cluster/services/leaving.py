@@ -43,10 +43,10 @@ def cancel_leave() -> bool:
 
 
 def leave(requested_by: str = "") -> list[str]:
-    """Leave the cluster in this process; return the nodes that were told.
+    """Leave the cluster in this process; return the nodes that were notified.
 
-    At least one node that is up must be told, or the others would wait for this one for ever. If
-    none could be, this raises `ClusterConflict`, and calling it again is safe.
+    At least one node that is up must be notified, or the others would wait for this one for ever.
+    If none could be, this raises `ClusterConflict`, and calling it again is safe.
     """
     if not _may_leave():
         return []
@@ -67,7 +67,7 @@ def _may_leave() -> bool:
 
 def carry_out(reports: LeaveProgress) -> list[str]:
     try:
-        told = _leave(reports)
+        notified = _leave(reports)
     except LeaveCancelled as error:
         leave_progress.finish(reports.run, LeaveState.CANCELLED, error=error.message)
         row = member_table.own_row()
@@ -80,8 +80,8 @@ def carry_out(reports: LeaveProgress) -> list[str]:
     except Exception as error:
         leave_progress.finish(reports.run, LeaveState.FAILED, error=str(error))
         raise
-    leave_progress.finish(reports.run, LeaveState.DONE, told=told)
-    return told
+    leave_progress.finish(reports.run, LeaveState.DONE, told=notified)
+    return notified
 
 
 def _leave(reports: LeaveProgress) -> list[str]:
@@ -98,13 +98,13 @@ def _leave(reports: LeaveProgress) -> list[str]:
     alive = [node for node in selectors.peers() if node.liveness == Liveness.ALIVE]
     reports.report(LAST_STEP, 0, len(peers), is_urgent=True)
     member_table.change_own(Lifecycle.LEFT, is_member=False, reason="asked to leave")
-    told = broadcast.tell(PATH_LEAVE, addresses=list(peers))
-    if alive and not told:
+    notified = broadcast.tell(PATH_LEAVE, addresses=list(peers))
+    if alive and not notified:
         member_table.change_own(
-            Lifecycle.STARTING, is_member=is_member, reason="no node could be told"
+            Lifecycle.STARTING, is_member=is_member, reason="no node could be notified"
         )
         raise ClusterConflict("No other node could be informed. Try again when one can be reached.")
-    return [peers[address] for address in told]
+    return [peers[address] for address in notified]
 
 
 def _go_back(*, is_member: bool) -> None:

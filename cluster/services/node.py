@@ -43,7 +43,7 @@ class Node:
         return selectors.health()
 
     def leave(self) -> list[str]:
-        """Leave the cluster; return the nodes that were told.
+        """Leave the cluster; return the nodes that were notified.
 
         Raises `ClusterConflict` if none could be.
         """

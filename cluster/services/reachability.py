@@ -20,7 +20,7 @@ from rs3gw.common.prepared_query import prepared
 logger = logging.getLogger(__name__)
 SECTION = "views"
 REFRESH = timedelta(seconds=10)
-TOLD_IN_FULL_MAX = 50
+VIEWS_SENT_MAX = 50
 RTT_MS_MAX = 1e6
 _own_view = prepared(
     PeerView.objects.filter(observer__in=Node.objects.filter(is_self=True).values("node_id"))
@@ -54,11 +54,11 @@ def note(peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float]) ->
 
 def produce() -> dict[str, list[object]]:
     rows = _own_view()
-    if len(rows) > TOLD_IN_FULL_MAX:
+    if len(rows) > VIEWS_SENT_MAX:
         rows = [row for row in rows if not row.reaches or row.liveness != Liveness.ALIVE]
     return {
         row.node_id: [row.liveness, row.reaches, row.rtt_ms, int(row.since.timestamp() * 1000)]
-        for row in rows[:TOLD_IN_FULL_MAX]
+        for row in rows[:VIEWS_SENT_MAX]
     }
 
 
@@ -66,21 +66,21 @@ def consume(observer: str, section: object) -> None:
     if selectors.member(observer) is None:
         return  # It has left: its last message would bring its view back.
     try:
-        told = _told(observer, section)
+        views = _parse_views(observer, section)
     except (ValueError, TypeError, LookupError, OverflowError):
         logger.warning("%s sent a malformed view of the other nodes", observer)
         return
     with transaction.atomic():
         PeerView.objects.filter(observer=observer).delete()
-        PeerView.objects.bulk_create(told)
+        PeerView.objects.bulk_create(views)
 
 
-def _told(observer: str, section: object) -> list[PeerView]:
+def _parse_views(observer: str, section: object) -> list[PeerView]:
     if not isinstance(section, dict) or observer == identity.load().node_id:
         raise ValueError
     now = clock.utcnow()
     found = []
-    for node_id, (liveness, reaches, rtt_ms, since_ms) in list(section.items())[:TOLD_IN_FULL_MAX]:
+    for node_id, (liveness, reaches, rtt_ms, since_ms) in list(section.items())[:VIEWS_SENT_MAX]:
         if not 0 < len(node_id) <= TEXT_CHARS_MAX or not 0 <= float(rtt_ms) <= RTT_MS_MAX:
             raise ValueError
         found.append(

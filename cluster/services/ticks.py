@@ -189,7 +189,7 @@ def _gossip_with(memory: WorkerMemory, addresses: Iterable[str], now: float) -> 
         except MalformedMessage as error:
             logger.warning("%s sent a malformed gossip reply: %s", address, error)
             continue
-        _note_told(memory, address, messages[address], now)
+        _note_sent(memory, address, messages[address], now)
         _take_reply(memory, address, replies[address], now)
     _close(memory, replies)
 
@@ -241,18 +241,18 @@ def _unsent_sections(
     memory: WorkerMemory, address: str, sections: Mapping[str, tuple[object, str]], now: float
 ) -> dict[str, object]:
     """Return the sections that a peer has not received in the last seconds."""
-    untold = {}
+    unsent = {}
     for name, (value, text) in sections.items():
-        told_text, told_at = memory.sections_told.get((address, name), ("", 0.0))
-        if told_text != text or now - told_at >= SECTION_RESEND_SECONDS:
-            untold[name] = value
-    return untold
+        sent_text, sent_at = memory.sections_sent.get((address, name), ("", 0.0))
+        if sent_text != text or now - sent_at >= SECTION_RESEND_SECONDS:
+            unsent[name] = value
+    return unsent
 
 
-def _note_told(
+def _note_sent(
     memory: WorkerMemory, address: str, message: Mapping[str, object], now: float
 ) -> None:
     sections = message.get("sections")
     if isinstance(sections, dict):
         for name, value in sections.items():
-            memory.sections_told[address, name] = (json.dumps(value, sort_keys=True), now)
+            memory.sections_sent[address, name] = (json.dumps(value, sort_keys=True), now)

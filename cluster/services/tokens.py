@@ -109,8 +109,8 @@ def refuse(token_id: str, *, author: str) -> Row:
 def _waiting(token_id: str) -> JoinToken:
     token = find(token_id)
     if token.state != TokenState.WAITING or token.is_expired(clock.now_ms()):
-        word = "expired" if token.is_expired(clock.now_ms()) else token.state
-        raise ClusterConflict(f"No node waits with the token {token_id}. Its state is {word}.")
+        state = "expired" if token.is_expired(clock.now_ms()) else token.state
+        raise ClusterConflict(f"No node waits with the token {token_id}. Its state is {state}.")
     return token
 
 

@@ -25,7 +25,7 @@ class WorkerMemory:
         self.gossip = FanOut("gossip")
         self.announcements = FanOut("announce")
         self.prober = Prober()
-        self.sections_told: dict[tuple[str, str], tuple[str, float]] = {}
+        self.sections_sent: dict[tuple[str, str], tuple[str, float]] = {}
         self.progress = threading.RLock()
         self.copying: threading.Thread | None = None
         self.leaving: threading.Thread | None = None

@@ -51,7 +51,7 @@ class Page(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """What an operator is told about a cause.
+    """The explanation of a cause, for operators.
 
     Attributes:
         clause: What is wrong, to be read after "because"; `{it}` is the destination.

@@ -81,7 +81,7 @@ class Turn(Generic[J]):
         while self.goes_on() and (left := until - clock.monotonic()) > 0:
             clock.sleep(min(left, LOOK_SECONDS))
 
-    def say(self, problem: str) -> None:
+    def set_error(self, problem: str) -> None:
         """Set the job's error message; "" clears it."""
         self.job.last_error = problem[:PROBLEM_CHARS_MAX]
 
@@ -94,7 +94,7 @@ class Turn(Generic[J]):
         """End the job with this turn; `problem` replaces its last error message."""
         self._end = state
         if problem is not None:
-            self.say(problem)
+            self.set_error(problem)
 
     def release(self) -> None:
         """End the turn, so that another one may begin."""
@@ -175,7 +175,7 @@ def work_on(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
         kind.work(turn)
     except Halted:
         # A bandwidth limit or a pause ended the transfer; the next turn repeats it.
-        turn.say("")
+        turn.set_error("")
     except Exception as error:
         problem = f"{type(error).__name__}: {error}"
         if isinstance(error, Rs3gwError):
@@ -185,7 +185,7 @@ def work_on(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
         if kind.ends_on_error:
             turn.finish(problem, JobState.FAILED)
         else:
-            turn.say(problem)
+            turn.set_error(problem)
     finally:
         turn.release()
     return turn.is_cut_off()

@@ -49,7 +49,7 @@ class Place:
     """The bucket that the objects of an incarnation belong to.
 
     Attributes:
-        seen: What the deletes of the bucket had seen; such events come too late.
+        seen: The changes that deletes of the bucket covered; they are dropped if they arrive.
     """
 
     bucket: Bucket

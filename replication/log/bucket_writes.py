@@ -179,7 +179,7 @@ def delete_bucket_setting(*, bucket: Bucket, name: str, author: str = "") -> Non
 
 
 def save_consistency(*, bucket: Bucket, wanted: Consistency, author: str = "") -> None:
-    """Set who confirms writes to a bucket, and who is asked before it is read.
+    """Set the write mode and the read mode of a bucket.
 
     Raises:
         WriteRefused, WriteIndeterminate: As in `create_bucket`, by the mode that held before.

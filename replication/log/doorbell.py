@@ -1,8 +1,8 @@
 """Wakes the workers when the log grows, and names the tasks and queues of replication.
 
 After a commit, the doorbell tells the worker which lanes have new events. It sends from a thread of
-its own, so a slow or dead broker never delays a write. Messages may be lost: the sweep finds lanes
-that nobody was told about.
+its own, so a slow or dead broker never delays a write. Messages may be lost: the sweep finds every
+lane with waiting events.
 
 Workers that already wait at a lane hold a named pipe open for reading. When a writer opens and
 closes it, the kernel wakes all of them. Nothing is written to it, so nobody can block.

@@ -129,15 +129,15 @@ def _merged(groups: Sequence[Any]) -> list[Failure]:
             key = (lane.destination_kind, lane.destination, group["state"], cause)
             merged[key].append(group)
     ids = {key: min(group["first"] for group in some) for key, some in merged.items()}
-    firsts = Delivery.objects.select_related("event", "lane").in_bulk(ids.values())
+    examples = Delivery.objects.select_related("event", "lane").in_bulk(ids.values())
     return [
         replace(
-            of_delivery(firsts[ids[key]]),
+            of_delivery(examples[ids[key]]),
             count=sum(group["count"] for group in some),
             next_attempt_at=min(filter(None, (group["next_at"] for group in some)), default=None),
         )
         for key, some in merged.items()
-        if ids[key] in firsts
+        if ids[key] in examples
     ]
 
 

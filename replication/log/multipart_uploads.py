@@ -84,7 +84,7 @@ def _record(upload: MultipartUpload) -> Json:
     checksum = (upload.checksum_algorithm, upload.checksum_type)
     # Older nodes do not know newer algorithms, but take parts without one.
     is_new = upload.checksum_algorithm not in (*FIRST_ALGORITHMS, "")
-    told = ("", "") if is_new else checksum
+    declared = ("", "") if is_new else checksum
     return {
         "upload_id": upload.upload_id,
         "incarnation": str(upload.bucket.incarnation),
@@ -94,8 +94,8 @@ def _record(upload: MultipartUpload) -> Json:
         "headers": upload.headers,
         "metadata": upload.metadata,
         "tags": upload.tags,
-        "checksum_algorithm": told[0],
-        "checksum_type": told[1],
+        "checksum_algorithm": declared[0],
+        "checksum_type": declared[1],
         "checksum": checksum,
     }
 

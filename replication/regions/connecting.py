@@ -169,18 +169,20 @@ class RegionDraft:
     def seal(self) -> str:
         """Encrypt the draft, so that a hidden form field can carry it."""
         options = {name: getattr(self.options, name) for name in S3Options.__slots__}
-        told = {name: getattr(self, name) for name in RegionDraft.__slots__} | {"options": options}
-        return secretbox.seal(json.dumps(told).encode(), purpose=DRAFT_PURPOSE)
+        values = {name: getattr(self, name) for name in RegionDraft.__slots__} | {
+            "options": options
+        }
+        return secretbox.seal(json.dumps(values).encode(), purpose=DRAFT_PURPOSE)
 
 
 def open_draft(sealed: str) -> RegionDraft | None:
     """Return the draft that `seal` wrote, None for any other text."""
     try:
-        told = json.loads(secretbox.unseal(sealed, purpose=DRAFT_PURPOSE))
+        values = json.loads(secretbox.unseal(sealed, purpose=DRAFT_PURPOSE))
     except (SealError, ValueError):
         return None
-    lists = {name: tuple(told[name]) for name in ("endpoints", "found")}
-    return RegionDraft(**{**told, **lists, "options": S3Options(**told["options"])})
+    lists = {name: tuple(values[name]) for name in ("endpoints", "found")}
+    return RegionDraft(**{**values, **lists, "options": S3Options(**values["options"])})
 
 
 def try_region(draft: RegionDraft) -> list[Check]:
@@ -254,8 +256,8 @@ def _invitation(token: PairingToken) -> Check:
 
 def _endpoints_of(token: PairingToken) -> list[str]:
     try:
-        told = json.loads(_look(token, token.endpoint).body)["endpoints"]
-        return [str(address) for address in told if address != token.endpoint]
+        values = json.loads(_look(token, token.endpoint).body)["endpoints"]
+        return [str(address) for address in values if address != token.endpoint]
     except (cluster_transport.PeerError, ValueError, KeyError, TypeError):
         return []
 

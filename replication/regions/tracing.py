@@ -139,7 +139,7 @@ def _events(question: Question) -> list[dict[str, Any]]:
         lanes.setdefault(lane.shard, []).append(lane)
     aside = {(row.event_id, row.lane_id): row for row in Delivery.objects.filter(event__in=ids)}
     rules = [rule for rule in rules_of(question.bucket) if rule.is_enabled]
-    told = []
+    described = []
     for entry in reversed(outbox.read_rows(ids)):
         event = entry.event
         legs = [
@@ -147,7 +147,7 @@ def _events(question: Question) -> list[dict[str, Any]]:
             | _leg(lane, entry.position, event, aside.get((entry.row_id, lane.pk)), rules).to_json()
             for lane in lanes.get(entry.shard, [])
         ]
-        told.append(
+        described.append(
             {
                 "node": identity.load().node_id,
                 "kind": event.kind.value,
@@ -160,7 +160,7 @@ def _events(question: Question) -> list[dict[str, Any]]:
                 "destinations": legs,
             }
         )
-    return told
+    return described
 
 
 def _leg(

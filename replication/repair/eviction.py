@@ -42,8 +42,8 @@ from rs3gw.storage import selectors as storage_selectors
 from rs3gw.storage.models import Bucket, ClockShard, KeptBody
 
 logger = logging.getLogger(__name__)
-SKIPS_TOLD_MAX = 200
-_first_skips = prepared(SkippedEvent.objects.order_by("pk")[:SKIPS_TOLD_MAX])
+SKIPS_SENT_MAX = 200
+_first_skips = prepared(SkippedEvent.objects.order_by("pk")[:SKIPS_SENT_MAX])
 _ended = prepared(Eviction.objects.exclude(ended_at=None).values_list("node_id", "incarnation"))
 HISTORY_MAX = 1000
 REASON_CHARS_MAX = 255
@@ -129,13 +129,13 @@ def for_gossip() -> dict[str, object]:
     """Return this node's gossip section."""
     own = cluster_selectors.self_info()
     # Read the membership first: a node that is a member has taken over what it copied.
-    word = progress.own_progress()
+    own_progress = progress.own_progress()
     evicted = {row.node_id: [row.incarnation, row.reason] for row in progress.open_evictions()}
     section: dict[str, object] = {
         "actor": own.actor,
         "incarnation": own.incarnation if own.is_member else 0,
-        "frontiers": {str(actor): seq for actor, seq in word.frontiers.items()},
-        "settled": {str(actor): seq for actor, seq in word.settled.items()},
+        "frontiers": {str(actor): seq for actor, seq in own_progress.frontiers.items()},
+        "settled": {str(actor): seq for actor, seq in own_progress.settled.items()},
     }
     optional = {"evicted": evicted, "rejoined": _rejoined(own.node_id), "skipped": _skips()}
     return section | {name: value for name, value in optional.items() if value}
@@ -158,16 +158,16 @@ def save_from_gossip(node_id: str, section: object) -> None:
     if node is None or node.is_self or not isinstance(section, dict):
         return
     try:
-        _hear_rejoined(node, int(section.get("rejoined", 0)))
-        _hear_evicted(node, dict(section.get("evicted", {})))
-        _hear_skipped(node, dict(section.get("skipped", {})))
+        _take_rejoined(node, int(section.get("rejoined", 0)))
+        _take_evictions(node, dict(section.get("evicted", {})))
+        _take_skips(node, dict(section.get("skipped", {})))
         if node.node_id not in progress.evicted_ids():
             progress.save_reported(node, section)
     except (ValueError, TypeError, LookupError, AttributeError):
         logger.warning("%s sent malformed frontiers", node_id)
 
 
-def _hear_rejoined(node: NodeInfo, incarnation: int) -> None:
+def _take_rejoined(node: NodeInfo, incarnation: int) -> None:
     if not incarnation:
         return
     for row in progress.open_evictions():
@@ -175,30 +175,30 @@ def _hear_rejoined(node: NodeInfo, incarnation: int) -> None:
             end(row, "joined again")
 
 
-def _hear_evicted(teller: NodeInfo, evicted: dict[str, list[object]]) -> None:
-    if not teller.is_member:
+def _take_evictions(sender: NodeInfo, evicted: dict[str, list[object]]) -> None:
+    if not sender.is_member:
         return
     for node_id, (number, reason) in evicted.items():
         incarnation = int(str(number))
         if node_id == identity.load().node_id:
-            _hear_own(incarnation, str(reason), teller)
+            _take_own_eviction(incarnation, str(reason), sender)
             continue
         node = cluster_selectors.member(node_id)
         was_back = Eviction.objects.filter(
             node_id=node_id, incarnation__gte=incarnation, ended_at__isnull=False
         ).exists()
         if node is not None and not was_back:
-            evict(node, reason=str(reason), decided_by=teller.node_id, incarnation=incarnation)
+            evict(node, reason=str(reason), decided_by=sender.node_id, incarnation=incarnation)
 
 
-def _hear_own(incarnation: int, reason: str, teller: NodeInfo) -> None:
+def _take_own_eviction(incarnation: int, reason: str, sender: NodeInfo) -> None:
     own = cluster_selectors.self_info()
     if not progress.is_active_member() or incarnation > own.incarnation:
         return
     if incarnation <= _rejoined(own.node_id) or progress.is_rejoining():
         return
-    logger.warning("this node was evicted by %s, so it joins again: %s", teller.node_id, reason)
-    commit.run(lambda: _note_own(own, reason, teller))
+    logger.warning("this node was evicted by %s, so it joins again: %s", sender.node_id, reason)
+    commit.run(lambda: _note_own(own, reason, sender))
     go_on_joining()
 
 
@@ -221,28 +221,28 @@ def note_removal(node_id: str) -> None:
         commit.run(lambda: _note_own(own, last.reason, own))
 
 
-def _note_own(own: NodeInfo, reason: str, teller: NodeInfo) -> None:
+def _note_own(own: NodeInfo, reason: str, sender: NodeInfo) -> None:
     # The node was evicted under its present incarnation or an earlier one.
     Eviction.objects.create(
         node_id=own.node_id,
         actor=own.actor,
         incarnation=own.incarnation,
         reason=reason[:REASON_CHARS_MAX],
-        decided_by=teller.node_id,
+        decided_by=sender.node_id,
         evicted_at=clock.utcnow(),
         own_frontier={str(a): s for a, s in ClockShard.objects.values_list("actor", "seq")},
         own_log_id=ReplicationEventRecord.objects.aggregate(last=Max("pk"))["last"] or 0,
     )
 
 
-def _hear_skipped(teller: NodeInfo, skipped: dict[str, list[list[int]]]) -> None:
+def _take_skips(sender: NodeInfo, skipped: dict[str, list[list[int]]]) -> None:
     """Close the gaps that a member reports it will never fill, for its own writers only."""
     own_id = identity.load().node_id
     ranges = [
         (int(actor), int(low), int(high))
         for destination in ("", own_id)
         for actor, low, high in skipped.get(destination, [])
-        if int(actor) & ~progress.SHARD_MASK == teller.actor
+        if int(actor) & ~progress.SHARD_MASK == sender.actor
     ]
     known = selectors.frontiers()
     missing = [one for one in ranges if known.get(one[0], 0) < one[2]]

@@ -169,10 +169,10 @@ def count(name: str, removed: int) -> None:
 
 def _learn_of_remote_writers(region: RegionProgress) -> None:
     """Close the gaps in what was applied of remote regions that nobody will fill any more."""
-    told = [word for word in region.others.values() if word is not None]
-    remote = remote_writers([progress.own_progress(), *told])
+    reported = [one for one in region.others.values() if one is not None]
+    remote = remote_writers([progress.own_progress(), *reported])
     for actor in remote:
-        through = max(word.settled.get(actor, 0) for word in told) if told else 0
+        through = max(one.settled.get(actor, 0) for one in reported) if reported else 0
         row, _ = AppliedActor.objects.get_or_create(actor=actor)
         AppliedActor.objects.filter(actor=actor).update(
             is_remote=True, settled=max(row.settled, through)
@@ -326,10 +326,10 @@ def _delete(found: QuerySet[ReplicationEventRecord]) -> int:
 
 def _forget_skips() -> None:
     """Delete the records of gaps that everyone concerned has closed."""
-    told = {row.node_id: row.frontiers for row in MemberFrontier.objects.all()}
+    reported = {row.node_id: row.frontiers for row in MemberFrontier.objects.all()}
     for row in SkippedEvent.objects.all():
-        wanted = [row.destination] if row.destination else list(told)
-        closed = all(told.get(name, {}).get(str(row.actor), 0) >= row.high for name in wanted)
+        wanted = [row.destination] if row.destination else list(reported)
+        closed = all(reported.get(name, {}).get(str(row.actor), 0) >= row.high for name in wanted)
         if (closed and wanted) or row.created_at < clock.utcnow() - SKIPS_KEPT:
             row.delete()
 
@@ -371,22 +371,22 @@ def _judge_member(node_id: str, reason: str) -> None:
     node = cluster_selectors.member(node_id)
     if node is None:
         return
-    told = MemberFrontier.objects.filter(
+    reported = MemberFrontier.objects.filter(
         node_id=node_id, actor=node.actor, incarnation=node.incarnation
     ).first()
-    if told is None and node.liveness == Liveness.ALIVE:
+    if reported is None and node.liveness == Liveness.ALIVE:
         # Its lanes have just started at the oldest event, and it has not reported its progress yet.
         return
-    reason = reason or _needs_trimmed_events(told)
+    reason = reason or _needs_trimmed_events(reported)
     if reason:
         eviction.evict_by_limit(node, reason)
 
 
-def _needs_trimmed_events(told: MemberFrontier | None) -> str:
+def _needs_trimmed_events(reported: MemberFrontier | None) -> str:
     """Return the reason if a member needs events that were trimmed from the log, else ""."""
-    if told is None:
+    if reported is None:
         return ""
-    frontiers: Mapping[str, int] = told.frontiers
+    frontiers: Mapping[str, int] = reported.frontiers
     own = progress.own_progress()
     skipped = {(row.actor, row.low) for row in SkippedEvent.objects.all()}
     for writer in own.writers:

@@ -199,11 +199,11 @@ def _is_known(known: Sequence[database.Row], batches: Iterable[Batch]) -> bool:
     An entry is recognised by its dot. If its dot is damaged too, it is among those that are not
     here.
     """
-    told = {(event.actor, event.seq) for batch in batches for event in batch.events}
-    named = told & {(row[4], row[5]) for row in known}
+    received = {(event.actor, event.seq) for batch in batches for event in batch.events}
+    named = received & {(row[4], row[5]) for row in known}
     others = [
         (actor, seq)
-        for actor, seq in told - named
+        for actor, seq in received - named
         if not ObjectVersion.objects.filter(actor=actor, seq=seq).exists()
     ]
     return len(named) + len(others) >= len(known)

@@ -47,7 +47,7 @@ def forget() -> None:
         _shortfall.forget(clock.monotonic())
 
 
-def hear(node_id: str, theirs: Mapping[int, int]) -> None:
+def note_frontiers(node_id: str, theirs: Mapping[int, int]) -> None:
     """Record a member's frontiers."""
     own = frontiers()
     with _lock:

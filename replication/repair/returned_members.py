@@ -90,14 +90,16 @@ def review(node: NodeInfo) -> int:
 
 def _review_context(node: NodeInfo, old: Mapping[int, int]) -> _ReviewContext:
     registered = cluster_selectors.registered_peers()
-    told = {row.node_id: row.frontiers for row in MemberFrontier.objects.all()}
+    reported = {row.node_id: row.frontiers for row in MemberFrontier.objects.all()}
     reachable = [n for n in cluster_selectors.routable() if not n.is_self and n != node]
     return _ReviewContext(
         source=transport.client(node),
         others=[transport.client(n) for n in reachable if n.node_id != node.node_id],
         old=old,
         shared={
-            actor: min((told.get(n.node_id, {}).get(str(actor), 0) for n in registered), default=0)
+            actor: min(
+                (reported.get(n.node_id, {}).get(str(actor), 0) for n in registered), default=0
+            )
             for actor in old
         },
     )

@@ -33,10 +33,10 @@ def is_behind(highest: Mapping[int, int]) -> bool:
     return any(highest.get(actor, 0) > seq for actor, seq in own)
 
 
-def has_forgotten(told: Mapping[int, int]) -> bool:
+def has_forgotten(reported: Mapping[int, int]) -> bool:
     """Return whether one of this node's frontiers is lower than it once reported."""
     own = selectors.frontiers()
-    return any(seq > own.get(actor, 0) for actor, seq in told.items())
+    return any(seq > own.get(actor, 0) for actor, seq in reported.items())
 
 
 def is_old_copy(peers: Sequence[NodeInfo]) -> bool:
@@ -51,7 +51,7 @@ def is_old_copy(peers: Sequence[NodeInfo]) -> bool:
     done, _ = wait(asked, timeout=2 * ASK_SECONDS)
     pool.shutdown(wait=False, cancel_futures=True)
     answers = [future.result() for future in done]
-    return any(is_behind(highest) or has_forgotten(told) for highest, told in answers)
+    return any(is_behind(highest) or has_forgotten(reported) for highest, reported in answers)
 
 
 def _ask(peer: NodeInfo) -> tuple[dict[int, int], dict[int, int]]:
@@ -60,8 +60,8 @@ def _ask(peer: NodeInfo) -> tuple[dict[int, int], dict[int, int]]:
     path = f"{FRONTIER_PATH}?highest=1&told={identity.load().actor}"
     try:
         answer = json.loads(client.request("GET", path, timeout_seconds=ASK_SECONDS).body)
-        told = answer.pop("told", {})
-        return _numbers(answer), _numbers(told)
+        reported = answer.pop("told", {})
+        return _numbers(answer), _numbers(reported)
     except (cluster_transport.PeerError, ValueError, TypeError, AttributeError) as error:
         logger.info("%s did not report its progress: %s", peer.node_id, error)
         return {}, {}

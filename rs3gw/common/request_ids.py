@@ -104,7 +104,7 @@ def _uuid7() -> str:
 
 
 def trace_of(event_id: str) -> str:
-    """Return the trace of the request that wrote an event, "" where the event does not tell it."""
+    """Return the trace of the request that wrote an event, "" if the id does not hold it."""
     digits = event_id.replace("-", "")
     return digits if _TRACE.fullmatch(digits) else ""
 

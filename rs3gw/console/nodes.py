@@ -97,7 +97,7 @@ class Disk:
 
 
 @dataclass(frozen=True, slots=True)
-class Word:
+class Label:
     text: str
     tone: str = "off"
 
@@ -120,8 +120,8 @@ class Row:
     disk: Disk | None
     share_percent: float | None
     share_bytes: int
-    seen: Word
-    without: Word
+    seen: Label
+    without: Label
     note: str
     acts: tuple[Act, ...]
 
@@ -201,28 +201,30 @@ def disk_of(node: NodeInfo) -> Disk | None:
     return Disk(node.disk_free_bytes, node.disk_total_bytes)
 
 
-def _seen(told: Sequence[PeerView], nodes: int) -> Word:
-    if not told or nodes < 2:
-        return Word("–")
-    blind = [view.observer for view in told if view.liveness != Liveness.ALIVE or not view.reaches]
+def _seen(reported: Sequence[PeerView], nodes: int) -> Label:
+    if not reported or nodes < 2:
+        return Label("–")
+    blind = [
+        view.observer for view in reported if view.liveness != Liveness.ALIVE or not view.reaches
+    ]
     if not blind:
-        return Word("by all" if len(told) > 1 else f"by {told[0].observer}", "ok")
-    if len(blind) == len(told):
-        return Word("by no node", "bad")
+        return Label("by all" if len(reported) > 1 else f"by {reported[0].observer}", "ok")
+    if len(blind) == len(reported):
+        return Label("by no node", "bad")
     more = f" and {len(blind) - 2} more" if len(blind) > 2 else ""
-    return Word(f"not by {', '.join(blind[:2])}{more}", "warn")
+    return Label(f"not by {', '.join(blind[:2])}{more}", "warn")
 
 
-def _without(node: NodeInfo) -> Word:
+def _without(node: NodeInfo) -> Label:
     now = selectors.snapshot()
     reached = {other.node_id for other in now.routable}
     if node.node_id not in reached:
-        return Word("–")
+        return Label("–")
     if len(now.members) == 1:
-        return Word("Quorum writes stop", "warn")
+        return Label("Quorum writes stop", "warn")
     if now.electorate.is_reached(reached - {node.node_id}):
-        return Word("Majority remains", "ok")
-    return Word("No majority", "warn")
+        return Label("Majority remains", "ok")
+    return Label("No majority", "warn")
 
 
 def _note(node: NodeInfo) -> str:
@@ -300,8 +302,8 @@ def _copies(plan: Plan) -> Tile:
 
 
 def _least_room(rows: Sequence[Row]) -> Tile:
-    told = [(row.disk.used_percent, row.node.node_id, row.disk) for row in rows if row.disk]
-    used_percent, name, disk = max(told, key=lambda found: found[:2])
+    reported = [(row.disk.used_percent, row.node.node_id, row.disk) for row in rows if row.disk]
+    used_percent, name, disk = max(reported, key=lambda found: found[:2])
     return Tile(
         label="Fullest disk",
         value=f"{used_percent} %",

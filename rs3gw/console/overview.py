@@ -50,7 +50,7 @@ from rs3gw.console.core.findings import (
 )
 from rs3gw.console.first_steps import first_steps
 from rs3gw.console.risks import risks
-from rs3gw.console.states import link_facts, node_facts, told_links
+from rs3gw.console.states import link_facts, node_facts, reported_links
 from rs3gw.console.tiles import overview_tiles
 
 LIVE_PARTS = ("pause", "verdict", "steps", "tiles", "needs", "map", "lag", "work", "links")
@@ -80,7 +80,7 @@ def show(request: HttpRequest) -> HttpResponse:
     now = clock.utcnow()
     nodes, said = node_facts(cluster.members(), evicted=failures.evicted()), link_reports.recent()
     lanes = replication.lanes_overview(events_read_max=EVENTS_READ_MAX)
-    links = sorted(link_facts(lanes, told_links(said, nodes)), key=_worst_first)
+    links = sorted(link_facts(lanes, reported_links(said, nodes)), key=_worst_first)
     shown = len(links) if request.GET.get("links") == "all" else LINKS_SHOWN
     last_hour = link_history.read(
         HOUR_SECONDS, links=[link.key for link in links[:shown] if not link.node]
@@ -267,7 +267,7 @@ def _alerts(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> list[Findin
         if not alert.is_muted
         and re.sub(r"\d+ %", "", alert.text) not in headlines
         and (alert.rule.measure, alert.standing.about) not in paused
-        and not (alert.rule.watched.is_told_elsewhere and alert.standing.node in own)
+        and not (alert.rule.watched.is_on_overview and alert.standing.node in own)
     ]
 
 

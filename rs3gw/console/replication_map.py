@@ -34,13 +34,13 @@ def draw(
     nodes: Sequence[NodeFacts],
     links: Sequence[LinkFacts],
     regions: Sequence[ReplicationRegion],
-    said: Sequence[LinkReport],
+    reports: Sequence[LinkReport],
 ) -> Drawing:
     """Return a map of the regions; of the nodes if there is no other region."""
     if regions:
-        telling = {word.name: word for word in said if word.kind == "region"}
-        places = [_here(nodes), *(_place(region, telling) for region in regions)]
-        routes = _routes_of_regions(links, telling)
+        by_region = {report.name: report for report in reports if report.kind == "region"}
+        places = [_here(nodes), *(_place(region, by_region) for region in regions)]
+        routes = _routes_of_regions(links, by_region)
         title = "Regions"
     else:
         places, routes = _nodes(nodes, links)
@@ -69,8 +69,8 @@ def _counted(up: int, nodes: int) -> str:
     return f"{up} of {nodes} nodes up" if nodes > 1 else "1 node" if up else "1 node, down"
 
 
-def _place(region: ReplicationRegion, telling: Mapping[str, LinkReport]) -> Place:
-    up, nodes = telling[region.name].nodes if region.name in telling else (0, 0)
+def _place(region: ReplicationRegion, by_region: Mapping[str, LinkReport]) -> Place:
+    up, nodes = by_region[region.name].nodes if region.name in by_region else (0, 0)
     kind = "S3 endpoint" if region.kind == RegionKind.S3 else "region"
     counted = _counted(up, nodes) if nodes else ""
     return Place(
@@ -84,7 +84,7 @@ def _place(region: ReplicationRegion, telling: Mapping[str, LinkReport]) -> Plac
 
 
 def _routes_of_regions(
-    links: Sequence[LinkFacts], telling: Mapping[str, LinkReport]
+    links: Sequence[LinkFacts], by_region: Mapping[str, LinkReport]
 ) -> list[Route]:
     """Return a route for each pair of regions: the worst link of their nodes."""
     own = settings.RS3GW_REGION
@@ -97,8 +97,8 @@ def _routes_of_regions(
     target = settings.RS3GW_LAG_TARGET_SECONDS
     theirs = [
         _route(name, replace(facts_of(link), target_seconds=target))
-        for name, word in telling.items()
-        for link in word.links
+        for name, report in by_region.items()
+        for link in report.links
         if name != own
     ]
     return [*(_route(own, link) for link in found.values()), *theirs]
@@ -142,13 +142,13 @@ def _route(source: str, link: LinkFacts) -> Route:
         source=source,
         target=link.destination,
         tone=link.tone,
-        text=_word(link),
+        text=_label(link),
         title=f"{source} to {link.destination}: {', '.join(facts)}",
         rate_bytes_per_second=link.rate_bytes_per_second,
     )
 
 
-def _word(link: LinkFacts) -> str:
+def _label(link: LinkFacts) -> str:
     if link.state in (LinkState.PAUSED, LinkState.HELD):
         return str(link.state).lower()
     if link.waiting:

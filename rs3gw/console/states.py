@@ -76,31 +76,33 @@ def _link(
     )
 
 
-def told_links(said: Sequence[LinkReport], nodes: Sequence[NodeFacts]) -> list[LinkFacts]:
+def reported_links(reports: Sequence[LinkReport], nodes: Sequence[NodeFacts]) -> list[LinkFacts]:
     """Return the links of this region's other nodes, as those nodes reported them."""
     urls = {node.node_id: node.admin_url for node in nodes if not node.is_self and node.is_up}
     return [
-        replace(facts_of(word), node=teller.name, node_url=urls[teller.name])
-        for teller in said
-        if teller.kind == "member" and teller.name in urls
-        for word in teller.links
+        replace(facts_of(reported), node=report.name, node_url=urls[report.name])
+        for report in reports
+        if report.kind == "member" and report.name in urls
+        for reported in report.links
     ]
 
 
-def facts_of(word: ReportedLink) -> LinkFacts:
+def facts_of(reported: ReportedLink) -> LinkFacts:
     """Return a link that another node or region reported."""
-    is_stuck = word.way in (Way.HELD, Way.FAILS)
+    is_stuck = reported.way in (Way.HELD, Way.FAILS)
     return LinkFacts(
-        destination=word.destination,
-        kind=word.kind,
-        waiting=word.waiting,
-        waiting_bytes=word.waiting_bytes,
-        lag_seconds=word.lag_seconds,
-        rate_bytes_per_second=word.rate_bytes_per_second,
-        parked=word.parked,
-        lanes_paused=int(word.way is Way.PAUSED),
-        lanes_held=int(word.way is Way.HELD),
-        error=(word.problem or "It fails. The admin of its region shows why.") if is_stuck else "",
+        destination=reported.destination,
+        kind=reported.kind,
+        waiting=reported.waiting,
+        waiting_bytes=reported.waiting_bytes,
+        lag_seconds=reported.lag_seconds,
+        rate_bytes_per_second=reported.rate_bytes_per_second,
+        parked=reported.parked,
+        lanes_paused=int(reported.way is Way.PAUSED),
+        lanes_held=int(reported.way is Way.HELD),
+        error=(reported.problem or "It fails. The admin of its region shows why.")
+        if is_stuck
+        else "",
     )
 
 

@@ -79,6 +79,6 @@ class SignOnAdapter(DefaultSocialAccountAdapter):  # type: ignore[misc]
         return user
 
     def _role(self, sociallogin: Any) -> Any:
-        told = sociallogin.account.extra_data
-        claims = {**(told.get("id_token") or {}), **(told.get("userinfo") or {})}
+        data = sociallogin.account.extra_data
+        claims = {**(data.get("id_token") or {}), **(data.get("userinfo") or {})}
         return role_from(claims, settings.RS3GW_OIDC_CLAIM, settings.RS3GW_OIDC_ROLES)

@@ -78,7 +78,7 @@ def is_second_factor_due(user: User) -> bool:
     wanted = settings.RS3GW_SECOND_FACTOR
     is_asked = wanted == "all" or (wanted == "admins" and user.is_superuser)
     is_asked = is_asked or person_of(user).needs_second_factor
-    # Who comes by single sign-on has no password here; the provider asks for what it wants.
+    # Users of single sign-on have no password here; their provider asks for a second factor.
     return is_asked and user.has_usable_password() and not has_second_factor(user)
 
 

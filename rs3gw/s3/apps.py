@@ -37,9 +37,9 @@ class S3Config(AppConfig):
         kinds[CopyKind.RESTORE] = jobs.kind(restoring.restore_objects, "restore")
         kinds[CopyKind.MOVE] = jobs.kind(moving.move_objects, "move")
         kinds[CopyKind.DELETE] = jobs.kind(moving.delete_objects, "delete-objects")
-        storing.dressers.append(_dress)
-        hooks.gossip_sections[last_use.SECTION] = (last_use.say, last_use.hear)
-        draft.define_s3(_say)
+        storing.bucket_defaults.append(_apply_defaults)
+        hooks.gossip_sections[last_use.SECTION] = (last_use.for_gossip, last_use.save_from_gossip)
+        draft.define_s3(_s3_call)
         quota_usage.account_quotas.append(quotas.of_accounts)
 
 
@@ -56,14 +56,14 @@ def _define_tiers() -> None:
     scrub.moved_checks.append(reading.scrub)
 
 
-def _say(rule: "Rule") -> "S3Call":
+def _s3_call(rule: "Rule") -> "S3Call":
     # Imported when needed, because not every process serves S3.
     from rs3gw.s3.replication_rules import operations as replication_rules
 
     return replication_rules.call_of(rule)
 
 
-def _dress(bucket: "Bucket", headers: "ObjectHeaders") -> "ObjectHeaders":
+def _apply_defaults(bucket: "Bucket", headers: "ObjectHeaders") -> "ObjectHeaders":
     from rs3gw.s3.objects import admin_actions
 
-    return admin_actions.dress(bucket, headers)
+    return admin_actions.apply_defaults(bucket, headers)

@@ -147,8 +147,8 @@ def _authenticate_url_v2(request: S3Request) -> Identity:
         signature_v4.matches(signature_v2.sign(secret, text), claim.signature) for text in texts
     ):
         details = {"AWSAccessKeyId": claim.access_key_id, "SignatureProvided": claim.signature}
-        is_told = _CUSTOMER_KEY not in texts[0]
-        raise _mismatch(details | {"StringToSign": texts[0]} if is_told else details)
+        may_show = _CUSTOMER_KEY not in texts[0]
+        raise _mismatch(details | {"StringToSign": texts[0]} if may_show else details)
     last_use.note(key.access_key_id)
     return Identity(claim.access_key_id, key.user_id, key.account_id, b"", URL_V2, key.rights)
 

@@ -7,7 +7,9 @@ from django.conf import settings
 from rs3gw.s3.core.routes import bucket_of_host, name_of_host
 
 CHECK_KEY = "Check your secret access key and signing method."
-_HOW_TO_MEND = "let it pass on Host as it came (in nginx: proxy_set_header Host $http_host;)"
+_HOW_TO_MEND = (
+    "let it pass on the Host header unchanged (in nginx: proxy_set_header Host $http_host;)"
+)
 
 
 def domain_for(host: str) -> str:

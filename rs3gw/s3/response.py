@@ -1,4 +1,4 @@
-"""Answers of the S3 endpoint, and what several of them hold.
+"""Responses of the S3 endpoint, and their common headers and XML.
 
 They cost little to make. Django checks and converts each header, and prepares for cookies and
 character sets that S3 does not have. That takes as long as finding the object.

@@ -71,7 +71,7 @@ def _line(request: S3Request, status: int, bytes_in: int, bytes_out: int, second
     """Return a line with the fields of Amazon's format; "-" for what is unknown."""
     headers, key, caller = request.headers, request.target.key, request.caller
     query = "&".join(
-        f"{_word(name)}={'hidden' if _SECRET_PARAMETER.search(name) else _word(value)}"
+        f"{_escaped(name)}={'hidden' if _SECRET_PARAMETER.search(name) else _escaped(value)}"
         for name, value in request.query.items()
     )
     named = [_RESOURCES[name] for name in _RESOURCES if name in request.query]
@@ -80,11 +80,11 @@ def _line(request: S3Request, status: int, bytes_in: int, bytes_out: int, second
         request.bucket.owner,
         request.bucket.name,
         f"[{clock.utcnow():%d/%b/%Y:%H:%M:%S} +0000]",
-        _word(request.client.address),
+        _escaped(request.client.address),
         caller.user_id or caller.owner,
         request.request_id,
         f"REST.{method}.{named[0] if named else 'OBJECT' if key else 'BUCKET'}",
-        _word(key),
+        _escaped(key),
         _quoted(f"{request.method} {request.raw_path}{'?' if query else ''}{query} HTTP/1.1"),
         status,
         request.error_code,
@@ -94,18 +94,18 @@ def _line(request: S3Request, status: int, bytes_in: int, bytes_out: int, second
         "",
         _quoted(headers.get("referer", "-").partition("?")[0]),
         _quoted(headers.get("user-agent", "-")),
-        _word(request.query.get("versionId", "")),
+        _escaped(request.query.get("versionId", "")),
         identity.load().node_id,
         caller.access_key_id and ("SigV4" if caller.claim.scope else "SigV2"),
         "",
         caller.access_key_id and ("AuthHeader" if "authorization" in headers else "QueryString"),
-        _word(headers.get("host", "")),
+        _escaped(headers.get("host", "")),
         *[""] * 3,
     )
     return " ".join(str(field or "-") for field in fields) + "\n"
 
 
-def _word(text: str) -> str:
+def _escaped(text: str) -> str:
     return quote(text[:1024], safe="/:", errors="replace")
 
 

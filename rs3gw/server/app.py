@@ -132,7 +132,7 @@ def _disk_fails(start_response: Any, *, is_s3: bool = True) -> Iterable[bytes]:
 
 
 def _is_signed(environ: dict[str, Any]) -> bool:
-    """Return whether an S3 client asks, who must hear in S3's terms that such a name is kept."""
+    """Return whether an S3 client asks; it gets an S3 error for a reserved bucket name."""
     authorization: str = environ.get("HTTP_AUTHORIZATION", "")
     return authorization.startswith("AWS4-HMAC-SHA256")
 
@@ -192,7 +192,7 @@ def cluster_port_app() -> WsgiApp:
     return LeanHandler("rs3gw.server.app.peer_view")
 
 
-# Nodes ask for the same few paths all the time; only those of bodies have names in them.
+# Nodes request the same few paths; only the paths of bodies vary.
 @lru_cache(maxsize=64)
 def _peer_match(path: str) -> ResolverMatch:
     return resolve(path, urlconf="rs3gw.peer_urls")
@@ -207,7 +207,7 @@ def peer_view(request: WSGIRequest) -> HttpResponseBase:
     started = clock.monotonic()
     request_ids.begin(request.META.get(request_ids.ENVIRON_KEY, ""))
     response: HttpResponseBase = match.func(request, *match.args, **match.kwargs)
-    # Nodes talk all the time; what changes arrive is told by who applies them.
+    # Peer requests are too many to log; the view that applies events logs those.
     if access_log.is_wanted(response.status_code, is_change=False):
         line = partial(
             access_log.write,

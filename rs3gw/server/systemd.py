@@ -50,8 +50,8 @@ def install() -> None:
     for place in {Path(sys.prefix).resolve(), Path(sys.base_prefix).resolve()}:
         if any(place.is_relative_to(home) for home in HOMES):
             raise CannotInstall(
-                f"Services cannot read {place}, where this rs3gw or its Python lies. Install rs3gw "
-                "for all users, as docs/install.md tells, and run that one's `systemd --install`."
+                f"Services cannot read {place}, which holds this rs3gw or its Python. Install it "
+                "for all users (docs/install.md), and run `rs3gw systemd --install` from there."
             )
     _make_user()
     _make_folder(DATA_DIR, 0o700, owner=USER)

@@ -134,6 +134,6 @@ def retire(server: HttpServer, signals: StopSignals, *, tells_peers: bool = True
             if tells_peers:
                 joining.say_stopping()
         except (DatabaseError, Rs3gwError):
-            logger.exception("the other nodes were not told that this one stops")
+            logger.exception("cannot notify the other nodes that this one is stopping")
         signals.forced.wait(max(0.0, quiet_at - clock.monotonic()))
     server.stop(FINISH_SECONDS_MAX, signals.forced)

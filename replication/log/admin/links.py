@@ -113,5 +113,5 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
         author = request.user.get_username()
         for link in queryset:
             operator_actions.force_link(link, is_open=is_open, seconds=minutes * 60, author=author)
-        word = "open" if is_open else "closed"
-        messages.success(request, f"{len(queryset)} held {word} for {minutes} minutes.")
+        state = "open" if is_open else "closed"
+        messages.success(request, f"{len(queryset)} held {state} for {minutes} minutes.")

@@ -29,8 +29,8 @@ class Command(ReportCommand):
         test = run_region_test(region, author=AUTHOR)
         verdict = verdict_of(test)
         if options["json"]:
-            told = {"region": region.name, "verdict": verdict.value, "checks": test.checks}
-            self.write_json(told)
+            result = {"region": region.name, "verdict": verdict.value, "checks": test.checks}
+            self.write_json(result)
         else:
             for check in test.checks:
                 self._print(check)

@@ -173,8 +173,8 @@ class ConflictViewSet(ReadOnlyViewSet):
             bucket=bucket, **data, others=others, author=request.user.get_username()
         )
         failed = [{"key": key, "reason": reason} for key, reason in found.failed]
-        told = {"done": found.done, "failed": failed, "has_more": found.has_more}
-        return Response({"count": count, **told})
+        result = {"done": found.done, "failed": failed, "has_more": found.has_more}
+        return Response({"count": count, **result})
 
     @extend_schema(request=None)
     @action(detail=True, methods=["post"])

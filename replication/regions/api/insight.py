@@ -82,8 +82,8 @@ class RulePreviewView(APIView):
         if has_existing is False:
             rule = replace(rule, since_hlc=hlc.pack(clock.now_ms()))
         found = look_at(rule, key=key, tags=tags)
-        told = {name: getattr(found, name) for name in ("words", "notes", "tried", "calls")}
-        return {**asdict(found.preview), **told}
+        values = {name: getattr(found, name) for name in ("words", "notes", "tried", "calls")}
+        return {**asdict(found.preview), **values}
 
 
 NodeLoadSerializer = serializer_of(Load, "NodeLoad")

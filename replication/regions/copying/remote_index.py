@@ -82,14 +82,14 @@ class PeerIndex:
         is_own = {o.parcel.event.origin_region for o in originals} <= {settings.RS3GW_REGION}
         if span.has_same_keys and is_own and self._ask(question).get("is_equal") is True:
             return Answer()
-        told = self._ask({**question, "items": [item_values(item) for item in items]})
+        answer = self._ask({**question, "items": [item_values(item) for item in items]})
         # An earlier release ignores `since` and also names copies of earlier buckets of that name.
-        is_of_this_bucket = told.get("since") == span.since_hlc
+        is_of_this_bucket = answer.get("since") == span.since_hlc
         try:
             return Answer(
-                until=str(told["until"]),
-                lacking=frozenset(items[int(place)] for place in told["lacking"]),
-                others=tuple(map(item_of, told["others"])) if is_of_this_bucket else (),
+                until=str(answer["until"]),
+                lacking=frozenset(items[int(place)] for place in answer["lacking"]),
+                others=tuple(map(item_of, answer["others"])) if is_of_this_bucket else (),
             )
         except (KeyError, IndexError, TypeError, ValueError) as error:
             raise cluster_transport.PeerError(
@@ -100,8 +100,8 @@ class PeerIndex:
         response = self._client.request(
             "POST", COPIES_PATH, body=json.dumps(question).encode(), timeout_seconds=ASK_SECONDS
         )
-        told = json.loads(response.body)
-        return told if isinstance(told, dict) else {}
+        answer = json.loads(response.body)
+        return answer if isinstance(answer, dict) else {}
 
 
 def index_of(sender: Sender) -> RemoteIndex:

@@ -159,7 +159,7 @@ def remove_copies(turn: Turn[CopyJob], sender: Sender) -> None:
         job.total_objects = ObjectVersion.objects.filter(bucket=bucket).count()
     while turn.goes_on():
         if _is_held(job):
-            turn.say(HELD.format(region=job.region))
+            turn.set_error(HELD.format(region=job.region))
             return
         page = originals.read_page(bucket.pk, job.cursor_key, PAGE_ROWS)
         parcels = list(_leaving(copies, page))

@@ -55,11 +55,11 @@ def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict
                     again.append(parcel)
                 elif reason:
                     # The region took the event, and set it aside.
-                    turn.say(f"In {turn.job.region}, {parcel.event.key} is {reason}.")
+                    turn.set_error(f"In {turn.job.region}, {parcel.event.key} is {reason}.")
         waiting = again
     for key, answer in list(failed.items())[:1]:
         reason = in_words(*read(answer))
-        turn.say(
+        turn.set_error(
             f"{len(failed)} were not accepted by the destination, such as {key or 'a setting'}: "
             f"{reason}"
         )
@@ -84,13 +84,13 @@ def _send_batch(
 ) -> list[tuple[str, str]]:
     sent_bytes, results = _within_limits(turn, sender, batch)
     by_dot = {(result.actor, result.seq): result for result in results}
-    told = [by_dot.get((parcel.event.actor, parcel.event.seq)) for parcel in batch]
+    answers = [by_dot.get((parcel.event.actor, parcel.event.seq)) for parcel in batch]
     turn.job.sent_bytes += sent_bytes
     turn.job.sent_objects += sum(
         parcel.event.kind in OBJECT_KINDS and result is not None and result.code in DELIVERED_CODES
-        for parcel, result in zip(batch, told, strict=True)
+        for parcel, result in zip(batch, answers, strict=True)
     )
-    return [("retry", tell(Cause.NO_ANSWER)) if r is None else (r.code, r.reason) for r in told]
+    return [("retry", tell(Cause.NO_ANSWER)) if r is None else (r.code, r.reason) for r in answers]
 
 
 def _within_limits(

@@ -161,5 +161,7 @@ def _repair(turn: Turn[CopyJob], sender: Sender, aim: Aim, look: _PageComparison
     has_objects = not items or removal.has_objects(aim.bucket)
     if may_delete_there(live_here=int(has_objects), to_delete=len(items)):
         return repaired + removal.delete_again(aim, items)
-    turn.say(NOTHING_LEFT.format(bucket=aim.bucket.name, count=len(items), region=turn.job.region))
+    turn.set_error(
+        NOTHING_LEFT.format(bucket=aim.bucket.name, count=len(items), region=turn.job.region)
+    )
     return repaired

@@ -164,18 +164,20 @@ def over_link(work: Callable[[Turn[CopyJob], Sender], None]) -> Callable[[Turn[C
         route = routing.region_route(name, removal.former_rules(turn.job))
         key = links.of_region(name)
         if route is None:
-            turn.say(f"The region {name} is switched off.")
+            turn.set_error(f"The region {name} is switched off.")
             return
         permission = links.permission(key)
         if permission is Permission.WAIT:
-            turn.say(f"The link to {name} pauses until {links.next_try_at(key):%H:%M:%S} UTC.")
+            turn.set_error(
+                f"The link to {name} pauses until {links.next_try_at(key):%H:%M:%S} UTC."
+            )
             return
         try:
             sender = route.connect()
             if permission is Permission.PROBE:
                 sender.ping()
             links.record(key, Outcome.OK)
-            turn.say("")
+            turn.set_error("")
             work(turn, sender)
         except PeerError as error:
             links.record(key, links.outcome_of(error), error.message)

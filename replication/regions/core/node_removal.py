@@ -39,7 +39,7 @@ class Facts:
         awaited_by: Nodes with a new disk that cannot be members before they have copied from it.
         outage: What stops, has a single copy or cannot be read without the node.
         seconds: How long that takes; None when no speed is known.
-        free: Free bytes on the disks of the others, if they have told.
+        free: Free bytes on the disks of the others, if they have reported them.
         missing: Bodies that the node itself lacks.
         held: Bodies that it looks at when it fetches what is missing.
     """

@@ -94,11 +94,11 @@ def regions_reached(
     ]
 
 
-def report_to_json(told: Mapping[str, Mapping[int, Progress]]) -> dict[str, dict[str, Any]]:
+def report_to_json(report: Mapping[str, Mapping[int, Progress]]) -> dict[str, dict[str, Any]]:
     """Return progress by region and writer as JSON."""
     return {
         region: {str(actor): progress.to_json() for actor, progress in writers.items()}
-        for region, writers in told.items()
+        for region, writers in report.items()
     }
 
 

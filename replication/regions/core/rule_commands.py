@@ -19,11 +19,13 @@ class NoMirror(ValueError):
 
 def changed_options(rule: Rule, former: Rule | None = None) -> dict[str, Any]:
     """Return the options that differ from the stored rule, or from the defaults."""
-    told = rule.to_json()
+    values = rule.to_json()
     plain = Rule(name=rule.name, bucket=rule.bucket, region=rule.region).to_json()
     before = plain if former is None else former.to_json()
     found = {
-        name: value for name, value in told.items() if value != plain[name] or value != before[name]
+        name: value
+        for name, value in values.items()
+        if value != plain[name] or value != before[name]
     }
     return found | ({"copies_existing": False} if rule.since_hlc else {})
 

@@ -135,13 +135,13 @@ def check_shares(shares: Iterable[str]) -> frozenset[Share]:
     return frozenset(map(Share, named))
 
 
-def wish_from(told: object) -> Wish:
+def wish_from(value: object) -> Wish:
     """Parse a region's offer, ignoring unknown kinds."""
-    if isinstance(told, list):
-        told = dict.fromkeys(filter(lambda name: isinstance(name, str), told), 0)
-    if not isinstance(told, Mapping):
+    if isinstance(value, list):
+        value = dict.fromkeys(filter(lambda name: isinstance(name, str), value), 0)
+    if not isinstance(value, Mapping):
         return {}
-    known = {name: since for name, since in told.items() if name in set(Share)}
+    known = {name: since for name, since in value.items() if name in set(Share)}
     return {
         str(name): since
         for name, since in known.items()

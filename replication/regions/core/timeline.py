@@ -73,7 +73,7 @@ def steps(events: Sequence[Json], rules: Sequence[Json], newest: tuple[int, int]
     Args:
         events: The changes of the key in the logs of all nodes, the oldest first.
         rules: What each rule of the bucket does with the newest version.
-        newest: Actor and number of the newest version; its rules and destinations are told.
+        newest: Actor and number of the newest version; its rules and destinations are shown.
     """
     found: list[Step] = []
     told: set[tuple[int, int]] = set()

@@ -129,11 +129,13 @@ def legs_of(newest: Served | None, events: Iterable[Json]) -> dict[str, Leg]:
     for event in events:
         if newest is None or (event.get("actor"), event.get("seq")) != newest.dot:
             continue
-        for told in event["destinations"]:
-            name = str(told["destination"])
+        for destination in event["destinations"]:
+            name = str(destination["destination"])
             known = found.get(name)
-            if told["kind"] == "region" and (known is None or known.state is LegState.NOT_MEANT):
-                found[name] = Leg.from_json(told)
+            if destination["kind"] == "region" and (
+                known is None or known.state is LegState.NOT_MEANT
+            ):
+                found[name] = Leg.from_json(destination)
     return found
 
 
@@ -177,11 +179,11 @@ def _node(place: Json, newest: Served | None) -> Place:
     if newest is None:
         return made
     if served is not None and served.dot == newest.dot:
-        return replace(made, state=_word(served), tone="ok", has_newest=True)
+        return replace(made, state=_label(served), tone="ok", has_newest=True)
     return replace(made, state="Not received yet", tone="warn")
 
 
-def _word(served: Served) -> str:
+def _label(served: Served) -> str:
     return "This version" if served.kind is ServedKind.OBJECT else "Deleted"
 
 
@@ -198,7 +200,7 @@ def _region(place: Json, newest: Served | None, leg: Leg | None, rules: Sequence
         leg=leg,
     )
     if served is not None and (newest is None or served.dot == newest.dot):
-        return replace(made, state=_word(served), tone="ok", has_newest=True)
+        return replace(made, state=_label(served), tone="ok", has_newest=True)
     if newest is None:
         return replace(made, why=place["problem"])
     if served is not None and served.order_key() > newest.order_key():

@@ -69,9 +69,9 @@ def sync(region: str, *, compare: bool = False) -> None:
     """Exchange decisions with a region, and store its report or why there is none."""
     fields: dict[str, Any] = {"heard_at": clock.utcnow(), "error": ""}
     try:
-        told = ask(region, PATH, {"decisions": _own_decisions(region), "compare": compare})
-        fields["buckets"] = [asdict(parse(BucketReport, one)) for one in told["buckets"]]
-        _hear(region, told)
+        reply = ask(region, PATH, {"decisions": _own_decisions(region), "compare": compare})
+        fields["buckets"] = [asdict(parse(BucketReport, one)) for one in reply["buckets"]]
+        _take_decisions(region, reply)
     except PeerError as error:
         fields = {"error": error.message}
     except (KeyError, TypeError, ValueError) as error:
@@ -84,7 +84,7 @@ def sync(region: str, *, compare: bool = False) -> None:
 
 def answer(region: str, message: Mapping[str, Any]) -> dict[str, object]:
     """Answer another region's `sync`."""
-    _hear(region, message)
+    _take_decisions(region, message)
     if message.get("compare"):
         for report in reports.of_region(region).values():
             reports.compare(region, report, f"region {region}")
@@ -96,7 +96,7 @@ def _own_decisions(region: str) -> list[dict[str, Any]]:
     return [asdict(one) for one in decisions.made_with(region).values()]
 
 
-def _hear(region: str, message: Mapping[str, Any]) -> None:
+def _take_decisions(region: str, message: Mapping[str, Any]) -> None:
     known, news = decisions.made_with(region), []
     for value in message["decisions"]:
         one = parse(Decision, value)

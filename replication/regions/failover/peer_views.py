@@ -17,10 +17,12 @@ from replication.regions.failover import drill_buckets, exchange, reports
 def region(request: HttpRequest, *, is_drill: bool = False) -> HttpResponse:
     try:
         asking = exchange.partner(sender_of(request).region)
-        told = json.loads(request.peer_body)  # type: ignore[attr-defined]
+        message = json.loads(request.peer_body)  # type: ignore[attr-defined]
         if is_drill:
-            return JsonResponse(drill_buckets.answer(asking, str(told["bucket"]), told["action"]))
-        return JsonResponse(exchange.answer(asking, told))
+            return JsonResponse(
+                drill_buckets.answer(asking, str(message["bucket"]), message["action"])
+            )
+        return JsonResponse(exchange.answer(asking, message))
     except ControlError as error:
         return problem(409, error)
     except (KeyError, RecursionError, TypeError, ValueError) as error:

@@ -118,11 +118,11 @@ def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> Fail
     """Return the plan for some or all common buckets; `asks` gets a new report first."""
     if asks:
         exchange.sync(region)
-    heard, told = last_report(region)
+    heard, reported = last_report(region)
     age_seconds = max(0.0, clock.now() - heard.heard_at.timestamp()) if heard.heard_at else 0.0
     is_reachable = bool(heard.heard_at) and not heard.error and age_seconds < FRESH_SECONDS
-    ours, theirs = reports.of_region(region), {one.other_bucket: one for one in told}
-    sources = Counter(one.other_bucket for one in told)
+    ours, theirs = reports.of_region(region), {one.other_bucket: one for one in reported}
+    sources = Counter(one.other_bucket for one in reported)
     targets = Counter(one.other_bucket for one in ours.values())
     rows = []
     for name in sorted({*ours, *theirs}):

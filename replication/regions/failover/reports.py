@@ -119,12 +119,12 @@ def _ask_member(node: NodeInfo, region: str) -> dict[str, BucketReport]:
         answer = transport.client(node).request(
             "POST", NODE_PATH, body=region.encode(), timeout_seconds=ASK_SECONDS
         )
-        told = [parse(BucketReport, one) for one in json.loads(answer.body)["buckets"]]
+        reported = [parse(BucketReport, one) for one in json.loads(answer.body)["buckets"]]
     except (transport.PeerError, KeyError, TypeError, ValueError):
         return {}
     finally:
         release_connections()
-    return {one.bucket: one for one in told}
+    return {one.bucket: one for one in reported}
 
 
 def of_region(region: str) -> dict[str, BucketReport]:

@@ -161,10 +161,12 @@ def bring_bucket(turn: Turn[CopyJob]) -> None:
     bucket = selectors.find_bucket(job.bucket)
     if region is None or bucket is None:
         lost = "bucket" if bucket is None else "source"
-        turn.say(f"The {lost} is gone. Cancel the import.")
+        turn.set_error(f"The {lost} is gone. Cancel the import.")
         return
     if links.permission(key) is Permission.WAIT:
-        turn.say(f"The link to {job.region} pauses until {links.next_try_at(key):%H:%M:%S} UTC.")
+        turn.set_error(
+            f"The link to {job.region} pauses until {links.next_try_at(key):%H:%M:%S} UTC."
+        )
         return
     # The client library is large: only nodes that import load it.
     from replication.regions.importing.source import connect
@@ -174,7 +176,7 @@ def bring_bucket(turn: Turn[CopyJob]) -> None:
         walk = _ExactWalk if Options.from_json(job.options).is_exact else _Walk
         walk(turn, source, bucket).go_on()
         links.record(key, Outcome.OK)
-        turn.say("")
+        turn.set_error("")
     except PeerError as error:
         links.record(key, links.outcome_of(error), error.message)
         raise

@@ -22,7 +22,7 @@ from replication.models import OPEN_STATES, CopyJob, CopyKind, ReplicationRegion
 from replication.regions.core import import_history
 from replication.regions.core.imports import WHOLE_BYTES_MAX, Found, Options, problem_of
 from replication.regions.importing.history import KeyHistory, entries_of, marker_of
-from replication.regions.importing.storing import Overtaken, Transfer, bring, dressed
+from replication.regions.importing.storing import Overtaken, Transfer, bring, with_bucket_defaults
 from rs3gw.common import clock
 from rs3gw.common.cache import Expiring
 from rs3gw.common.errors import Rs3gwError
@@ -138,7 +138,7 @@ def _seek_exact(
 
 
 def fetch(bucket: Bucket, entry: Entry) -> Entry:
-    """Store an object that is away, and return it as it is then.
+    """Fetch an object that is still at the source, and return the stored entry.
 
     A large one stays away, and so does one whose older versions have to come before it.
 
@@ -161,7 +161,7 @@ def is_away(entry: Entry) -> bool:
 
 
 def open_away(bucket: Bucket, entry: Entry, start: int, length: int) -> Iterator[bytes]:
-    """Return a range of an object that is away; the first bytes are here when this returns.
+    """Return a range of an object at the source, once its first bytes have arrived.
 
     Raises:
         SourceSilent: The source does not answer, or has another object by now.
@@ -221,7 +221,7 @@ def _away(bucket: Bucket, found: Found) -> Entry:
         hlc=0,
         etag=found.listed.tag,
         size_bytes=found.listed.size_bytes,
-        headers=dressed(bucket, found.headers),
+        headers=with_bucket_defaults(bucket, found.headers),
         last_modified=clock.from_ms(found.listed.modified_ms),
         origin_region=settings.RS3GW_REGION,
     )

@@ -32,14 +32,14 @@ class Overtaken(Rs3gwError):
 
 
 # The S3 endpoint registers functions here that apply the settings of a bucket to new objects.
-dressers: list[Callable[[Bucket, ObjectHeaders], ObjectHeaders]] = []
+bucket_defaults: list[Callable[[Bucket, ObjectHeaders], ObjectHeaders]] = []
 
 
-def dressed(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
+def with_bucket_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
     """Return headers with the owner, lock and encryption that a bucket gives its objects."""
     made = replace(headers, owner=bucket.owner)
-    for dresser in dressers:
-        made = dresser(bucket, made)
+    for apply in bucket_defaults:
+        made = apply(bucket, made)
     return made
 
 
@@ -50,7 +50,7 @@ Save = Callable[[Found, Entry, bytes | None], None]
 def _headers_of(bucket: Bucket, found: Found, save: Save | None) -> ObjectHeaders:
     """Return the headers to store; an exact import encrypts what its source encrypted."""
     wish = {"alg": "AES256"} if save and found.is_encrypted else {}
-    return dressed(bucket, replace(found.headers, encryption=wish))
+    return with_bucket_defaults(bucket, replace(found.headers, encryption=wish))
 
 
 def _key_of(headers: ObjectHeaders) -> bytes | None:
@@ -241,8 +241,8 @@ def _came_whole(
 
     Some servers make their tags in another way: then a second reading must agree.
     """
-    is_told = parts_in(listed.tag) == len(parts)
-    if not is_told or multipart_etag([part.etag for part in parts]) == listed.tag:
+    has_same_parts = parts_in(listed.tag) == len(parts)
+    if not has_same_parts or multipart_etag([part.etag for part in parts]) == listed.tag:
         return True
     start = 0
     for part in parts:

@@ -149,14 +149,14 @@ def _backlogs() -> dict[str, Backlog]:
 def _only_there() -> dict[str, int]:
     """Return how many changes exist only on each member, as last reported."""
     own_id = identity.load().node_id
-    told = {row.node_id: (row.actor, row.frontiers) for row in MemberFrontier.objects.all()}
+    reported = {row.node_id: (row.actor, row.frontiers) for row in MemberFrontier.objects.all()}
     own = selectors.frontiers()
-    told[own_id] = identity.load().actor, {str(actor): seq for actor, seq in own.items()}
+    reported[own_id] = identity.load().actor, {str(actor): seq for actor, seq in own.items()}
     found: dict[str, int] = {}
-    for node_id, (actor, frontiers) in told.items():
+    for node_id, (actor, frontiers) in reported.items():
         for text, seq in frontiers.items():
             if int(text) & ~0xFF != actor:
                 continue
-            others = [int(f.get(text, 0)) for name, (_, f) in told.items() if name != node_id]
+            others = [int(f.get(text, 0)) for name, (_, f) in reported.items() if name != node_id]
             found[node_id] = found.get(node_id, 0) + max(0, int(seq) - max(others, default=0))
     return found

@@ -1,4 +1,4 @@
-"""The rules and links of this region, and what paired regions tell of theirs."""
+"""The rules and links of this region, and those that paired regions report."""
 
 import json
 import logging
@@ -78,20 +78,20 @@ def ask_rules(region: transport.Destination) -> list[Edge] | None:
     try:
         client = transport.reachable_client(region)
         answer = client.request("GET", RULES_PATH, timeout_seconds=ASK_SECONDS)
-        told = json.loads(answer.body)["rules"][:EDGES_MAX]
+        reported = json.loads(answer.body)["rules"][:EDGES_MAX]
         # A region may name only its own rules.
-        return [e for e in map(Edge.from_json, told) if e.source.region == region.name]
+        return [e for e in map(Edge.from_json, reported) if e.source.region == region.name]
     except (cluster_transport.PeerError, ValueError, KeyError, TypeError):
         return None
 
 
 def overview() -> Topology:
-    told = _ask_paired(ask_rules)
-    edges = own_edges() + [edge for found in told.values() for edge in found or []]
+    reported = _ask_paired(ask_rules)
+    edges = own_edges() + [edge for found in reported.values() for edge in found or []]
     return Topology(
         edges=tuple(edges),
         warnings=tuple(core.warnings(edges)),
-        silent=tuple(name for name, found in told.items() if found is None),
+        silent=tuple(name for name, found in reported.items() if found is None),
     )
 
 
@@ -99,12 +99,14 @@ def links_answer(asking: str) -> dict[str, object]:
     """Return what a paired region may know: links to regions that it has buckets in common with."""
     edges = shared_with(asking, own_edges())
     may_know = frozenset(place.region for edge in edges for place in (edge.source, edge.target))
-    members = [word.links for word in link_reports.recent() if word.kind == DestinationKind.MEMBER]
+    members = [
+        report.links for report in link_reports.recent() if report.kind == DestinationKind.MEMBER
+    ]
     nodes = cluster_selectors.members()
     up = sum(node.state != NodeState.FAILED for node in nodes)
     words = of_region([link_reports.own_links(), *members], may_know)
     return {
-        "links": [word.to_json() for word in words],
+        "links": [report.to_json() for report in words],
         "nodes": [up, len(nodes)],
         "read_through": offers.made_to(asking),
     }

@@ -36,7 +36,7 @@ ACCESS_HINTS = {
     "SignatureDoesNotMatch": "the secret key or the signing region is wrong",
     "RequestTimeTooSkewed": "its clock and this node's are too far apart",
     "AuthorizationHeaderMalformed": "the signing region is wrong",
-    "PermanentRedirect": "the bucket lies at another endpoint or in another region",
+    "PermanentRedirect": "the bucket is at another endpoint or in another region",
     "ExpiredToken": "the credentials have expired",
 }
 _ELSEWHERE = "it redirects requests: name that endpoint instead"

@@ -197,14 +197,16 @@ def look(known: Mapping[str, Frontiers]) -> None:
             return
         remote = _remote_writers()
         everyone = {**known, identity.load().node_id: frontiers()}
-        told = {name: _without(found, remote) for name, found in everyone.items()}
+        reported = {name: _without(found, remote) for name, found in everyone.items()}
         if _watch.marked != wanted:
             before = wanted.settled or wanted.current
             needed = min(len(wanted.current), len(before) - majority(len(before)) + 1)
-            if len(before.intersection(told)) < needed:
+            if len(before.intersection(reported)) < needed:
                 return
-            _watch.marked, _watch.mark = wanted, highest_applied(told.values())
-        if len(wanted.current & have_applied(_watch.mark, told)) >= majority(len(wanted.current)):
+            _watch.marked, _watch.mark = wanted, highest_applied(reported.values())
+        if len(wanted.current & have_applied(_watch.mark, reported)) >= majority(
+            len(wanted.current)
+        ):
             _watch.done = wanted
 
 
@@ -237,8 +239,8 @@ def _frontiers_of(node: NodeInfo) -> Frontiers:
     if node.is_routable:
         with contextlib.suppress(transport.PeerError):
             return replication_transport.read_frontiers(transport.client(node))
-    told = progress.last_reported(node.node_id, node.actor)
-    return {int(actor): seq for actor, seq in told.items()}
+    reported = progress.last_reported(node.node_id, node.actor)
+    return {int(actor): seq for actor, seq in reported.items()}
 
 
 def _remote_writers() -> set[int]:

@@ -19,7 +19,7 @@ class Lack:
 
     Attributes:
         seq: Its number in its writer's log.
-        since: When this node was told, in monotonic seconds.
+        since: When this node learned of them, in monotonic seconds.
     """
 
     seq: int

@@ -82,7 +82,7 @@ def copy_bodies_out(turn: Turn[HealingJob]) -> None:
             return
         named = dict(body for entry in page for body in entry.bodies())
         if _copy_all(turn, [body for body in named.items() if _is_here(*body)]):
-            turn.say("")
+            turn.set_error("")
             walk.page_done(turn, page)
         else:
             turn.rest(RETRY_SECONDS)
@@ -109,7 +109,7 @@ def _copy_all(turn: Turn[HealingJob], found: Sequence[Body]) -> bool:
     for sha256, _ in found:
         having = [n for n in targets(sha256) if sha256 in answers.get(n, NOTHING).present]
         if len(having) < needed:
-            turn.say(
+            turn.set_error(
                 f"{sha256[:16]}… is on {len(having)} of the {needed} nodes that it must be on; "
                 f"{len(nodes)} can be reached."
             )

@@ -189,7 +189,7 @@ def _record(turn: Turn[HealingJob], outcomes: Sequence[Outcome]) -> None:
     turn.job.moved_bytes += size_bytes
     for outcome in outcomes:
         if outcome.problem:
-            turn.say(f"{outcome.item.sha256[:16]}…: {outcome.problem}")
+            turn.set_error(f"{outcome.item.sha256[:16]}…: {outcome.problem}")
 
 
 def _put_off(outcome: Outcome) -> None:
@@ -261,7 +261,7 @@ def _send(turn: Turn[HealingJob], node: NodeInfo, body: Body) -> bool:
     except Halted:
         return False
     except PeerError as error:
-        turn.say(f"{node.node_id} did not take {body[0][:16]}…: {error.message}")
+        turn.set_error(f"{node.node_id} did not take {body[0][:16]}…: {error.message}")
         return False
     if is_sent:
         count("sent", 1, body[1])

@@ -20,7 +20,7 @@ class Measure:
     Attributes:
         sentence: What a high value means, with `{node}`, `{about}` and `{value}`.
         is_of_region: Whether all nodes see the same value, so that one node alerts for all.
-        is_told_elsewhere: Whether the overview already shows it, with buttons.
+        is_on_overview: Whether the overview already shows it, with buttons.
     """
 
     name: str
@@ -28,7 +28,7 @@ class Measure:
     unit: Unit
     sentence: str
     is_of_region: bool = False
-    is_told_elsewhere: bool = False
+    is_on_overview: bool = False
 
 
 _ALL = (
@@ -38,7 +38,7 @@ _ALL = (
         unit=Unit.STATE,
         sentence="{about} does not answer",
         is_of_region=True,
-        is_told_elsewhere=True,
+        is_on_overview=True,
     ),
     Measure(
         name="no_quorum",
@@ -52,14 +52,14 @@ _ALL = (
         unit=Unit.STATE,
         sentence="{about} was down for too long and must join again",
         is_of_region=True,
-        is_told_elsewhere=True,
+        is_on_overview=True,
     ),
     Measure(
         name="certificate_ends",
         title="A certificate expires in 14 days or less",
         unit=Unit.STATE,
         sentence="A certificate of {node} expires in 14 days or less",
-        is_told_elsewhere=True,
+        is_on_overview=True,
     ),
     Measure(
         name="oldest_waiting",
@@ -73,21 +73,21 @@ _ALL = (
         unit=Unit.STATE,
         sentence="The last fail-over drill with {about} failed",
         is_of_region=True,
-        is_told_elsewhere=True,
+        is_on_overview=True,
     ),
     Measure(
         name="target_missed",
         title="Time by which a rule misses its RPO target",
         unit=Unit.SECONDS,
         sentence="The rule {about} misses its RPO target on {node} by {value}",
-        is_told_elsewhere=True,
+        is_on_overview=True,
     ),
     Measure(
         name="parked",
         title="Changes that a destination refuses",
         unit=Unit.COUNT,
         sentence="{about} refuses changes from {node}: {value}",
-        is_told_elsewhere=True,
+        is_on_overview=True,
     ),
     Measure(
         name="left_alone",
@@ -107,7 +107,7 @@ _ALL = (
         unit=Unit.COUNT,
         sentence="Deletes from another region wait for approval: {value}",
         is_of_region=True,
-        is_told_elsewhere=True,
+        is_on_overview=True,
     ),
     Measure(
         name="open_conflicts",
@@ -115,14 +115,14 @@ _ALL = (
         unit=Unit.COUNT,
         sentence="Conflicts wait for a decision: {value}",
         is_of_region=True,
-        is_told_elsewhere=True,
+        is_on_overview=True,
     ),
     Measure(
         name="bodies_lost",
         title="Objects without a readable copy",
         unit=Unit.COUNT,
         sentence="{node} found no readable copy of objects: {value}",
-        is_told_elsewhere=True,
+        is_on_overview=True,
     ),
     Measure(
         name="class_fails",
@@ -136,21 +136,21 @@ _ALL = (
         unit=Unit.COUNT,
         sentence="Objects have too few copies, or copies in the same zone",
         is_of_region=True,
-        is_told_elsewhere=True,
+        is_on_overview=True,
     ),
     Measure(
         name="rebuild_withheld",
         title="Rebuilding copies of failed nodes is on hold",
         unit=Unit.STATE,
         sentence="{node} does not rebuild the copies of failed nodes",
-        is_told_elsewhere=True,
+        is_on_overview=True,
     ),
     Measure(
         name="quarantined",
         title="Objects that wait in quarantine for a decision",
         unit=Unit.COUNT,
         sentence="Objects wait in the quarantine of {node}: {value}",
-        is_told_elsewhere=True,
+        is_on_overview=True,
     ),
     Measure(
         name="tombstones_held",

@@ -121,8 +121,8 @@ def read(chunks: Iterable[bytes], consumer: Consumer) -> Totals:
     before_end = digest.hexdigest()
     for kind, payload in records:
         if kind == END:
-            told = {"totals": totals.to_json(), "sha256": before_end}
-            if _object(payload) != told or next(records, None) is not None:
+            summary = {"totals": totals.to_json(), "sha256": before_end}
+            if _object(payload) != summary or next(records, None) is not None:
                 raise BackupBroken("its contents do not match the totals at its end")
             return totals
         if kind == ROWS:

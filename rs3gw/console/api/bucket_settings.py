@@ -158,10 +158,10 @@ class ResolutionMixin:
                 **wanted,
                 author=request.user.get_username(),
             )
-        return Response(_told(self.get_object()))
+        return Response(_describe(self.get_object()))
 
 
-def _told(bucket: Bucket) -> dict[str, object]:
+def _describe(bucket: Bucket) -> dict[str, object]:
     strategy, rollout = conflicts.get_strategy(bucket), conflicts.get_rollout(bucket)
     return {
         "strategy": str(strategy.kind),

@@ -59,11 +59,11 @@ def handle(error: Exception, context: Mapping[str, Any]) -> Response | None:
             "fields": error.detail,
         }
         return answer
-    answer.data = _told(error, answer.status_code)
+    answer.data = _describe(error, answer.status_code)
     return answer
 
 
-def _told(error: Exception, status: int) -> dict[str, str]:
+def _describe(error: Exception, status: int) -> dict[str, str]:
     if not isinstance(error, exceptions.APIException):
         return {"code": HTTPStatus(status).name.lower(), "message": HTTPStatus(status).phrase}
     codes = error.get_codes()

@@ -144,9 +144,9 @@ def role_from(claims: Mapping[str, Any], claim: str, roles: Mapping[str, Role]) 
 
     `claim` names the claim with the groups. The group `*` in `roles` means everybody.
     """
-    told = claims.get(claim, [])
-    groups = {told} if isinstance(told, str) else set()
-    if isinstance(told, list):
-        groups = {name for name in told if isinstance(name, str)}
+    claimed = claims.get(claim, [])
+    groups = {claimed} if isinstance(claimed, str) else set()
+    if isinstance(claimed, list):
+        groups = {name for name in claimed if isinstance(name, str)}
     found = {roles[name] for name in {*groups, "*"} if name in roles}
     return next((role for role in ORDER if role in found), None)

@@ -19,15 +19,15 @@ from rs3gw.storage import commit
 logger = logging.getLogger(__name__)
 SECTION = "keys"
 EXACT_TO_SECONDS = 300.0
-TOLD_FOR = timedelta(hours=1)
-TOLD_MAX = 500
+SENT_FOR = timedelta(hours=1)
+SENT_MAX = 500
 KEYS_MAX = 10_000
 
 _noted: dict[str, float] = {}
 _last_used = prepared(
     AccessKey.objects.exclude(last_used_at=None)
     .order_by("-last_used_at")
-    .values_list("access_key_id", "last_used_at")[:TOLD_MAX]
+    .values_list("access_key_id", "last_used_at")[:SENT_MAX]
 )
 
 
@@ -53,27 +53,27 @@ def _raise(access_key_id: str, moment: datetime) -> None:
     key.filter(is_older).update(last_used_at=moment)
 
 
-def say() -> dict[str, int]:
+def for_gossip() -> dict[str, int]:
     """Return the keys that were used within the last hour, with the time in ms since 1970."""
-    since = clock.utcnow() - TOLD_FOR
+    since = clock.utcnow() - SENT_FOR
     return {key_id: clock.to_ms(at) for key_id, at in _last_used() if at and at > since}
 
 
-def hear(node_id: str, section: object) -> None:
+def save_from_gossip(node_id: str, section: object) -> None:
     """Take over what another node says about the use of keys."""
     if not isinstance(section, dict):
         logger.warning("%s sent unreadable data about the use of access keys", node_id)
         return
-    told = {
+    reported = {
         key_id: clock.from_ms(moment_ms)
-        for key_id, moment_ms in list(section.items())[:TOLD_MAX]
+        for key_id, moment_ms in list(section.items())[:SENT_MAX]
         # Ignore times from a clock that is ahead.
         if isinstance(moment_ms, int) and 0 < moment_ms <= clock.now_ms()
     }
-    known = AccessKey.objects.filter(access_key_id__in=told)
+    known = AccessKey.objects.filter(access_key_id__in=reported)
     for key_id, last_used_at in known.values_list("access_key_id", "last_used_at"):
-        if last_used_at is None or last_used_at < told[key_id]:
-            _raise(key_id, told[key_id])
+        if last_used_at is None or last_used_at < reported[key_id]:
+            _raise(key_id, reported[key_id])
 
 
 def forget() -> None:

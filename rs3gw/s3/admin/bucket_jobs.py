@@ -80,14 +80,14 @@ def empty_bucket(request: HttpRequest) -> HttpResponse:
             messages.error(request, error.message)
     count, size_bytes = usage.count_below(bucket, prefix)
     rules = [rule for rule in replication.rules_of(bucket.name) if rule.is_enabled]
-    told = [r for r in rules if (r.version_deletes if bucket.versioning else r.delete_markers)]
+    copying = [r for r in rules if (r.version_deletes if bucket.versioning else r.delete_markers)]
     context = {
         "title": f"Empty{' and delete' * deletes} this {'folder' if prefix else 'bucket'}?",
         "count": count,
         "noun": "version" if bucket.versioning else "object",
         "size_bytes": size_bytes,
         "deletes": deletes,
-        "regions": sorted({rule.region for rule in told}),
+        "regions": sorted({rule.region for rule in copying}),
     }
     return respond(request, "s3/empty.html", context | place(bucket, prefix))
 

@@ -45,7 +45,9 @@ def delete_objects(request: HttpRequest) -> HttpResponse:
     count = 1 if key else chosen.count()[0]
     version = version_id and selectors.find_version(bucket, key, version_id)
     rules = [rule for rule in replication.rules_of(bucket.name) if rule.is_enabled]
-    told = [rule for rule in rules if (rule.version_deletes if version_id else rule.delete_markers)]
+    copying = [
+        rule for rule in rules if (rule.version_deletes if version_id else rule.delete_markers)
+    ]
     context |= {
         "title": "Delete this version?" if version_id else "Delete?",
         "version_id": version_id,
@@ -55,7 +57,7 @@ def delete_objects(request: HttpRequest) -> HttpResponse:
         "codes": [code_of(chosen.prefix + name) for name in chosen.names],
         "keeps_versions": bucket.versioning == "Enabled" and not version_id,
         "is_marker": version and version.is_delete_marker,
-        "regions": sorted({rule.region for rule in told}),
+        "regions": sorted({rule.region for rule in copying}),
     }
     return respond(request, "s3/delete.html", context)
 

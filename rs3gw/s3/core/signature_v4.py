@@ -45,7 +45,7 @@ class Claim(NamedTuple):
     Attributes:
         scope: `date/region/service/aws4_request`.
         amz_date: Time of signing, `YYYYMMDDTHHMMSSZ`.
-        expires_seconds: Life of a presigned URL; None for a signed header.
+        expires_seconds: Lifetime of a presigned URL; None for a signed header.
     """
 
     access_key_id: str

@@ -33,7 +33,7 @@ def parse(body: bytes) -> Element:
         raise S3Error("MalformedXML", "The XML must be UTF-8.")
     if b"<!" in body.replace(b"<!--", b""):
         raise S3Error("MalformedXML", "Document types and character data sections are refused.")
-    parser = XMLParser()  # noqa: S314 - it is told of nothing but elements
+    parser = XMLParser()  # noqa: S314  (document types are refused above)
     try:
         parser.feed(body)
         root = parser.close()

@@ -65,7 +65,7 @@ def store_object(
         )
 
 
-def dress(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
+def apply_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
     """Return the headers of an imported object, with the lock and encryption of its bucket."""
     asked = {HEADER: headers.encryption["alg"]} if headers.encryption else {}
     return replace(headers, lock=default_lock(bucket), encryption=begin(asked, bucket).description)

@@ -29,7 +29,7 @@ def kind(work: Callable[[Turn[CopyJob], Bucket], None], path: str) -> Kind:
 
     def work_in_bucket(turn: Turn[CopyJob]) -> None:
         bucket = selectors.find_bucket(turn.job.bucket)
-        turn.say("")
+        turn.set_error("")
         if bucket is None:
             turn.finish("The bucket was deleted.")
         else:
@@ -98,6 +98,6 @@ def delete_unchanged(
         for one in entries
     ]
     object_writes.delete_objects(bucket, deletes)
-    # What is not confirmed in time is deleted here, and the other nodes will hear of it.
+    # A delete that times out is stored here, and the other nodes get it later.
     done = (object_writes.Deleted, WriteIndeterminate)
     return [None if isinstance(one.result, done) else one.result for one in deletes]

@@ -107,7 +107,7 @@ def is_same(then: Entry, now: Entry) -> bool:
 
 def _restore(job: CopyJob, bucket: Bucket, entry: Entry) -> None:
     try:
-        # What is not confirmed in time is restored here, and the other nodes will hear of it.
+        # A restore that times out is stored here, and the other nodes get it later.
         with suppress(WriteIndeterminate):
             admin_actions.restore_version(bucket=bucket, key=entry.key, version_id=entry.version_id)
     except Rs3gwError as error:

@@ -96,7 +96,7 @@ class _Run:
 
     def _report(self, tier: StorageClass, problem: str) -> None:
         self.problems[tier.uid] = problem
-        self.turn.say(problem)
+        self.turn.set_error(problem)
         StorageClass.objects.filter(uid=tier.uid).update(problem=problem)
 
     @contextmanager
@@ -260,12 +260,12 @@ class _Run:
             if why := answers.why_incomplete():
                 self._report(tier, f"Deletes at the endpoint wait: {why}.")
                 return []
-            told = [one.get("uses", {}) for one in answers.by_node.values()]
+            reported = [one.get("uses", {}) for one in answers.by_node.values()]
             # After a job without problems, no rule asks for the moves that are still unfinished.
             for copy in page if tier.brings_back or tier.uid not in self.problems else ():
-                if all(uses.get(str(copy)) == Use.UNFINISHED for uses in told):
+                if all(uses.get(str(copy)) == Use.UNFINISHED for uses in reported):
                     marks.give_up(copy)
-            names = [n for n in names if may_delete([uses.get(n, Use.NEEDED) for uses in told])]
+            names = [n for n in names if may_delete([uses.get(n, Use.NEEDED) for uses in reported])]
         now, rows = clock.utcnow(), UnusedCopy.objects.filter(storage_class=tier)
         rows.filter(name__in=set(map(str, page)).difference(names)).delete()
         since = dict(rows.filter(name__in=names).values_list("name", "since"))

@@ -82,7 +82,7 @@ def scrub(turn: Turn[HealingJob]) -> bool:
                     logger.error("the body %s needs repair: %s", copy.sha256, why)
                     bodies.note_damage(ItemKind.FETCH, [(copy.sha256, size_bytes, 0)], why=why)
         except EndpointFailed as error:
-            turn.say(f"{tiers.pop(mark.uid)} was not checked: {error.reason}")
+            turn.set_error(f"{tiers.pop(mark.uid)} was not checked: {error.reason}")
         turn.job.cursor = f"{MOVED}{position}"
     return True
 

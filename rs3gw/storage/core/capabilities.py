@@ -18,7 +18,7 @@ class Capabilities:
         uneven_parts: Parts of different sizes in one upload.
         metadata_bytes: How many bytes of metadata an object may have, at least.
         keeps_metadata_case: Whether metadata names come back in lower case, as they were written.
-        location: What it must be told when a bucket is made; "" for nothing, None for the region
+        location: The location that CreateBucket needs there; "" for nothing, None for the region
             that goes into signatures.
         opaque_tag_buckets: Buckets whose entity tags say nothing about the bytes, as where a key
             service encrypts them.
@@ -53,7 +53,7 @@ class Capabilities:
             "Uploads are cut into parts of one size, so objects that were uploaded in other parts "
             "get another entity tag.": not self.uneven_parts,
             f"An object has at most {METADATA_BYTES:,} bytes of metadata. Where no room is left, "
-            "the note about its source lies beside it, in an object below rs3gw-source/.": (
+            "the note about its source is stored in a separate object below rs3gw-source/.": (
                 self.metadata_bytes <= METADATA_BYTES
             ),
             "Names of metadata come back with capital letters and are compared without case.": (

@@ -67,13 +67,13 @@ def test_the_use_of_a_key_is_known_to_every_node(node):
     key, _ = access_keys.create_access_key()
     last_use.forget()
     last_use.note(key.access_key_id)
-    told = last_use.say()
+    told = last_use.for_gossip()
     assert list(told) == [key.access_key_id]
     AccessKey.objects.update(last_used_at=None)
     future = clock.now_ms() + 3_600_000
-    last_use.hear("node-2", {**told, "unknown": 5, "odd": "text"})
-    last_use.hear("node-2", {key.access_key_id: future})
-    last_use.hear("node-2", {key.access_key_id: 5})
+    last_use.save_from_gossip("node-2", {**told, "unknown": 5, "odd": "text"})
+    last_use.save_from_gossip("node-2", {key.access_key_id: future})
+    last_use.save_from_gossip("node-2", {key.access_key_id: 5})
     key.refresh_from_db()
     assert clock.to_ms(key.last_used_at) == told[key.access_key_id]
 

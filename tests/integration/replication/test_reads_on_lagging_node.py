@@ -37,7 +37,7 @@ class Others:
 
 
 def is_up_to_date():
-    reads.hear("east-2", {})
+    reads.note_frontiers("east-2", {})
 
 
 def let_pass(monkeypatch, seconds):
@@ -67,7 +67,7 @@ def test_a_node_that_is_behind_finds_a_key_at_another(region, others, bucket, mo
     others.answer = quorum_reads.answer(bucket, "k", "")
     forget_key(bucket, "k")
     is_up_to_date()
-    reads.hear("east-2", {FOREIGN: 9})
+    reads.note_frontiers("east-2", {FOREIGN: 9})
     assert not reads.seek_key(bucket, "k")
     let_pass(monkeypatch, MOMENT_SECONDS)
     before = asked("key", "found")
@@ -79,7 +79,7 @@ def test_a_node_that_is_behind_finds_a_key_at_another(region, others, bucket, mo
 
 def test_what_has_come_since_the_last_gossip_ends_the_asking(region, others, bucket, monkeypatch):
     is_up_to_date()
-    reads.hear("east-2", {FOREIGN: 1})
+    reads.note_frontiers("east-2", {FOREIGN: 1})
     let_pass(monkeypatch, MOMENT_SECONDS)
     assert not reads.seek_key(bucket, "none") and others.asked == 1
     region.arrive(bucket, "k", FOREIGN, 1)

@@ -82,8 +82,8 @@ class Command(ReportCommand):
     def _say(self, what: str, summary: Summary, options: dict[str, Any]) -> None:
         manifest, totals = summary.manifest, summary.totals
         if options["json"]:
-            told = {name: value for name, value in manifest.items() if name != "tables"}
-            self.write_json({**told, **totals.to_json()})
+            shown = {name: value for name, value in manifest.items() if name != "tables"}
+            self.write_json({**shown, **totals.to_json()})
             return
         self.stdout.write(
             f"{what}: {manifest['node_id']} at {manifest['created_at']}, {totals.rows} rows, "

@@ -99,7 +99,7 @@ def members(
         S3Error: The archive is damaged, too large, or holds links, devices or invalid keys.
     """
     count = total_bytes = 0
-    with _told_by_s3():
+    with _as_s3_errors():
         archive = _open(pieces)
         for item in archive:
             count, total_bytes = count + 1, total_bytes + item.size
@@ -124,7 +124,7 @@ def members(
 
 
 @contextlib.contextmanager
-def _told_by_s3() -> Iterator[None]:
+def _as_s3_errors() -> Iterator[None]:
     """Turn errors of a damaged archive into S3 errors, but not those of the disk."""
     try:
         yield
@@ -154,7 +154,7 @@ def _key(name: str, prefix: str) -> str:
 
 
 def _read(archive: tarfile.TarFile, item: tarfile.TarInfo) -> Iterator[bytes]:
-    with _told_by_s3():
+    with _as_s3_errors():
         file = archive.extractfile(item)
         left = item.size
         while file is not None and left:

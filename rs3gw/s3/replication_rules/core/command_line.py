@@ -45,12 +45,12 @@ def _value(element: Element) -> Any:
 
 def unsaid(rule: Rule) -> tuple[str, ...]:
     """Return the options of a rule that S3's document cannot express."""
-    told = options_of(said(rule))
+    in_s3 = options_of(said(rule))
     # Like S3, a rule from a document does not replicate deletes of single versions.
     made = Rule(name=rule.name, bucket=rule.bucket, region=rule.region, version_deletes=False)
     found = []
     for name in OPTION_NAMES:
-        value, there = getattr(rule, name), told.get(name, getattr(made, name))
+        value, there = getattr(rule, name), in_s3.get(name, getattr(made, name))
         if name == "filter":
             value, there = simplest(value), simplest(there)
         if name != "destination_bucket" and value != there:
