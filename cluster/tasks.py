@@ -15,20 +15,12 @@ _gossip_running = threading.Lock()
 _rng = random.Random()
 
 
-@shared_task(
-    name="cluster.tasks.heartbeat",
-    ignore_result=True,
-    expires=settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS,
-)
+@shared_task(expires=settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS)
 def heartbeat(**_: object) -> None:
     _alone(_heartbeat_running, lambda: ticks.heartbeat_tick(clock.monotonic()))
 
 
-@shared_task(
-    name="cluster.tasks.gossip",
-    ignore_result=True,
-    expires=settings.RS3GW_GOSSIP_INTERVAL_SECONDS,
-)
+@shared_task(expires=settings.RS3GW_GOSSIP_INTERVAL_SECONDS)
 def gossip(**_: object) -> None:
     _alone(_gossip_running, lambda: ticks.gossip_tick(clock.monotonic(), _rng))
 

@@ -11,7 +11,6 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from replication.log import (
-    doorbell,
     drain,
     lanes,
     large_transfers,
@@ -35,29 +34,20 @@ T = TypeVar("T")
 _locks: dict[str, threading.Lock] = {}
 
 
-@shared_task(
-    name=doorbell.TASK_DRAIN_LANE,
-    ignore_result=True,
-    acks_late=True,
-    time_limit=DRAIN_TIME_LIMIT_SECONDS,
-)
+@shared_task(time_limit=DRAIN_TIME_LIMIT_SECONDS)
 def drain_lane(*, lane_id: int, **_: object) -> None:
     """Send the events of a lane, unless another worker does."""
     drain.drain(lane_id, stays=True)
 
 
-@shared_task(name=doorbell.TASK_CARRY, ignore_result=True, acks_late=True, time_limit=600)
+@shared_task(time_limit=600)
 def carry(*, lane_id: int, stream: str, **_: object) -> None:
     """Send a stream beside its lane, and ask for another turn if something is left."""
     if large_transfers.carry(lane_id, stream):
         large_transfers.wake_streams([(lane_id, stream)])
 
 
-@shared_task(
-    name=doorbell.TASK_SWEEP,
-    ignore_result=True,
-    time_limit=60,
-)
+@shared_task(time_limit=60)
 def sweep(**_: object) -> bool:
     """Start the lanes whose wake-up message was lost, and send waiting notifications.
 
@@ -82,11 +72,7 @@ def sweep(**_: object) -> bool:
     return False
 
 
-@shared_task(
-    name=doorbell.TASK_TRIM_LOG,
-    ignore_result=True,
-    time_limit=600,
-)
+@shared_task(time_limit=600)
 def trim_log(**_: object) -> None:
     """Delete events that every destination has, and uploads that have ended elsewhere."""
     eviction.go_on_joining()
@@ -97,13 +83,13 @@ def trim_log(**_: object) -> None:
     multipart_uploads.drop_stale()
 
 
-@shared_task(name=doorbell.TASK_CLOSE_GAPS, ignore_result=True, time_limit=600)
+@shared_task(time_limit=600)
 def close_gaps(**_: object) -> None:
     """Get changes from other members whose writer is gone and did not reach this node."""
     _alone(gaps.close_gaps)
 
 
-@shared_task(name=doorbell.TASK_COMPARE, ignore_result=True, time_limit=6 * 3600)
+@shared_task(time_limit=6 * 3600)
 def compare(*, by_schedule: bool = False, **_: object) -> bool:
     """Run the waiting comparisons; by schedule, ask for one first.
 
@@ -116,13 +102,13 @@ def compare(*, by_schedule: bool = False, **_: object) -> bool:
     return not by_schedule and not comparisons.open_comparisons().exists()
 
 
-@shared_task(name="replication.tasks.sum_index", ignore_result=True, time_limit=600)
+@shared_task(time_limit=600)
 def sum_index(**_: object) -> bool:
     """Add recent changes to the sums of the index; return whether nothing is left to do."""
     return index_sums.update()
 
 
-@shared_task(name=doorbell.TASK_CANARIES, ignore_result=True, time_limit=600)
+@shared_task(time_limit=600)
 def send_canaries(**_: object) -> None:
     _alone(canaries.send_canaries)
 
@@ -138,31 +124,19 @@ def _alone(work: Callable[[], T]) -> T | None:
         lock.release()
 
 
-@shared_task(
-    name=doorbell.TASK_FORGET,
-    ignore_result=True,
-    time_limit=600,
-)
+@shared_task(time_limit=600)
 def forget(**_: object) -> None:
     """Remove tombstones that are no longer needed."""
     garbage_collection.forget_tombstones()
 
 
-@shared_task(
-    name=doorbell.TASK_TIDY,
-    ignore_result=True,
-    time_limit=600,
-)
+@shared_task(time_limit=600)
 def tidy(**_: object) -> None:
     """Remove rows and files that nobody needs any more."""
     garbage_collection.tidy()
 
 
-@shared_task(
-    name=doorbell.TASK_HEAL,
-    ignore_result=True,
-    time_limit=600,
-)
+@shared_task(time_limit=600)
 def heal(**_: object) -> None:
     """Fetch missing bodies, and move misplaced ones."""
     if _alone(heal_round):
@@ -171,17 +145,13 @@ def heal(**_: object) -> None:
         )
 
 
-@shared_task(
-    name=doorbell.TASK_SCRUB,
-    ignore_result=True,
-    time_limit=600,
-)
+@shared_task(time_limit=600)
 def scrub(**_: object) -> None:
     """Continue to read all bodies and check them."""
     _alone(scrub_round)
 
 
-@shared_task(name=doorbell.TASK_WORK_ON_JOBS, ignore_result=True, time_limit=600)
+@shared_task(time_limit=600)
 def work_on_jobs(**_: object) -> bool:
     """Continue jobs between regions, and carry out decisions about held deletes.
 
@@ -195,7 +165,7 @@ def work_on_jobs(**_: object) -> bool:
     return False
 
 
-@shared_task(name=doorbell.TASK_TAKE_HISTORY, ignore_result=True, time_limit=600)
+@shared_task(time_limit=600)
 def take_history(**_: object) -> None:
     """Sample the links once a minute, and ask other regions for their reports."""
 
@@ -206,7 +176,7 @@ def take_history(**_: object) -> None:
     _alone(work)
 
 
-@shared_task(name=doorbell.TASK_LOOK_AGAIN, ignore_result=True, time_limit=600)
+@shared_task(time_limit=600)
 def look_again(**_: object) -> None:
     """Update keys at S3 regions that were sent while too few members answered."""
     if UnconfirmedKey.objects.exists():

@@ -1,4 +1,4 @@
-"""Wakes the workers when the log grows, and names the tasks and queues of replication.
+"""Wakes the workers when the log grows, and names the queues of replication.
 
 After a commit, the doorbell tells the worker which lanes have new events. It sends from a thread of
 its own, so a slow or dead broker never delays a write. Messages may be lost: the sweep finds every
@@ -29,18 +29,7 @@ QUEUE_CARRY = "carry"
 QUEUE_MAINTAIN = "maintain"
 TASK_DRAIN_LANE = "replication.tasks.drain_lane"
 TASK_CARRY = "replication.tasks.carry"
-TASK_SWEEP = "replication.tasks.sweep"
-TASK_TRIM_LOG = "replication.tasks.trim_log"
-TASK_CLOSE_GAPS = "replication.tasks.close_gaps"
-TASK_CANARIES = "replication.tasks.send_canaries"
-TASK_COMPARE = "replication.tasks.compare"
-TASK_FORGET = "replication.tasks.forget"
-TASK_TIDY = "replication.tasks.tidy"
 TASK_HEAL = "replication.tasks.heal"
-TASK_SCRUB = "replication.tasks.scrub"
-TASK_WORK_ON_JOBS = "replication.tasks.work_on_jobs"
-TASK_TAKE_HISTORY = "replication.tasks.take_history"
-TASK_LOOK_AGAIN = "replication.tasks.look_again"
 logger = logging.getLogger(__name__)
 REST_SECONDS = 0.02
 FAILURE_REST_SECONDS = 1.0

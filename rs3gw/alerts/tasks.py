@@ -18,7 +18,7 @@ logger = logging.getLogger(__name__)
 _sending = threading.Lock()
 
 
-@shared_task(name="rs3gw.alerts.tasks.watch", ignore_result=True, time_limit=60)
+@shared_task(time_limit=60)
 def watch(**_: object) -> None:
     """Measure, and decide which alerts begin and end."""
     values, now = measuring.take(), clock.now()
@@ -28,7 +28,7 @@ def watch(**_: object) -> None:
     mail.offer_own_server()
 
 
-@shared_task(name="rs3gw.alerts.tasks.send", ignore_result=True, time_limit=600)
+@shared_task(time_limit=600)
 def send(**_: object) -> None:
     """Send waiting messages, unless the previous run is still sending."""
     if _sending.acquire(blocking=False):

@@ -12,7 +12,7 @@ from rs3gw.audit.services import ends_are_intact, ends_code, key_of
 from rs3gw.common import clock
 
 
-@shared_task(name="rs3gw.audit.tasks.trim", ignore_result=True, time_limit=600)
+@shared_task(time_limit=600)
 def trim() -> int:
     """Remove entries older than RS3GW_AUDIT_RETENTION, and return how many."""
     if not settings.RS3GW_AUDIT_RETENTION_SECONDS:

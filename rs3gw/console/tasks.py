@@ -7,13 +7,13 @@ from replication.regions.failover import worker as failover
 from rs3gw.console import shared_people
 
 
-@shared_task(name="rs3gw.console.tasks.end_pauses", ignore_result=True, time_limit=60)
+@shared_task(time_limit=60)
 def end_pauses(**_: object) -> None:
     pauses.end_expired()
     # On the same tick, so that an idle node does not wake up once more.
     failover.tend()
 
 
-@shared_task(name="rs3gw.console.tasks.share_people", ignore_result=True, time_limit=60)
+@shared_task(time_limit=60)
 def share_people(**_: object) -> None:
     shared_people.share()

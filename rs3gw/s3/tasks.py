@@ -9,11 +9,7 @@ from rs3gw.s3.lifecycle import run
 from rs3gw.s3.tiers import job
 
 
-@shared_task(
-    name="rs3gw.s3.tasks.expire_objects",
-    ignore_result=True,
-    time_limit=3600,
-)
+@shared_task(time_limit=3600)
 def expire_objects(**_: object) -> None:
     with capture.caused_by(lambda: capture.LIFECYCLE):
         run.run()
@@ -21,6 +17,6 @@ def expire_objects(**_: object) -> None:
         turns.work_on(moving)
 
 
-@shared_task(name="rs3gw.s3.tasks.deliver_access_logs", ignore_result=True, time_limit=600)
+@shared_task(time_limit=600)
 def deliver_access_logs(**_: object) -> None:
     traffic.deliver_logs()

@@ -9,22 +9,14 @@ from rs3gw.storage import collector, commit, conflicts, relocation, usage, versi
 MOVE_SECONDS = 60.0
 
 
-@shared_task(
-    name="rs3gw.storage.tasks.collect_unused_blobs",
-    ignore_result=True,
-    time_limit=3600,
-)
+@shared_task(time_limit=3600)
 def collect_unused_blobs(**_: object) -> None:
     """Delete unused bodies, and move some that are in the wrong store."""
     collector.collect(now=clock.now(), grace_seconds=settings.RS3GW_BLOB_GRACE_SECONDS)
     relocation.move_some(MOVE_SECONDS)
 
 
-@shared_task(
-    name="rs3gw.storage.tasks.tend_conflicts",
-    ignore_result=True,
-    time_limit=600,
-)
+@shared_task(time_limit=600)
 def tend_conflicts(**_: object) -> None:
     """Apply changed strategies to standing conflicts, and delete old settled ones."""
     versions.apply_strategies()
@@ -32,17 +24,13 @@ def tend_conflicts(**_: object) -> None:
         pass
 
 
-@shared_task(
-    name="rs3gw.storage.tasks.measure_buckets",
-    ignore_result=True,
-    time_limit=600,
-)
+@shared_task(time_limit=600)
 def measure_buckets(**_: object) -> None:
     """Go on counting what buckets hold."""
     usage.measure()
 
 
-@shared_task(name="rs3gw.storage.tasks.make_room", ignore_result=True, time_limit=3600)
+@shared_task(time_limit=3600)
 def make_room(**_: object) -> None:
     """Free the space of deleted objects early if the disk is nearly full."""
     collector.make_room(now=clock.now())

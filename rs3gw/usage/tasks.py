@@ -5,6 +5,6 @@ from celery import shared_task
 from rs3gw.usage import history
 
 
-@shared_task(name="rs3gw.usage.tasks.update_history", ignore_result=True, time_limit=600)
+@shared_task(time_limit=600)
 def update_history(**_: object) -> None:
     history.update()

@@ -17,6 +17,8 @@ STEPS = {
     *(f"cluster_secret {step}" for step in ("export", "rotate", "take")),
     *(f"join_token {step}" for step in ("approve", "refuse", "revoke")),
 }
+# Django's own command, with Django's options.
+DJANGOS = {"migrate"}
 # What they print is for programs anyway.
 PROGRAMS_ONLY = {"audit export", "systemd"}
 # What can be asked of a node that is alone and empty.
@@ -54,7 +56,7 @@ def test_every_command_that_reports_can_do_so_in_json():
         said for said, parser in parsers.items() if "--json" not in parser._option_string_actions
     }
 
-    assert deaf == SILENT | STEPS | PROGRAMS_ONLY
+    assert deaf == SILENT | STEPS | DJANGOS | PROGRAMS_ONLY
 
 
 @pytest.mark.parametrize("asked", ASKED)
