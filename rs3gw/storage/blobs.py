@@ -400,11 +400,14 @@ def _lock(file: IO[bytes], path: Path) -> None:
 
 
 def _write(file: IO[bytes], chunks: Iterable[bytes]) -> str:
-    """Write chunks behind what a file holds, and return the hash of all of it."""
-    hasher = hashlib.sha256()
+    """Append chunks to a file and store its block checksums; return the hash of all of it."""
+    hasher, summing = hashlib.sha256(), Summing()
     while chunk := file.read(READ_BYTES):
         hasher.update(chunk)
+        summing.update(chunk)
     for chunk in chunks:
         hasher.update(chunk)
+        summing.update(chunk)
         _write_all(file, chunk)
+    file_sums.keep_sums(file, summing.result())
     return hasher.hexdigest()

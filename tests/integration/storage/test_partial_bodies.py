@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from rs3gw.storage import blobs, collector
+from rs3gw.storage import blobs, collector, file_sums
 from rs3gw.storage.errors import BodyBusy, BodyMismatch
 
 BODY = bytes(range(256)) * 4096
@@ -33,6 +33,17 @@ def test_what_came_before_a_break_is_kept_and_completed():
 
     assert blobs.file_path(SHA256).read_bytes() == BODY
     assert blobs.received_bytes(SHA256) == 0
+
+
+@pytest.mark.usefixtures("db", "half")
+def test_a_completed_body_has_the_block_checksums_of_an_uploaded_one():
+    """Without them, its first read would hash the whole file."""
+    uploaded = blobs.stage([BODY])
+
+    blobs.receive_rest(SHA256, HALF, [BODY[HALF:]])
+
+    received = os.getxattr(blobs.file_path(SHA256), file_sums.ATTRIBUTE)
+    assert received == os.getxattr(uploaded.temporary, file_sums.ATTRIBUTE)
 
 
 @pytest.mark.usefixtures("db", "half")
