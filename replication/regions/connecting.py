@@ -169,9 +169,8 @@ class RegionDraft:
     def seal(self) -> str:
         """Encrypt the draft, so that a hidden form field can carry it."""
         options = {name: getattr(self.options, name) for name in S3Options.__slots__}
-        values = {name: getattr(self, name) for name in RegionDraft.__slots__} | {
-            "options": options
-        }
+        values = {name: getattr(self, name) for name in RegionDraft.__slots__}
+        values["options"] = options
         return secretbox.seal(json.dumps(values).encode(), purpose=DRAFT_PURPOSE)
 
 
@@ -256,8 +255,8 @@ def _invitation(token: PairingToken) -> Check:
 
 def _endpoints_of(token: PairingToken) -> list[str]:
     try:
-        values = json.loads(_look(token, token.endpoint).body)["endpoints"]
-        return [str(address) for address in values if address != token.endpoint]
+        addresses = json.loads(_look(token, token.endpoint).body)["endpoints"]
+        return [str(address) for address in addresses if address != token.endpoint]
     except (cluster_transport.PeerError, ValueError, KeyError, TypeError):
         return []
 

@@ -1,6 +1,6 @@
 """Queries that a node repeats every second, and whose SQL never changes.
 
-Django takes ten times as long to write the SQL of a small query as the database takes to answer it.
+Django takes longer to write the SQL of a small query than the database takes to answer it.
 """
 
 from collections.abc import Callable

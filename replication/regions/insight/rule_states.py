@@ -49,11 +49,9 @@ def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
         state = beside.get(place, (RuleState(), None))
         since = min(filter(None, (waits.since, state[1])), default=None)
         error, error_at = failing.get(rule.region.name, ("", None))
-        failing_state = (
-            state[0] if state[0].problem else RuleState(problem=error, problem_at=error_at)
-        )
+        base = state[0] if state[0].problem else RuleState(problem=error, problem_at=error_at)
         found[rule.pk] = replace(
-            failing_state,
+            base,
             waiting=waits.changes + state[0].waiting - state[0].parked,
             parked=state[0].parked,
             lag_seconds=max(0.0, (now - since).total_seconds()) if since else 0.0,
