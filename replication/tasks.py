@@ -66,7 +66,7 @@ def sweep(**_: object) -> bool:
             kwargs={"lane_id": lane_id}, expires=settings.RS3GW_SWEEP_INTERVAL_SECONDS * 5
         )
     # As many streams as there are threads; a random choice gives each of them its turn.
-    waiting = large_transfers.due() if lanes.first_retry() else []
+    waiting = large_transfers.due()
     count = min(len(waiting), settings.RS3GW_CARRY_THREADS)
     large_transfers.wake_streams(random.Random().sample(waiting, count))
     return False

@@ -49,8 +49,8 @@ _LEASE = (
     "SELECT lease_until FROM replication_lane "
     "WHERE id = %s AND lease_token = %s AND state = 'running'"
 )
-_all_lanes = prepared(Lane.objects.all())
-first_retry = prepared(Delivery.objects.filter(state=DeliveryState.RETRY).values_list("pk")[:1])
+all_lanes = prepared(Lane.objects.all())
+_first_retry = prepared(Delivery.objects.filter(state=DeliveryState.RETRY).values_list("pk")[:1])
 _regions_of_rules = prepared(
     BucketReplicationConfig.objects.filter(is_enabled=True).values_list("region__name")
 )
@@ -73,9 +73,7 @@ def ensure_lanes() -> None:
     """
     evicted = progress.evicted_ids()
     peers = [node for node in cluster_selectors.peers() if node.node_id not in evicted]
-    existing = {
-        (lane.destination_kind, lane.destination, lane.shard): lane for lane in _all_lanes()
-    }
+    existing = {(lane.destination_kind, lane.destination, lane.shard): lane for lane in all_lanes()}
     wanted = [(DestinationKind.MEMBER.value, node.node_id) for node in peers]
     shared = other_regions.known().with_shared_settings()
     names = sorted({name for (name,) in _regions_of_rules()}.union(shared))
@@ -149,7 +147,7 @@ def _is_within(moment: object, start: datetime, end: datetime) -> bool:
 def due_lane_ids() -> list[int]:
     """Return the lanes with new events or due retries that no worker has leased."""
     due = grown_lane_ids(range(shard_count()))
-    if not first_retry():
+    if not _first_retry():
         return due
     now = clock.utcnow()
     retrying = Lane.objects.filter(
@@ -223,7 +221,7 @@ def free_abandoned_lanes() -> None:
     its lease.
     """
     _free_leases_of_other_processes()
-    for lane in _all_lanes():
+    for lane in all_lanes():
         if lane.lease_token.startswith(_PROCESS) and lane.lease_token not in _in_use:
             update_leased(lane, lease_token="", lease_until=None)
 

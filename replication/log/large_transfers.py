@@ -28,6 +28,7 @@ from replication.log.routes import route_of
 from replication.log.senders import Parcel, Route, Sender
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane, LaneState
 from rs3gw.common import clock, request_ids, stopping
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.models import ObjectVersion
 
 logger = logging.getLogger(__name__)
@@ -39,6 +40,12 @@ OWED_SECONDS_MAX = 0.5
 # The streams that this process is sending.
 _sending: set[tuple[int, str]] = set()
 _lock = threading.Lock()
+_WAITING = (
+    Delivery.objects.filter(state=DeliveryState.RETRY, lane__state=LaneState.RUNNING)
+    .order_by("lane_id", "stream")
+    .values_list("lane_id", "stream")
+)
+_first_stream = prepared(_WAITING.exclude(stream="")[:1])
 
 Portion = Sequence[tuple[Delivery, Parcel]]
 
@@ -143,19 +150,14 @@ def due() -> list[tuple[int, str]]:
 
     The rows are read one by one through an index, because there may be very many.
     """
-    waiting = Delivery.objects.filter(state=DeliveryState.RETRY, lane__state=LaneState.RUNNING)
-    waiting = waiting.order_by("lane_id", "stream")
     found: list[tuple[int, str]] = []
-    last = waiting.exclude(stream="").values_list("lane_id", "stream").first()
+    last = next(iter(_first_stream()), None)
     while last is not None:
         found.append(last)
         lane_id, stream = last
-        same_lane = waiting.filter(lane_id=lane_id, stream__gt=stream)
-        others = waiting.filter(lane_id__gt=lane_id).exclude(stream="")
-        last = (
-            same_lane.values_list("lane_id", "stream").first()
-            or others.values_list("lane_id", "stream").first()
-        )
+        same_lane = _WAITING.filter(lane_id=lane_id, stream__gt=stream)
+        others = _WAITING.filter(lane_id__gt=lane_id).exclude(stream="")
+        last = same_lane.first() or others.first()
     return [key for key in found if key not in _sending]
 
 

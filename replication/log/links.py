@@ -116,7 +116,6 @@ def limits() -> BreakerLimits:
 
 
 _all_links = prepared(PeerLink.objects.all())
-_destinations = prepared(Lane.objects.values_list("destination_kind", "destination"))
 
 
 class _Rows:
@@ -329,7 +328,8 @@ def force(key: LinkKey, state: BreakerState | None, *, until: float, author: str
 def ensure_rows() -> None:
     """Create the rows of links that have lanes, and delete those of links that have none."""
     wanted = set()
-    for kind, destination in _destinations():
+    for lane in lanes.all_lanes():
+        kind, destination = lane.destination_kind, lane.destination
         wanted.add(LinkKey(kind, destination, LinkTraffic.DATA.value))
         if kind == DestinationKind.MEMBER:
             wanted.add(of_member(destination))

@@ -77,6 +77,7 @@ def own_settled() -> dict[int, int]:
 
 
 def _left_log(writers: Iterable[tuple[int, int, int | None]]) -> dict[int, int]:
+    """Lower each writer's number to just below its first event that is still in the log."""
     return {actor: seq if first is None else min(seq, first - 1) for actor, seq, first in writers}
 
 
