@@ -32,7 +32,14 @@ from rs3gw.storage import attributes, clock_shards, commit, history, rows, selec
 from rs3gw.storage.attributes import VersionDot
 from rs3gw.storage.blobs import StagedBody
 from rs3gw.storage.core.attributes import Attribute, applied
-from rs3gw.storage.core.objects import MODIFIED_MS, NULL_VERSION, Entry, ObjectHeaders, Settlement
+from rs3gw.storage.core.objects import (
+    MODIFIED_MS,
+    NO_HEADERS,
+    NULL_VERSION,
+    Entry,
+    ObjectHeaders,
+    Settlement,
+)
 from rs3gw.storage.core.siblings import Dot, Newer, is_followed
 from rs3gw.storage.errors import NoSuchBucket, NoSuchKey
 from rs3gw.storage.models import Bucket, BucketState
@@ -220,8 +227,8 @@ class Delete:
         if bucket.history and self.version_id is not None:
             history.check_delete(bucket, self.key, self.version_id)
         # Rules select a delete by what its object was like.
-        was = ObjectHeaders() if found is None else found.headers
-        headers = ObjectHeaders(
+        was = NO_HEADERS if found is None else found.headers
+        headers = ObjectHeaders.of(
             owner=bucket.owner,
             imported=self.imported or {},
             content_type=was.content_type,
@@ -390,8 +397,7 @@ def _write(
     shard = clock_shards.shard_of(bucket.name, key)
 
     def change() -> tuple[Entry, ReplicationEvent]:
-        stamp, position = rows.take_stamp(shard, clock.now_ms())
-        siblings = rows.read_siblings_if_unchanged(bucket, key)
+        stamp, position, siblings = rows.begin_write(bucket, key, shard)
         current = still_there(bucket) if siblings is None else bucket
         if current.writes_held_for:
             raise WritesHeld(current.writes_held_for)

@@ -28,10 +28,7 @@ from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
 from rs3gw.storage import damaged_rows
 from rs3gw.storage.core import row_sums
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders, PartInfo, Settlement
-from rs3gw.storage.core.siblings import (
-    Sibling,
-    Stamp,
-)
+from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import Bucket
 
@@ -46,19 +43,19 @@ INSERT_ENTRY = (
     f"VALUES ({', '.join(['%s'] * 26)})"
 )
 _INSERT_PART = "INSERT INTO storage_partreference (version_id, sha256) VALUES (%s, %s)"
-SIBLING_COLUMNS = (
+_SIBLING_COLUMNS = (
     "v.id, v.version_id, v.actor, v.seq, v.hlc, v.context, v.state, v.is_latest, "
     'v."placing", v.listed_sum, v.entry_sum'
 )
 _SIBLINGS = (
-    f"SELECT {SIBLING_COLUMNS} FROM storage_objectversion v "  # noqa: S608  (our own columns)
+    f"SELECT {_SIBLING_COLUMNS} FROM storage_objectversion v "  # noqa: S608  (our own columns)
     "WHERE v.bucket_id = %s AND v.key = %s"
 )
-_SIBLINGS_IF_UNCHANGED = (
-    f"SELECT {SIBLING_COLUMNS} FROM storage_bucket b "  # noqa: S608
-    "LEFT JOIN storage_objectversion v ON v.bucket_id = b.id AND v.key = %s "
-    "WHERE b.id = %s AND b.name = %s AND b.owner = %s AND b.versioning = %s "
-    "AND b.settings_revision = %s AND b.state = 'live'"
+_STAMP_AND_SIBLINGS = (
+    f"SELECT {_SIBLING_COLUMNS}, b.id, c.actor, c.seq, c.position, c.hlc "  # noqa: S608
+    "FROM storage_clockshard c LEFT JOIN storage_bucket b ON b.id = %s AND b.name = %s "
+    "AND b.owner = %s AND b.versioning = %s AND b.settings_revision = %s AND b.state = 'live' "
+    "LEFT JOIN storage_objectversion v ON v.bucket_id = b.id AND v.key = %s WHERE c.shard = %s"
 )
 # Few versions have parts, or attributes that were changed by themselves.
 _DELETE_VERSION = (
@@ -84,11 +81,11 @@ INSERT_INLINE = (
     "INSERT INTO storage_inlinebody (sha256, data, touched_at) VALUES (%s, %s, %s) "
     "ON CONFLICT (sha256) DO UPDATE SET data = excluded.data, touched_at = excluded.touched_at"
 )
-_STAMP = (
+_TICK = (
     "UPDATE storage_clockshard SET seq = seq + 1, position = position + 1, "
-    "hlc = CASE WHEN hlc + 1 > %s THEN hlc + 1 ELSE %s END WHERE shard = %s "
-    "RETURNING actor, seq, position, hlc"
+    "hlc = CASE WHEN hlc + 1 > %s THEN hlc + 1 ELSE %s END WHERE shard = %s"
 )
+_STAMP = f"{_TICK} RETURNING actor, seq, position, hlc"
 _FORWARD = (
     "UPDATE storage_clockshard SET position = position + 1 WHERE shard = %s RETURNING position"
 )
@@ -132,13 +129,17 @@ def read_siblings(bucket_id: int, key: str) -> list[Sibling]:
     return _siblings(bucket_id, key, fetch_all(_SIBLINGS, (bucket_id, key)))
 
 
-def read_siblings_if_unchanged(bucket: Bucket, key: str) -> list[Sibling] | None:
-    """Return all values of a key; None unless the bucket is live and unchanged."""
+def begin_write(bucket: Bucket, key: str, shard: int) -> tuple[Stamp, int, list[Sibling] | None]:
+    """Like `take_stamp`, and return the values of a key too; None if its bucket has changed."""
+    physical = hlc.pack(clock.now_ms())
+    # Without RETURNING, for which SQLite builds a temporary table.
+    execute(_TICK, (physical, physical, shard))
     known = (bucket.id, bucket.name, bucket.owner, bucket.versioning, bucket.settings_revision)
-    found = fetch_all(_SIBLINGS_IF_UNCHANGED, (key, *known))
-    if not found:
-        return None
-    return [] if found[0][0] is None else _siblings(bucket.id, key, found)
+    found = fetch_all(_STAMP_AND_SIBLINGS, (*known, key, shard))
+    assert found, "init_node has not been run"
+    bucket_id, actor, seq, position, stamp = found[0][11:]
+    siblings = [] if found[0][0] is None else _siblings(bucket.id, key, found)
+    return Stamp(actor, seq, stamp), position, None if bucket_id is None else siblings
 
 
 def check_absence(bucket_id: int, key: str) -> None:
@@ -149,16 +150,17 @@ def check_absence(bucket_id: int, key: str) -> None:
 
 
 def _siblings(bucket_id: int, key: str, found: Iterable[Row]) -> list[Sibling]:
-    """Check and convert rows that were selected by `SIBLING_COLUMNS`."""
+    """Check and convert rows that begin with `_SIBLING_COLUMNS`."""
     siblings = []
     for row in found:
-        row_id, version_id, actor, seq, stamp, context, state, is_latest, placing, listed, own = row
+        row_id, version_id, actor, seq, stamp, context, state, is_latest, placing = row[:9]
+        listed_sum, entry_sum = row[9:11]
         mark: bool | None = bool(is_latest)
-        if listed is not None and own is not None:
+        if listed_sum is not None and entry_sum is not None:
             history = row_sums.of_history(key, (*row[1:7], placing))
-            if history != own >> 32 or bucket_id != listed // row_sums.BUCKET_UNIT:
+            if history != entry_sum >> 32 or bucket_id != listed_sum // row_sums.BUCKET_UNIT:
                 read_entries([row_id])
-            if is_latest != listed % 2:
+            if is_latest != listed_sum % 2:
                 mark = None
         sibling = Sibling(
             Stamp(actor, seq, stamp),
@@ -226,7 +228,7 @@ def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
         entry.sha256,
         entry.size_bytes,
         headers.content_type,
-        row_sums.dump(headers.to_json()),
+        headers.as_column,
         row_sums.dump(dict(headers.metadata)) if headers.metadata else "{}",
         row_sums.dump(dict(headers.tags)) if headers.tags else "{}",
         row_sums.dump(dict(entry.checksums)) if entry.checksums else "{}",
@@ -238,8 +240,9 @@ def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
         "{}" if entry.settles is None else row_sums.dump(entry.settles.to_json()),
         entry.placing,
     )
-    own = row_sums.of_row(values) if clock.now() >= damaged_rows.sums_begin_at() else (None, None)
-    return (*values[1:], *own, entry.last_modified)
+    has_sums = clock.now() >= damaged_rows.sums_begin_at()
+    sums = row_sums.of_row(values) if has_sums else (None, None)
+    return (*values[1:], *sums, entry.last_modified)
 
 
 def delete_versions(row_ids: Sequence[int], *, keeps_attributes: bool = False) -> None:
@@ -280,10 +283,10 @@ def change_labels(row_id: int, headers: ObjectHeaders) -> None:
     [row] = read_rows([row_id])
     if not row_sums.is_intact(row):
         _raise_damaged(row_id)
-    labels = row_sums.dump(headers.to_json()), row_sums.dump(dict(headers.tags))
+    labels = headers.as_column, row_sums.dump(dict(headers.tags))
     changed = row_sums.in_form([*row[:13], labels[0], row[14], labels[1], *row[16:]])
-    own = (None, None) if None in row[24:] else row_sums.of_row(changed)
-    execute(_CHANGE, (*labels, *own, row_id))
+    sums = (None, None) if None in row[24:] else row_sums.of_row(changed)
+    execute(_CHANGE, (*labels, *sums, row_id))
 
 
 def upsert_inline(sha256: str, data: bytes) -> None:

@@ -143,8 +143,9 @@ class Target:
 
 def target_of(raw_path: str, host: str, domain: str) -> Target:
     """Return bucket and key; `domain` is the one of virtual-hosted buckets, "" for none."""
+    is_plain = raw_path.isascii() and "%" not in raw_path
     try:
-        path = unquote_to_bytes(raw_path).decode("utf-8")
+        path = raw_path if is_plain else unquote_to_bytes(raw_path).decode("utf-8")
     except UnicodeDecodeError:
         raise S3Error("InvalidArgument", "The path is not UTF-8.") from None
     path = path.removeprefix("/")

@@ -73,7 +73,7 @@ def new_headers(request: S3Request, sealing: Sealing) -> ObjectHeaders:
         found["tags"] = request_tags(request)
     if config.lock is not None or not _LOCK_HEADERS.isdisjoint(headers):
         found["lock"] = _new_lock(headers, config.lock)
-    return ObjectHeaders(
+    return ObjectHeaders.of(
         storage_class=storage_class,
         metadata=_metadata(headers),
         encryption=sealing.description,

@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from operator import attrgetter
+from functools import cached_property, lru_cache
 from typing import Any
 
 from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
-from rs3gw.storage.core import placing
+from rs3gw.storage.core import placing, row_sums
 from rs3gw.storage.core.sealed import sealed_size
 from rs3gw.storage.core.siblings import NULL_VERSION as NULL_VERSION
 from rs3gw.storage.core.siblings import Stamp
@@ -29,9 +29,10 @@ TEXT_FIELDS = (
     "tier",
 )
 FACT_FIELDS = ("acl", "lock", "encryption", "source", "imported")
+_MAPPING_FIELDS = (*FACT_FIELDS, "metadata", "tags")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class ObjectHeaders:
     """The metadata of a version.
 
@@ -66,13 +67,31 @@ class ObjectHeaders:
     metadata: Mapping[str, str] = field(default_factory=dict)
     tags: Mapping[str, str] = field(default_factory=dict)
 
+    @classmethod
+    def of(cls, **fields: Any) -> "ObjectHeaders":
+        """Return headers with these fields; versions that have only the same texts share them."""
+        if any(map(fields.get, _MAPPING_FIELDS)):
+            return cls(**fields)
+        for name in _MAPPING_FIELDS:
+            fields.pop(name, None)
+        return _shared_headers(**fields)
+
     def to_json(self) -> dict[str, Any]:
         """Return the fields that differ from their defaults, without metadata and tags."""
-        found = {}
-        for name, value, default in zip(_FIELDS, _values_of(self), _DEFAULTS, strict=True):
-            if value != default:
-                found[name] = value if isinstance(value, str) else dict(value)
-        return found
+        return self._changed_fields.copy()
+
+    @cached_property
+    def _changed_fields(self) -> dict[str, Any]:
+        return {
+            name: value if isinstance(value, str) else dict(value)
+            for name in TEXT_FIELDS + FACT_FIELDS
+            if (value := getattr(self, name)) != getattr(NO_HEADERS, name)
+        }
+
+    @cached_property
+    def as_column(self) -> str:
+        """The result of `to_json`, as the index stores it."""
+        return row_sums.dump(self._changed_fields)
 
     @classmethod
     def from_json(
@@ -84,9 +103,8 @@ class ObjectHeaders:
         return cls(**known, metadata=dict(metadata), tags=dict(tags))
 
 
-_FIELDS = TEXT_FIELDS + FACT_FIELDS
-_values_of = attrgetter(*_FIELDS)
-_DEFAULTS = _values_of(ObjectHeaders())
+NO_HEADERS = ObjectHeaders()
+_shared_headers = lru_cache(maxsize=512)(ObjectHeaders)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
