@@ -1,4 +1,4 @@
-"""What all admin pages share: badges, history that cannot be edited, saves through services.
+"""What all admin pages share: badges, tables, read-only lists, and saving through services.
 
 No page opens a transaction around a request: a service commits by itself and may then wait for
 other nodes, which must see its change.
@@ -15,7 +15,6 @@ from django.template.response import TemplateResponse
 from django.urls import reverse
 from django.utils.functional import cached_property
 from django.utils.html import format_html, format_html_join
-from django.utils.http import urlencode
 from django.utils.safestring import SafeString
 
 from rs3gw.common.errors import Rs3gwError
@@ -60,10 +59,7 @@ def long_text(text: str, chars_max: int = 160) -> SafeString | str:
 def table(head: Iterable[str], rows: Iterable[Iterable[object]], empty: str) -> SafeString:
     """Return a small table for a read-only field, or `empty` when it has no rows."""
     lines = [
-        format_html(
-            "<tr>{}</tr>",
-            _cells("<td>{}</td>", ["–" if cell in (None, "") else cell for cell in row]),
-        )
+        [_cells("<td>{}</td>", ["–" if cell in (None, "") else cell for cell in row])]
         for row in rows
     ]
     if not lines:
@@ -72,12 +68,12 @@ def table(head: Iterable[str], rows: Iterable[Iterable[object]], empty: str) -> 
         '<div class="scroll"><table class="plain"><thead><tr>{}</tr></thead>'
         "<tbody>{}</tbody></table></div>",
         _cells('<th scope="col">{}</th>', head),
-        SafeString("".join(lines)),
+        format_html_join("", "<tr>{}</tr>", lines),
     )
 
 
 def _cells(template: str, values: Iterable[object]) -> SafeString:
-    return SafeString("".join(format_html(template, value) for value in values))
+    return format_html_join("", template, ([value] for value in values))
 
 
 def secret_page(
@@ -88,18 +84,15 @@ def secret_page(
     Args:
         context: `title`, `intro`, `values` (pairs of label and text) and `continue_url`.
     """
-    page = TemplateResponse(
-        request, "admin/secret_once.html", {**site.each_context(request), **context}
-    )
-    page["Cache-Control"] = "no-store"
-    return page
+    context = {**site.each_context(request), **context}
+    headers = {"Cache-Control": "no-store"}
+    return TemplateResponse(request, "admin/secret_once.html", context, headers=headers)
 
 
 def trace_url(bucket: str, key: str, version_id: str = "") -> str:
-    """Return the page that says where a key is, and why it is not somewhere."""
-    asked = {"bucket": bucket, "key": key, "version_id": version_id}
-    given = {name: value for name, value in asked.items() if value}
-    return f"{reverse('admin:trace')}?{urlencode(given)}"
+    """Return the URL of the page that shows which nodes and regions have a key."""
+    query = {"bucket": bucket, "key": key, "version_id": version_id}
+    return reverse("admin:trace", query={name: value for name, value in query.items() if value})
 
 
 def key_links(sample: Iterable[Mapping[str, str]]) -> SafeString | str:
@@ -149,7 +142,7 @@ class Rs3gwModelAdmin(_ModelAdmin):
     def changelist_view(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        """Show the list under the plain name of what it lists."""
+        """Use the plural name of the model as the title."""
         title = self.list_title or str(self.opts.verbose_name_plural)
         extra = {"title": title[:1].upper() + title[1:], **(extra_context or {})}
         return super().changelist_view(request, extra)
@@ -161,8 +154,8 @@ class Rs3gwModelAdmin(_ModelAdmin):
         form_url: str,
         extra_context: dict[str, Any] | None,
     ) -> HttpResponse:
-        shown = self.get_object(request, object_id) if object_id else None
-        title = str(shown) if shown is not None else f"New {self.opts.verbose_name}"
+        row = self.get_object(request, object_id) if object_id else None
+        title = str(row) if row is not None else f"New {self.opts.verbose_name}"
         extra = {"title": title, "subtitle": None, **(extra_context or {})}
         # Django's own transaction around this view is left out on purpose; see the module.
         return super()._changeform_view(  # type: ignore[misc,no-any-return]
@@ -223,10 +216,10 @@ class ServiceModelAdmin(Rs3gwModelAdmin):
         change: bool = False,  # noqa: FBT001, FBT002
         **kwargs: Any,
     ) -> Any:
-        """Return the form class, one that fails with the service's reason after a refusal."""
+        """Return the form class; after a service has refused, one that shows its error."""
         form = super().get_form(request, obj, change=change, **kwargs)
         reason = getattr(request, "service_error", "")
-        return _refused(form, reason) if reason else form
+        return _with_error(form, reason) if reason else form
 
     def delete_view(
         self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
@@ -244,7 +237,7 @@ class ServiceModelAdmin(Rs3gwModelAdmin):
     def get_deleted_objects(
         self, objs: Any, request: HttpRequest
     ) -> tuple[list[str], dict[str, int], set[str], list[str]]:
-        """Name the rows themselves only: services decide what else goes, tables may be huge."""
+        """List no related rows: services decide what else is deleted, and tables may be huge."""
         return [str(row) for row in objs], {}, set(), []
 
     def log_deletions(self, request: HttpRequest, queryset: Any) -> "list[LogEntry]":
@@ -267,7 +260,7 @@ class ServiceModelAdmin(Rs3gwModelAdmin):
         form_row._state.adding = False
 
 
-def _refused(form: Any, reason: str) -> Any:
+def _with_error(form: Any, reason: str) -> Any:
     def clean(self: Any) -> Any:
         cleaned = form.clean(self)
         self.add_error(None, reason)

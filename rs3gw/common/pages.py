@@ -3,44 +3,32 @@
 `live.js` refreshes the `live` parts of a page by fetching its address with `?live`.
 """
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Any
 
-from django.contrib import admin
+from django.contrib import admin, messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
 from django.template.loader import render_to_string
 from django.template.response import TemplateResponse
 from django.urls import reverse
 from django.utils.http import url_has_allowed_host_and_scheme
 
+from rs3gw.common.errors import Rs3gwError
+
 View = Callable[..., HttpResponse]
-
-
-@dataclass(frozen=True, slots=True)
-class Page:
-    """A view of the admin site: its path below it, and the name it is reversed by."""
-
-    path: str
-    name: str
-    view: View
-
-
-_pages: dict[str, Page] = {}
+# The path and the view of each page, by its name.
+registered: dict[str, tuple[str, View]] = {}
 
 
 def page(path: str, name: str) -> Callable[[View], View]:
     """Serve a view at a path below the admin, as `admin:<name>`."""
 
-    def keep(view: View) -> View:
-        _pages[name] = Page(path, name, view)
+    def register(view: View) -> View:
+        registered[name] = path, view
         return view
 
-    return keep
-
-
-def pages() -> tuple[Page, ...]:
-    return tuple(_pages.values())
+    return register
 
 
 def respond(
@@ -58,23 +46,23 @@ def respond(
             in the page in an element with `data-fragment="lag"`.
     """
     if live and "live" in request.GET:
-        return live_parts(request, template, context, live)
-    whole = {**admin.site.each_context(request), "is_live": bool(live), **context}
-    return TemplateResponse(request, template, whole)
+        folder = template.rpartition("/")[0]
+        parts = {
+            name: render_to_string(f"{folder}/_{name}.html", dict(context), request=request)
+            for name in live
+        }
+        return JsonResponse({"fragments": parts}, headers={"Cache-Control": "no-store"})
+    full_context = {**admin.site.each_context(request), "is_live": bool(live), **context}
+    return TemplateResponse(request, template, full_context)
 
 
-def live_parts(
-    request: HttpRequest, template: str, context: Mapping[str, Any], live: Sequence[str]
-) -> JsonResponse:
-    """Return the parts of a page that change, as they are now."""
-    folder = template.rpartition("/")[0]
-    parts = {
-        name: render_to_string(f"{folder}/_{name}.html", dict(context), request=request)
-        for name in live
-    }
-    answer = JsonResponse({"fragments": parts})
-    answer["Cache-Control"] = "no-store"
-    return answer
+@contextmanager
+def errors_as_messages(request: HttpRequest) -> Iterator[None]:
+    """Leave the block at an `Rs3gwError`, and show its message on the next page."""
+    try:
+        yield
+    except Rs3gwError as error:
+        messages.error(request, error.message)
 
 
 def back(request: HttpRequest, otherwise: str = "admin:index") -> HttpResponseRedirect:

@@ -6,17 +6,9 @@ A finder runs for every keystroke, so it must use an index or read few rows.
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from itertools import islice
-from typing import Protocol
 
 HITS_MAX = 6
 TEXT_CHARS_MAX = 1100
-
-
-class Reader(Protocol):
-    """The user who searches."""
-
-    def has_perm(self, perm: str, /) -> bool:
-        """Return whether the user has a permission."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,7 +16,7 @@ class Hit:
     """One search result.
 
     Attributes:
-        more: Another page about it, by label and address.
+        more: Label and URL of a second page about it.
         right: The permission needed to open it; "" for none.
     """
 
@@ -49,39 +41,29 @@ class Finder:
     find: Find
 
 
-@dataclass(frozen=True, slots=True)
-class Found:
-    """Hits of one kind."""
-
-    title: str
-    icon: str
-    hits: tuple[Hit, ...]
-
-
 _finders: dict[str, Finder] = {}
 
 
 def finder(title: str, *, icon: str, right: str = "", rank: int) -> Callable[[Find], Find]:
     """Register a search function under a title, for users with the Django permission `right`."""
 
-    def keep(find: Find) -> Find:
+    def register(find: Find) -> Find:
         _finders[title] = Finder(title, icon, right, rank, find)
         return find
 
-    return keep
+    return register
 
 
-def search(text: str, reader: Reader) -> list[Found]:
-    """Return the results that a user may see, grouped by kind."""
-    wanted = text.strip()[:TEXT_CHARS_MAX]
-    if not wanted or "\0" in wanted:
+def search(text: str, has_perm: Callable[[str], bool]) -> list[tuple[Finder, list[Hit]]]:
+    """Return the results that a user may see, grouped by their finder."""
+    text = text.strip()[:TEXT_CHARS_MAX]
+    if not text or "\0" in text:
         return []
-    found = []
-    for one in sorted(_finders.values(), key=lambda one: one.rank):
-        if one.right and not reader.has_perm(one.right):
+    groups = []
+    for kind in sorted(_finders.values(), key=lambda kind: kind.rank):
+        if kind.right and not has_perm(kind.right):
             continue
-        allowed = (hit for hit in one.find(wanted) if not hit.right or reader.has_perm(hit.right))
-        hits = tuple(islice(allowed, HITS_MAX))
-        if hits:
-            found.append(Found(one.title, one.icon, hits))
-    return found
+        allowed = (hit for hit in kind.find(text) if not hit.right or has_perm(hit.right))
+        if hits := list(islice(allowed, HITS_MAX)):
+            groups.append((kind, hits))
+    return groups

@@ -26,7 +26,7 @@ _gathered: ContextVar[list[Change] | None] = ContextVar("trail", default=None)
 
 @contextmanager
 def gathering() -> Iterator[list[Change]]:
-    """Yield a list that holds every change noted inside, at most `CHANGES_MAX` of them."""
+    """Yield a list that collects the changes noted in the block, at most `CHANGES_MAX`."""
     changes: list[Change] = []
     token = _gathered.set(changes)
     try:

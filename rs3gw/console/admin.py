@@ -1,6 +1,6 @@
 """Registers the console's admin pages: Django imports this module at the start."""
 
-from rs3gw.console import (
+from rs3gw.console import (  # noqa: F401
     effective_settings,
     first_steps,
     navigation,
@@ -9,13 +9,3 @@ from rs3gw.console import (
     search,
     work,
 )
-
-__all__ = [
-    "effective_settings",
-    "first_steps",
-    "navigation",
-    "nodes",
-    "overview_buttons",
-    "search",
-    "work",
-]

@@ -40,5 +40,5 @@ class ConsoleAdminConfig(admin_apps.SimpleAdminConfig):
 
 def check_pages(**options: Any) -> list[checks.CheckMessage]:
     import_module(settings.ROOT_URLCONF)
-    found: list[checks.CheckMessage] = admin_checks.check_admin_app(**options)
-    return found
+    problems: list[checks.CheckMessage] = admin_checks.check_admin_app(**options)
+    return problems

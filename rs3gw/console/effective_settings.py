@@ -31,14 +31,11 @@ _NAME = re.compile(r"`(RS3GW_[A-Z0-9_]+)`")
 _LINK = re.compile(r"\[([^\]]+)\]\([^)\s]+\)")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True)
 class Setting:
-    """A setting of this node.
+    """One setting of this node.
 
-    Attributes:
-        value: The effective value in words; of a secret only whether it is set.
-        origin: `environment`, `file`, `region` or `default`.
-        meaning: Its description in the manual; code stands between backticks.
+    `meaning` is its description in the manual, where code stands between backticks.
     """
 
     name: str
@@ -55,17 +52,15 @@ def show(request: HttpRequest) -> HttpResponse:
     context = {
         "title": "Settings",
         "sections": [(title, list(group)) for title, group in sections],
-        "steered": {
-            "limits": [_limit(row) for row in BandwidthLimit.objects.all()],
-            "backpressure": backlog.default_limits(),
-            "buckets": _buckets_with_settings(),
-        },
+        "limits": [_limit(row) for row in BandwidthLimit.objects.all()],
+        "backpressure": backlog.default_limits(),
+        "buckets": _buckets_with_settings()[:BUCKETS_MAX],
     }
     return respond(request, "console/settings.html", context)
 
 
 def _limit(row: BandwidthLimit) -> dict[str, object]:
-    """Return what a bandwidth limit is for, what holds now, and at which hours another one does."""
+    """Return the scope of a bandwidth limit, its current rate, and its schedule."""
     limit, now = row.to_limit(), clock.now()
     rate = limit.rate_at(now)
     text = format_rate(rate) if rate else "no limit"
@@ -82,7 +77,7 @@ def _buckets_with_settings() -> list[dict[str, object]]:
         scope__startswith="bucket:", name="backpressure", is_deleted=False
     )
     backpressure = {row.scope.partition(":")[2]: (row.value or {}).get("text", "") for row in rows}
-    found = [
+    buckets = [
         {
             "name": bucket.name,
             "pk": bucket.pk,
@@ -91,9 +86,7 @@ def _buckets_with_settings() -> list[dict[str, object]]:
         }
         for bucket in selectors.list_buckets()
     ]
-    return [bucket for bucket in found if bucket["backpressure"] or bucket["strategy"]][
-        :BUCKETS_MAX
-    ]
+    return [bucket for bucket in buckets if bucket["backpressure"] or bucket["strategy"]]
 
 
 def _strategy(text: str) -> str:
@@ -109,18 +102,12 @@ def _strategy(text: str) -> str:
 def effective_settings() -> list[Setting]:
     """Return every setting that this process has read, in the order of the manual."""
     manual = _manual()
-    places = {name: place for place, name in enumerate(manual)}
-    found = sorted(readings(), key=lambda reading: places.get(reading.name, len(places)))
-    return [
-        Setting(
-            name=reading.name,
-            section=manual.get(reading.name, ("Others", ""))[0],
-            value=_in_words(reading),
-            origin=reading.origin,
-            meaning=manual.get(reading.name, ("Others", ""))[1],
-        )
-        for reading in found
-    ]
+    order = {name: position for position, name in enumerate(manual)}
+    listed = []
+    for reading in sorted(readings(), key=lambda reading: order.get(reading.name, len(order))):
+        section, meaning = manual.get(reading.name, ("Others", ""))
+        listed.append(Setting(reading.name, section, _value_text(reading), reading.origin, meaning))
+    return listed
 
 
 @lru_cache(maxsize=1)
@@ -133,8 +120,7 @@ def read_manual(document: str) -> Iterator[tuple[str, tuple[str, str]]]:
     """Yield the name of each setting in the manual's tables, with its section and description."""
     section = ""
     for line in document.splitlines():
-        heading = _HEADING.fullmatch(line)
-        if heading:
+        if heading := _HEADING.fullmatch(line):
             section = heading[1]
         cells = line.strip("|").split(" | ")
         if line.startswith("| `") and len(cells) > 1:
@@ -142,7 +128,7 @@ def read_manual(document: str) -> Iterator[tuple[str, tuple[str, str]]]:
             yield from ((name, (section, text)) for name in _NAME.findall(cells[0]))
 
 
-def _in_words(reading: Reading) -> str:
+def _value_text(reading: Reading) -> str:
     """Return the effective value, which may be derived from several settings."""
     value: Any = reading.value
     for unit in _UNITS:

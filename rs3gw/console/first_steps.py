@@ -11,9 +11,8 @@ from django.views.decorators.http import require_POST
 from replication.log import object_writes
 from replication.models import BucketReplicationConfig
 from rs3gw.common.admin import trace_url
-from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import back, page
-from rs3gw.console.core.acts import Act
+from rs3gw.common.pages import back, errors_as_messages, page
+from rs3gw.console.core.buttons import Button
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import Bucket, ObjectVersion
@@ -23,13 +22,13 @@ TEST_KEY = "rs3gw-test-object.txt"
 TEST_TEXT = b"Written from the overview of rs3gw to show where it arrives. You may delete it.\n"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True)
 class Step:
     """An item of the checklist, with a button if it can be done here."""
 
     text: str
     is_done: bool
-    act: Act | None = None
+    button: Button | None = None
 
 
 def first_steps(*, has_others: bool, has_regions: bool) -> tuple[Step, ...]:
@@ -39,34 +38,21 @@ def first_steps(*, has_others: bool, has_regions: bool) -> tuple[Step, ...]:
     has_object = ObjectVersion.objects.exists()
     if has_bucket and has_copy and has_object:
         return ()
-    write_it = Act(
-        label="Write it",
-        page="admin:test-object",
-        field="object",
-        value="test",
-        permission="storage.change_objectversion",
-    )
+    new_bucket = Button("New bucket", "admin:storage_bucket_add")
+    connect = Button("Connect a region", "admin:connect")
+    new_rule = Button("New rule", "admin:replication_bucketreplicationconfig_add")
+    needs = "storage.change_objectversion"
+    write = Button("Write it", "admin:test-object", field="object", value="test", permission=needs)
+    has_peers = has_others or has_regions
     return (
-        Step(text="This node is up", is_done=True),
+        Step("This node is up", is_done=True),
+        Step("Create a bucket", has_bucket, new_bucket),
+        Step("Add a region that keeps a second copy, or start more nodes", has_peers, connect),
+        Step("Add a rule that sends the bucket there", has_copy, new_rule),
         Step(
-            text="Create a bucket",
-            is_done=has_bucket,
-            act=Act(label="New bucket", page="admin:storage_bucket_add"),
-        ),
-        Step(
-            text="Add a region that keeps a second copy, or start more nodes",
-            is_done=has_others or has_regions,
-            act=Act(label="Connect a region", page="admin:connect"),
-        ),
-        Step(
-            text="Add a rule that sends the bucket there",
-            is_done=has_copy,
-            act=Act(label="New rule", page="admin:replication_bucketreplicationconfig_add"),
-        ),
-        Step(
-            text="Write a test object, and see where it arrives",
-            is_done=has_object,
-            act=write_it if has_bucket else None,
+            "Write a test object, and see where it arrives",
+            has_object,
+            write if has_bucket else None,
         ),
     )
 
@@ -83,15 +69,13 @@ def write_test_object(request: HttpRequest) -> HttpResponse:
     if bucket is None:
         messages.error(request, "There is no bucket yet. Create one first.")
         return back(request)
-    try:
+    with errors_as_messages(request):
         object_writes.put_object(
             bucket=bucket,
             key=TEST_KEY,
             body=blobs.stage([TEST_TEXT]),
             headers=ObjectHeaders(content_type="text/plain"),
         )
-    except Rs3gwError as error:
-        messages.error(request, error.message)
-        return back(request)
-    messages.success(request, f"Wrote {TEST_KEY} to {bucket.name}.")
-    return redirect(trace_url(bucket.name, TEST_KEY))
+        messages.success(request, f"Wrote {TEST_KEY} to {bucket.name}.")
+        return redirect(trace_url(bucket.name, TEST_KEY))
+    return back(request)

@@ -47,26 +47,26 @@ def why_not_ready() -> str:
     try:
         with connection.cursor() as cursor:
             cursor.execute("SELECT 1")
-        own, removal = cluster.self_info(), cluster.own_removal()
+        node, removal = cluster.self_info(), cluster.own_removal()
     except DatabaseError:
         return "database"
     except IdentityError:
         return "not initialised"
     if removal is not None:
         return "removed"
-    if own.waits_because:
-        return f"{own.state}: {own.waits_because}"
-    return catch_up.why_not_ready() if own.state == NodeState.ACTIVE else own.state.value
+    if node.waits_because:
+        return f"{node.state}: {node.waits_because}"
+    return catch_up.why_not_ready() if node.state == NodeState.ACTIVE else node.state.value
 
 
 class MetricsToken(BaseAuthentication):
     """`Authorization: Bearer` with RS3GW_METRICS_TOKEN, for Prometheus."""
 
     def authenticate(self, request: Request) -> tuple[AnonymousUser, str] | None:
-        kind, _, given = get_authorization_header(request).partition(b" ")
-        wanted = settings.RS3GW_METRICS_TOKEN.encode()
-        is_right = kind.lower() == b"bearer" and hmac.compare_digest(given.strip(), wanted)
-        return (AnonymousUser(), SCRAPER) if wanted and is_right else None
+        kind, _, sent = get_authorization_header(request).partition(b" ")
+        expected = settings.RS3GW_METRICS_TOKEN.encode()
+        is_right = kind.lower() == b"bearer" and hmac.compare_digest(sent.strip(), expected)
+        return (AnonymousUser(), SCRAPER) if expected and is_right else None
 
     def authenticate_header(self, request: Request) -> str:
         return 'Bearer realm="metrics"'

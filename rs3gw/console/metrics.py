@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from prometheus_client import CollectorRegistry, generate_latest
+from prometheus_client import generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
@@ -51,25 +51,31 @@ class NodeCollector(Collector):
 
 def page() -> bytes:
     """Return the metrics from the database, then those of the web processes."""
-    registry = CollectorRegistry(auto_describe=False)
-    registry.register(NodeCollector())
-    return generate_latest(registry)
+    return generate_latest(NodeCollector())
 
 
 def _gauge(name: str, text: str, value: float) -> Metric:
     return GaugeMetricFamily(name, text, value=value)
 
 
+def _gauges(name: str, text: str, *labels: str) -> GaugeMetricFamily:
+    """Return a family without values: `add_metric` adds one for each set of labels."""
+    return GaugeMetricFamily(name, text, labels=labels)
+
+
 def _counter(name: str, text: str, value: float) -> Metric:
     return CounterMetricFamily(name, text, value=value)
+
+
+def _counters(name: str, text: str, *labels: str) -> CounterMetricFamily:
+    return CounterMetricFamily(name, text, labels=labels)
 
 
 def _buckets() -> Iterator[Metric]:
     served = Bucket.objects.filter(state__in=SERVED_STATES).count()
     yield _gauge("rs3gw_buckets", "Buckets that are served.", served)
-    labels = ["bucket"]
-    objects = GaugeMetricFamily("rs3gw_bucket_objects", "Objects in a bucket.", labels=labels)
-    size = GaugeMetricFamily("rs3gw_bucket_size_bytes", "Bytes of all versions.", labels=labels)
+    objects = _gauges("rs3gw_bucket_objects", "Objects in a bucket.", "bucket")
+    size = _gauges("rs3gw_bucket_size_bytes", "Bytes of all versions.", "bucket")
     for usage in largest_buckets(BUCKETS_NAMED_MAX):
         objects.add_metric([usage.bucket.name], usage.object_count)
         size.add_metric([usage.bucket.name], usage.size_bytes)
@@ -78,36 +84,32 @@ def _buckets() -> Iterator[Metric]:
 
 def _quotas() -> Iterator[Metric]:
     labels = ["kind", "name"]
-    size = GaugeMetricFamily("rs3gw_quota_bytes", "Quota in bytes.", labels=labels)
-    objects = GaugeMetricFamily("rs3gw_quota_objects", "Quota in objects.", labels=labels)
-    used = GaugeMetricFamily("rs3gw_quota_used_ratio", "Used part of the quota.", labels=labels)
-    for one in quota_usage.all_quotas():
-        place = [one.kind, one.name]
-        if one.quota.size_bytes:
-            size.add_metric(place, one.quota.size_bytes)
-        if one.quota.objects:
-            objects.add_metric(place, one.quota.objects)
-        used.add_metric(place, one.used_ratio)
+    size = _gauges("rs3gw_quota_bytes", "Quota in bytes.", *labels)
+    objects = _gauges("rs3gw_quota_objects", "Quota in objects.", *labels)
+    used = _gauges("rs3gw_quota_used_ratio", "Used part of the quota.", *labels)
+    for usage in quota_usage.all_quotas():
+        owner = [usage.kind, usage.name]
+        if usage.quota.size_bytes:
+            size.add_metric(owner, usage.quota.size_bytes)
+        if usage.quota.objects:
+            objects.add_metric(owner, usage.quota.objects)
+        used.add_metric(owner, usage.used_ratio)
     yield from (size, objects, used)
 
 
 def _peers() -> Iterator[Metric]:
-    heard = GaugeMetricFamily(
-        "rs3gw_cluster_peer_heard",
-        "1 alive, 0.5 suspect, 0 failed.",
-        labels=["node"],
+    liveness = _gauges("rs3gw_cluster_peer_heard", "1 alive, 0.5 suspect, 0 failed.", "node")
+    reached = _gauges(
+        "rs3gw_cluster_peer_reached", "1 when the last heartbeat was answered.", "node"
     )
-    reached = GaugeMetricFamily(
-        "rs3gw_cluster_peer_reached", "1 when the last heartbeat was answered.", labels=["node"]
-    )
-    seconds = GaugeMetricFamily(
-        "rs3gw_cluster_peer_round_trip_seconds", "Time of the last heartbeat.", labels=["node"]
+    seconds = _gauges(
+        "rs3gw_cluster_peer_round_trip_seconds", "Time of the last heartbeat.", "node"
     )
     for row in cluster.peer_views():
-        heard.add_metric([row.node_id], LIVENESS_VALUES[row.liveness])
+        liveness.add_metric([row.node_id], LIVENESS_VALUES[row.liveness])
         reached.add_metric([row.node_id], float(row.reaches))
         seconds.add_metric([row.node_id], row.rtt_ms / 1000)
-    yield from (heard, reached, seconds)
+    yield from (liveness, reached, seconds)
 
 
 def _cluster() -> Iterator[Metric]:
@@ -116,9 +118,7 @@ def _cluster() -> Iterator[Metric]:
         "How full the disk of the data directory is, from 0 to 1.",
         disk_space.used_share(*disk_space.measure()),
     )
-    nodes = GaugeMetricFamily(
-        "rs3gw_cluster_nodes_total", "Nodes of the region by state.", labels=["state"]
-    )
+    nodes = _gauges("rs3gw_cluster_nodes_total", "Nodes of the region by state.", "state")
     for state, count in cluster.node_counts().items():
         nodes.add_metric([state], count)
     yield nodes
@@ -171,50 +171,44 @@ def _replication(stats: replication.ReplicationStats) -> Iterator[Metric]:
 
 def _links(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     labels = ["kind", "destination"]
-    pending = GaugeMetricFamily(
-        "rs3gw_replication_events_pending", "Events that have not arrived.", labels=labels
+    pending = _gauges("rs3gw_replication_events_pending", "Events that have not arrived.", *labels)
+    parked = _gauges(
+        "rs3gw_replication_events_parked", "Parked events that need an operator.", *labels
     )
-    parked = GaugeMetricFamily(
-        "rs3gw_replication_events_parked", "Parked events that need an operator.", labels=labels
+    lag = _gauges("rs3gw_replication_link_lag_seconds", "Age of the oldest waiting event.", *labels)
+    paused = _gauges(
+        "rs3gw_replication_link_paused", "1 when a lane of the link is paused.", *labels
     )
-    lag = GaugeMetricFamily(
-        "rs3gw_replication_link_lag_seconds", "Age of the oldest waiting event.", labels=labels
-    )
-    paused = GaugeMetricFamily(
-        "rs3gw_replication_link_paused", "1 when a lane of the link is paused.", labels=labels
-    )
-    rate = GaugeMetricFamily(
+    rate = _gauges(
         "rs3gw_replication_link_bytes_per_second",
         "Bytes per second that the link copies now.",
-        labels=labels,
+        *labels,
     )
-    throttled = CounterMetricFamily(
+    throttled = _counters(
         "rs3gw_replication_throttled_seconds",
         "Time that transfers waited for bandwidth limits.",
-        labels=labels,
+        *labels,
     )
     waited: defaultdict[tuple[str, str], float] = defaultdict(float)
     for status in statuses:
         lane = status.lane
         waited[lane.destination_kind, lane.destination] += lane.throttled_seconds
     for link in link_facts(statuses):
-        values = [link.kind, link.destination]
-        rate.add_metric(values, link.rate_bytes_per_second)
-        throttled.add_metric(values, waited[link.kind, link.destination])
-        pending.add_metric(values, link.waiting)
-        parked.add_metric(values, link.parked)
-        lag.add_metric(values, link.lag_seconds)
-        paused.add_metric(values, float(link.lanes_paused > 0 or link.is_region_paused))
+        rate.add_metric(link.key, link.rate_bytes_per_second)
+        throttled.add_metric(link.key, waited[link.key])
+        pending.add_metric(link.key, link.waiting)
+        parked.add_metric(link.key, link.parked)
+        lag.add_metric(link.key, link.lag_seconds)
+        paused.add_metric(link.key, link.lanes_paused > 0 or link.is_region_paused)
     yield from (pending, parked, lag, paused, rate, throttled)
 
 
 def _failover() -> Iterator[Metric]:
     held = Bucket.objects.filter(state__in=SERVED_STATES).exclude(writes_held_for="")
     yield _gauge("rs3gw_buckets_held", "Buckets whose main site is another region.", held.count())
-    labels = ["destination"]
-    failed = GaugeMetricFamily("rs3gw_drill_failed", "1 if the last drill failed.", labels=labels)
-    rpo = GaugeMetricFamily("rs3gw_drill_rpo_seconds", "RPO of the last drill.", labels=labels)
-    rto = GaugeMetricFamily("rs3gw_drill_rto_seconds", "RTO of the last drill.", labels=labels)
+    failed = _gauges("rs3gw_drill_failed", "1 if the last drill failed.", "destination")
+    rpo = _gauges("rs3gw_drill_rpo_seconds", "RPO of the last drill.", "destination")
+    rto = _gauges("rs3gw_drill_rto_seconds", "RTO of the last drill.", "destination")
     for region, drill in drills.latest().items():
         failed.add_metric([region], float(drill.state == drills.FAILED))
         if drill.rpo_seconds is not None and drill.rto_seconds is not None:
@@ -263,9 +257,7 @@ def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
         "1 when records of deletes cannot be cleaned up now.",
         float(bool(failures.forgetting_held())),
     )
-    removed = CounterMetricFamily(
-        "rs3gw_upkeep_removed", "Rows removed by garbage collection.", labels=["kind"]
-    )
+    removed = _counters("rs3gw_upkeep_removed", "Rows removed by garbage collection.", "kind")
     for kind, total in sorted(failures.removed_counts().items()):
         removed.add_metric([kind], total)
     yield removed
@@ -273,11 +265,9 @@ def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
 
 def _conflicts() -> Iterator[Metric]:
     counts = replication.conflict_counts() or {DEFAULT_STRATEGY: (0, 0, 0)}
-    detected = CounterMetricFamily(
-        "rs3gw_conflicts", "Conflicts detected on this node.", labels=["strategy"]
-    )
-    for strategy, (found, _, _) in sorted(counts.items()):
-        detected.add_metric([strategy], found)
+    detected = _counters("rs3gw_conflicts", "Conflicts detected on this node.", "strategy")
+    for strategy, (count, _, _) in sorted(counts.items()):
+        detected.add_metric([strategy], count)
     yield detected
     yield _gauge(
         "rs3gw_conflicts_open",
@@ -291,11 +281,8 @@ def _conflicts() -> Iterator[Metric]:
 
 
 def _flow() -> Iterator[Metric]:
-    states = GaugeMetricFamily(
-        "rs3gw_breaker_state",
-        "0: changes are sent; 1: the destination is tested; 2: nothing is sent after failures.",
-        labels=["kind", "destination", "traffic"],
-    )
+    text = "0: changes are sent; 1: the destination is tested; 2: nothing is sent after failures."
+    states = _gauges("rs3gw_breaker_state", text, "kind", "destination", "traffic")
     for link, state in sorted(failures.breaker_states().items()):
         states.add_metric(list(link), BREAKER_VALUES[state])
     yield states
@@ -311,74 +298,55 @@ def _flow() -> Iterator[Metric]:
 
 
 def _healing() -> Iterator[Metric]:
-    found = report.summary()
-    gauges = (
-        ("rs3gw_healing_missing_bodies", "Bodies to be fetched.", found.missing.bodies),
-        (
-            "rs3gw_healing_missing_bytes",
-            "Bytes of the bodies to be fetched.",
-            found.missing.size_bytes,
-        ),
-        ("rs3gw_healing_lost_bodies", "Bodies that no reachable node has.", found.lost),
-        ("rs3gw_healing_suspect_bodies", "Bodies that wait for a checksum test.", found.suspects),
-        ("rs3gw_damaged_bodies", "Damaged bodies without a good copy here.", found.damaged),
-        (
-            "rs3gw_damaged_entries",
-            "Damaged entries of the index without a readable copy here.",
-            found.damaged_entries,
-        ),
-        (
-            "rs3gw_placement_violations",
-            "Placement requirements that cannot be met.",
-            len(found.violations),
-        ),
-        (
-            "rs3gw_placement_rebuild_withheld",
-            "1 when copies of failed nodes are not rebuilt because this node may be cut off.",
-            float(bool(found.withheld)),
-        ),
-        (
-            "rs3gw_scrub_finished_timestamp_seconds",
-            "When the last whole scrub ended, 0 before the first.",
-            report.last_scrub_at(),
-        ),
+    state = report.summary()
+    missing = state.missing
+    yield _gauge("rs3gw_healing_missing_bodies", "Bodies to be fetched.", missing.bodies)
+    yield _gauge(
+        "rs3gw_healing_missing_bytes", "Bytes of the bodies to be fetched.", missing.size_bytes
     )
-    for name, text, value in gauges:
-        yield GaugeMetricFamily(name, text, value=value)
-    yield from _healing_jobs()
-    yield from _healing_counts()
+    yield _gauge("rs3gw_healing_lost_bodies", "Bodies that no reachable node has.", state.lost)
+    yield _gauge(
+        "rs3gw_healing_suspect_bodies", "Bodies that wait for a checksum test.", state.suspects
+    )
+    yield _gauge("rs3gw_damaged_bodies", "Damaged bodies without a good copy here.", state.damaged)
+    yield _gauge(
+        "rs3gw_damaged_entries",
+        "Damaged entries of the index without a readable copy here.",
+        state.damaged_entries,
+    )
+    yield _gauge(
+        "rs3gw_placement_violations",
+        "Placement requirements that cannot be met.",
+        len(state.violations),
+    )
+    yield _gauge(
+        "rs3gw_placement_rebuild_withheld",
+        "1 when copies of failed nodes are not rebuilt because this node may be cut off.",
+        bool(state.withheld),
+    )
+    yield _gauge(
+        "rs3gw_scrub_finished_timestamp_seconds",
+        "When the last whole scrub ended, 0 before the first.",
+        report.last_scrub_at(),
+    )
+    jobs = _gauges("rs3gw_healing_jobs", "Open jobs.", "kind", "state")
+    for kind_and_state, count in report.open_job_counts().items():
+        jobs.add_metric(kind_and_state, count)
+    bodies = _counters("rs3gw_healing_bodies", "Bodies that healing has processed.", "what")
+    size_bytes = _counters("rs3gw_healing_bytes", "Bytes that healing has processed.", "what")
+    for name, load in report.counts().items():
+        bodies.add_metric([name], load.bodies)
+        size_bytes.add_metric([name], load.size_bytes)
+    yield from (jobs, bodies, size_bytes)
 
 
 def _storage_classes() -> Iterator[Metric]:
-    size = CounterMetricFamily(
-        "rs3gw_storage_class_bytes", "Bytes moved, read back and freed.", labels=["name", "what"]
+    size = _counters(
+        "rs3gw_storage_class_bytes", "Bytes moved, read back and freed.", "name", "what"
     )
-    failing = GaugeMetricFamily(
-        "rs3gw_storage_class_failing", "1 while moving or deleting fails.", labels=["name"]
-    )
+    failing = _gauges("rs3gw_storage_class_failing", "1 while moving or deleting fails.", "name")
     for name, tier in {tier.name: tier for tier in StorageClass.objects.reverse()}.items():
         failing.add_metric([name], bool(tier.problem))
         for what in ("moved", "read", "freed"):
             size.add_metric([name, what], getattr(tier, f"{what}_bytes"))
     yield from (size, failing)
-
-
-def _healing_jobs() -> Iterator[Metric]:
-    family = GaugeMetricFamily("rs3gw_healing_jobs", "Open jobs.", labels=["kind", "state"])
-    for (kind, state), count in report.open_job_counts().items():
-        family.add_metric([kind, state], count)
-    yield family
-
-
-def _healing_counts() -> Iterator[Metric]:
-    labels = ["what"]
-    bodies = CounterMetricFamily(
-        "rs3gw_healing_bodies", "Bodies that healing has processed.", labels=labels
-    )
-    size_bytes = CounterMetricFamily(
-        "rs3gw_healing_bytes", "Bytes that healing has processed.", labels=labels
-    )
-    for name, load in report.counts().items():
-        bodies.add_metric([name], load.bodies)
-        size_bytes.add_metric([name], load.size_bytes)
-    yield from (bodies, size_bytes)

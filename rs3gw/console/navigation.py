@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from itertools import chain
 
 from django.http import HttpRequest, HttpResponse
 from django.urls import NoReverseMatch, reverse
@@ -38,21 +39,19 @@ class Group:
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class Section:
     """A section of the left column.
 
-    Attributes:
-        others: Pages that belong to the section too.
-        is_quiet: Whether it appears only while something waits there, or while it is open.
-        right: Permission that a user needs to see it; "" for none.
+    It is highlighted on its `subpages` too. One that is `is_quiet` appears only while something
+    waits there, or while it is open.
     """
 
     label: str
     page: str
     icon: str
-    others: tuple[str, ...] = ()
+    subpages: tuple[str, ...] = ()
     is_quiet: bool = False
-    right: str = ""
+    permission: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,22 +146,22 @@ INNER_LISTS = {
 
 SECTIONS = {
     "": (
-        Entry("Overview", "admin:index", "overview", ("admin:pause",)),
-        Entry("Trace an object", "admin:trace", "trace"),
+        Section("Overview", "admin:index", "overview", ("admin:pause",)),
+        Section("Trace an object", "admin:trace", "trace"),
     ),
     "Replication": (
-        Entry("Rules", "admin:replication_bucketreplicationconfig_changelist", "rule"),
-        Entry("Bandwidth", "admin:replication_bandwidthlimit_changelist", "settings"),
-        Entry("Events", "admin:events", "event"),
-        Entry("Conflicts", DECISIONS["conflictrecord"], "conflict"),
-        Entry("Held deletes", DECISIONS["deletehold"], "held", is_quiet=True),
-        Entry("Quarantine", DECISIONS["quarantinedversion"], "quarantine", is_quiet=True),
-        Entry("Fail-over", "admin:failover", "outage"),
-        Entry("Running work", "admin:work", "work"),
+        Section("Rules", "admin:replication_bucketreplicationconfig_changelist", "rule"),
+        Section("Bandwidth", "admin:replication_bandwidthlimit_changelist", "settings"),
+        Section("Events", "admin:events", "event"),
+        Section("Conflicts", DECISIONS["conflictrecord"], "conflict"),
+        Section("Held deletes", DECISIONS["deletehold"], "held", is_quiet=True),
+        Section("Quarantine", DECISIONS["quarantinedversion"], "quarantine", is_quiet=True),
+        Section("Fail-over", "admin:failover", "outage"),
+        Section("Running work", "admin:work", "work"),
     ),
     "Fleet": (
-        Entry("Regions", "admin:replication_replicationregion_changelist", "region"),
-        Entry(
+        Section("Regions", "admin:replication_replicationregion_changelist", "region"),
+        Section(
             "Nodes",
             "admin:nodes",
             "node",
@@ -177,7 +176,7 @@ SECTIONS = {
         ),
     ),
     "Storage": (
-        Entry(
+        Section(
             "Buckets",
             "admin:buckets",
             "bucket",
@@ -188,10 +187,10 @@ SECTIONS = {
                 "admin:storage_multipartupload_changelist",
             ),
         ),
-        Entry("Storage classes", "admin:replication_storageclass_changelist", "region"),
-        Entry("Usage", "admin:usage", "history"),
-        Entry("Notifications", "admin:notifications", "share"),
-        Entry(
+        Section("Storage classes", "admin:replication_storageclass_changelist", "region"),
+        Section("Usage", "admin:usage", "history"),
+        Section("Notifications", "admin:notifications", "share"),
+        Section(
             "Access keys",
             "admin:access",
             "key",
@@ -204,29 +203,24 @@ SECTIONS = {
         ),
     ),
     "Control": (
-        Entry("Alerts", "admin:alerts", "alert"),
-        Entry(
+        Section("Alerts", "admin:alerts", "alert"),
+        Section(
             "Audit log",
             "admin:audit_auditentry_changelist",
             "audit",
             ("admin:replication_registerrevision_changelist",),
-            right="audit.view_auditentry",
+            permission="audit.view_auditentry",
         ),
-        Entry(
+        Section(
             "People",
             "admin:auth_user_changelist",
             "people",
             ("admin:people_apitoken_changelist", "mfa_index", "admin:password_change"),
-            right="auth.view_user",
+            permission="auth.view_user",
         ),
-        Entry(
-            "Settings",
-            "admin:settings",
-            "settings",
-            (),
-        ),
-        Entry("API", "api-docs", "api"),
-        Entry(
+        Section("Settings", "admin:settings", "settings"),
+        Section("API", "api-docs", "api"),
+        Section(
             "Inner workings",
             "admin:inner",
             "lane",
@@ -246,48 +240,48 @@ def open_decisions() -> dict[str, int]:
     }
 
 
-def groups(path: str, waiting: Mapping[str, int], has_right: Callable[[str], bool]) -> list[Group]:
+def groups(path: str, waiting: Mapping[str, int], has_perm: Callable[[str], bool]) -> list[Group]:
     """Return the left column for a path. `waiting` is what `open_decisions` returns."""
     current = _current(path)
-    found = []
-    for title, entries in SECTIONS.items():
+    column = []
+    for title, members in SECTIONS.items():
         items = tuple(
-            Item(entry.label, url, entry.icon, entry is current, _count(waiting.get(entry.page, 0)))
-            for entry in entries
-            if (url := address(entry.page))
-            and (not entry.right or has_right(entry.right))
-            and (not entry.is_quiet or entry is current or waiting.get(entry.page))
+            Item(one.label, url, one.icon, one is current, _count(waiting.get(one.page, 0)))
+            for one in members
+            if (url := url_of(one.page))
+            and (not one.permission or has_perm(one.permission))
+            and (not one.is_quiet or one is current or waiting.get(one.page))
         )
         if items:
-            found.append(Group(title, items))
-    return found
+            column.append(Group(title, items))
+    return column
 
 
 def _count(waiting: int) -> str:
     return f"{COUNT_MAX}+" if waiting > COUNT_MAX else str(waiting or "")
 
 
-def entries() -> Iterator[Entry]:
-    return (entry for section in SECTIONS.values() for entry in section)
+def sections() -> Iterator[Section]:
+    return chain.from_iterable(SECTIONS.values())
 
 
-def address(page: str) -> str:
-    """Return the address of a page, "" if this node does not have it."""
+def url_of(page: str) -> str:
+    """Return the URL of a page, "" if this node does not have it."""
     try:
         return reverse(page)
     except NoReverseMatch:
         return ""
 
 
-def _current(path: str) -> Entry | None:
-    """Return the section of a path: the one with the longest matching address."""
-    index = address("admin:index")
+def _current(path: str) -> Section | None:
+    """Return the section of a path: the one with the longest matching URL."""
+    index = url_of("admin:index")
     best, length = None, 0
-    for entry in entries():
-        for url in filter(None, map(address, (entry.page, *entry.others))):
+    for section in sections():
+        for url in filter(None, map(url_of, (section.page, *section.subpages))):
             is_there = path == url if url == index else path.startswith(url)
             if is_there and len(url) > length:
-                best, length = entry, len(url)
+                best, length = section, len(url)
     return best
 
 

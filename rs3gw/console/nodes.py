@@ -1,4 +1,4 @@
-"""The page "Nodes": their state, approval of new ones, and each step of a node's life."""
+"""The page "Nodes": their state, approval of new ones, and draining or removing them."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -34,10 +34,9 @@ from replication.regions.core.node_removal import Step
 from replication.regions.insight import node_removal
 from replication.repair.healing import worker
 from rs3gw.common import clock
-from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import page, respond
+from rs3gw.common.pages import errors_as_messages, page, respond
 from rs3gw.common.units import format_bytes, format_duration
-from rs3gw.console.core.acts import Act, listed
+from rs3gw.console.core.buttons import Button, open_list
 from rs3gw.console.core.facts import NodeFacts
 from rs3gw.console.states import node_facts
 from rs3gw.console.tiles import Tile
@@ -46,8 +45,9 @@ from rs3gw.storage.selectors import whole_usage
 SCARCE_PERCENT = 10
 # Shares are shown in whole percent; one shard of eight is enough for that.
 SAMPLED_EACH = 8
-STEER = "cluster.change_node"
-RIGHTS = {Step.REBUILD: "replication.change_healingjob"}
+PERMISSIONS = dict.fromkeys(Step, "cluster.change_node") | {
+    Step.REBUILD: "replication.change_healingjob"
+}
 LABELS = {
     Step.LEAVE: "Drain",
     Step.RESUME: "Resume",
@@ -60,19 +60,19 @@ QUESTIONS = {
     Step.REBUILD: "Copy missing objects to {}?",
     Step.REMOVE: "Remove {} from the cluster?",
 }
-DONE = {
+SUCCESS_MESSAGES = {
     Step.LEAVE: "{} is leaving the cluster. You can resume it until it has left.",
     Step.RESUME: "Cancelled: {} stays in the cluster.",
     Step.REBUILD: "Looking for objects that {} is missing. See Running work for the progress.",
     Step.REMOVE: "Removed {} from the cluster.",
 }
-MORE = (
-    Act(label="Replace a disk, back up, upgrade", page="admin:maintenance"),
-    Act(label="What if a node fails?", page="admin:outage"),
-    listed("Node details and cluster secret", "cluster_node"),
-    listed("Join tokens", "cluster_jointoken"),
-    listed("State history", "cluster_nodetransition"),
-    listed("Removed nodes", "cluster_removednode"),
+MORE_PAGES = (
+    Button("Replace a disk, back up, upgrade", "admin:maintenance"),
+    Button("What if a node fails?", "admin:outage"),
+    open_list("Node details and cluster secret", "cluster_node"),
+    open_list("Join tokens", "cluster_jointoken"),
+    open_list("State history", "cluster_nodetransition"),
+    open_list("Removed nodes", "cluster_removednode"),
 )
 NEWCOMER_STEPS: dict[str, tuple[Callable[..., object], str]] = {
     "approve": (tokens.approve, "The node is approved and joins within a few seconds."),
@@ -110,8 +110,6 @@ class Row:
         pk: Its row in the database; None before the first start.
         disk: None until the node has reported it.
         share_percent: Share of all objects that it stores; None if it stores none.
-        seen: Whether other nodes reach it.
-        without: What happens to quorum writes if it fails.
         note: What it is doing now, "" for nothing special.
     """
 
@@ -120,10 +118,10 @@ class Row:
     disk: Disk | None
     share_percent: float | None
     share_bytes: int
-    seen: Label
-    without: Label
+    reachable: Label
+    if_it_fails: Label
     note: str
-    acts: tuple[Act, ...]
+    buttons: list[Button]
 
 
 @page("nodes/", "nodes")
@@ -138,12 +136,12 @@ def show(request: HttpRequest) -> HttpResponse:
     ]
     context = {
         "title": "Nodes",
-        "tiles": [_answering(rows), majority_tile(), _copies(plan), _least_room(rows)],
+        "tiles": [_up_tile(rows), majority_tile(), _copies_tile(plan), _disk_tile(rows)],
         "rows": rows,
         "newcomers": tokens.waiting(),
         "warnings": list(filter(None, warnings)),
         "is_alone": not conf.is_enabled(),
-        "more": MORE,
+        "more": MORE_PAGES,
     }
     return respond(request, "console/nodes.html", context, live=("fleet", "newcomers", "nodes"))
 
@@ -162,27 +160,27 @@ def maintenance(request: HttpRequest) -> HttpResponse:
 def _rows() -> list[Row]:
     """Return the nodes as this one knows them, in a constant number of queries."""
     members = selectors.members()
-    names, seen = reachability.matrix()
+    names, views = reachability.matrix()
     by_name = {node.node_id: node for node in members}
     shares = _shares(placement.current(), settings.RS3GW_REPLICATION_FACTOR)
     _, total_bytes = whole_usage()
-    known = selectors.snapshot().rows
-    found = []
+    db_rows = selectors.snapshot().rows
+    rows = []
     for facts in node_facts(members, evicted=failures.evicted()):
         node, share = by_name[facts.node_id], shares.get(facts.node_id, 0.0)
         row = Row(
             node=facts,
-            pk=known[node.node_id].pk if node.node_id in known else None,
+            pk=db_rows[node.node_id].pk if node.node_id in db_rows else None,
             disk=disk_of(node),
             share_percent=100 * share if share else None,
             share_bytes=int(share * total_bytes),
-            seen=_seen([view for view in seen if view.node_id == node.node_id], len(names)),
-            without=_without(node),
+            reachable=_reachable([one for one in views if one.node_id == node.node_id], len(names)),
+            if_it_fails=_if_it_fails(node),
             note=_note(node),
-            acts=_acts(node),
+            buttons=_buttons(node),
         )
-        found.append(row)
-    return found
+        rows.append(row)
+    return rows
 
 
 @lru_cache(maxsize=4)
@@ -201,28 +199,28 @@ def disk_of(node: NodeInfo) -> Disk | None:
     return Disk(node.disk_free_bytes, node.disk_total_bytes)
 
 
-def _seen(reported: Sequence[PeerView], nodes: int) -> Label:
+def _reachable(reported: Sequence[PeerView], nodes: int) -> Label:
     if not reported or nodes < 2:
         return Label("–")
-    blind = [
+    cut_off = [
         view.observer for view in reported if view.liveness != Liveness.ALIVE or not view.reaches
     ]
-    if not blind:
+    if not cut_off:
         return Label("by all" if len(reported) > 1 else f"by {reported[0].observer}", "ok")
-    if len(blind) == len(reported):
+    if len(cut_off) == len(reported):
         return Label("by no node", "bad")
-    more = f" and {len(blind) - 2} more" if len(blind) > 2 else ""
-    return Label(f"not by {', '.join(blind[:2])}{more}", "warn")
+    more = f" and {len(cut_off) - 2} more" if len(cut_off) > 2 else ""
+    return Label(f"not by {', '.join(cut_off[:2])}{more}", "warn")
 
 
-def _without(node: NodeInfo) -> Label:
-    now = selectors.snapshot()
-    reached = {other.node_id for other in now.routable}
+def _if_it_fails(node: NodeInfo) -> Label:
+    snapshot = selectors.snapshot()
+    reached = {other.node_id for other in snapshot.routable}
     if node.node_id not in reached:
         return Label("–")
-    if len(now.members) == 1:
+    if len(snapshot.members) == 1:
         return Label("Quorum writes stop", "warn")
-    if now.electorate.is_reached(reached - {node.node_id}):
+    if snapshot.electorate.is_reached(reached - {node.node_id}):
         return Label("Majority remains", "ok")
     return Label("No majority", "warn")
 
@@ -238,8 +236,8 @@ def _note(node: NodeInfo) -> str:
         return ""
     if node.node_id in plan.given_up:
         return "Its copies are being rebuilt on the other nodes."
-    silent_seconds = (clock.utcnow() - row.state_changed_at).total_seconds()
-    left_seconds = settings.RS3GW_REBUILD_AFTER_SECONDS - silent_seconds
+    down_seconds = (clock.utcnow() - row.state_changed_at).total_seconds()
+    left_seconds = settings.RS3GW_REBUILD_AFTER_SECONDS - down_seconds
     others = sum(m.weight > 0 for m in plan.members if m.node_id != node.node_id)
     if left_seconds <= 0 or others < (settings.RS3GW_REPLICATION_FACTOR or others + 1):
         return ""
@@ -248,29 +246,29 @@ def _note(node: NodeInfo) -> str:
     )
 
 
-def _acts(node: NodeInfo) -> tuple[Act, ...]:
-    found = tuple(
-        Act(
-            label=LABELS[step],
-            page="admin:node-step",
+def _buttons(node: NodeInfo) -> list[Button]:
+    buttons = [
+        Button(
+            LABELS[step],
+            "admin:node-step",
             args=(node.node_id, step.value),
-            permission=RIGHTS.get(step, STEER),
+            permission=PERMISSIONS[step],
         )
         for step in node_removal.steps_of(node)
-    )
+    ]
     is_up = not node.is_self and node.liveness != Liveness.FAILED
     if is_up and node.admin_url.startswith(("http://", "https://")):
-        return (*found, Act(label="Open its admin", url=f"{node.admin_url}nodes/"))
-    return found
+        buttons.append(Button("Open its admin", url=f"{node.admin_url}nodes/"))
+    return buttons
 
 
-def _answering(rows: Sequence[Row]) -> Tile:
-    silent = [row.node.node_id for row in rows if not row.node.is_up]
+def _up_tile(rows: Sequence[Row]) -> Tile:
+    down = [row.node.node_id for row in rows if not row.node.is_up]
     return Tile(
         label="Nodes that are up",
-        value=f"{len(rows) - len(silent)} of {len(rows)}",
-        detail=f"down: {', '.join(silent[:3])}" if silent else "all nodes",
-        tone="bad" if silent else "off",
+        value=f"{len(rows) - len(down)} of {len(rows)}",
+        detail=f"down: {', '.join(down[:3])}" if down else "all nodes",
+        tone="bad" if down else "off",
     )
 
 
@@ -289,21 +287,21 @@ def majority_tile() -> Tile:
     return Tile(label="Majority", value=f"{needed} of {members}", detail=detail, tone=tone)
 
 
-def _copies(plan: Plan) -> Tile:
+def _copies_tile(plan: Plan) -> Tile:
     label = "Copies of each object"
     if not conf.is_enabled():
         return Tile(label=label, value="1", detail="on this node")
-    takers = sum(member.weight > 0 for member in plan.members)
-    wanted = settings.RS3GW_REPLICATION_FACTOR or takers
-    if takers < wanted:
+    storing = sum(member.weight > 0 for member in plan.members)
+    wanted = settings.RS3GW_REPLICATION_FACTOR or storing
+    if storing < wanted:
         detail = f"{wanted} are configured: add a node"
-        return Tile(label=label, value=str(takers), detail=detail, tone="warn")
+        return Tile(label=label, value=str(storing), detail=detail, tone="warn")
     return Tile(label=label, value=str(wanted), detail="each on another node")
 
 
-def _least_room(rows: Sequence[Row]) -> Tile:
+def _disk_tile(rows: Sequence[Row]) -> Tile:
     reported = [(row.disk.used_percent, row.node.node_id, row.disk) for row in rows if row.disk]
-    used_percent, name, disk = max(reported, key=lambda found: found[:2])
+    used_percent, name, disk = max(reported, key=lambda one: one[:2])
     return Tile(
         label="Fullest disk",
         value=f"{used_percent} %",
@@ -318,28 +316,29 @@ def take_step(request: HttpRequest, node_id: str, step: str) -> HttpResponse:
     if step not in list(Step):
         raise Http404("There is no such step.")
     wanted = Step(step)
-    if not request.user.has_perm(RIGHTS.get(wanted, STEER)):
+    if not request.user.has_perm(PERMISSIONS[wanted]):
         raise PermissionDenied
-    try:
-        if request.method == "POST":
-            _do(request, node_id, wanted)
-            messages.success(request, DONE[wanted].format(node_id))
-            return redirect("admin:nodes")
-        prospect = node_removal.prospect(node_id, wanted)
-    except Rs3gwError as error:
-        messages.error(request, error.message)
-        return redirect("admin:nodes")
+    with errors_as_messages(request):
+        if request.method != "POST":
+            return _ask_to_confirm(request, node_id, wanted)
+        _run_step(request, node_id, wanted)
+        messages.success(request, SUCCESS_MESSAGES[wanted].format(node_id))
+    return redirect("admin:nodes")
+
+
+def _ask_to_confirm(request: HttpRequest, node_id: str, step: Step) -> HttpResponse:
+    prospect = node_removal.prospect(node_id, step)
     context = {
-        "title": QUESTIONS[wanted].format(node_id),
+        "title": QUESTIONS[step].format(node_id),
         "prospect": prospect,
-        "label": f"{LABELS[wanted]} {node_id}",
+        "label": f"{LABELS[step]} {node_id}",
         "is_harmful": any(effect.tone == "bad" for effect in prospect.effects),
-        "must_force": wanted is Step.REMOVE and not prospect.has_majority,
+        "must_force": step is Step.REMOVE and not prospect.has_majority,
     }
     return respond(request, "console/node_step.html", context)
 
 
-def _do(request: HttpRequest, node_id: str, step: Step) -> None:
+def _run_step(request: HttpRequest, node_id: str, step: Step) -> None:
     author = request.user.get_username()
     node_removal.check(node_id, step)
     if step is Step.LEAVE:
@@ -360,10 +359,8 @@ def decide(request: HttpRequest, action: str) -> HttpResponse:
     """Approve or refuse a new node that waits."""
     if action not in NEWCOMER_STEPS:
         raise Http404("There is no such step.")
-    act, said = NEWCOMER_STEPS[action]
-    try:
-        act(request.POST.get("token", ""), author=request.user.get_username())
-        messages.success(request, said)
-    except Rs3gwError as error:
-        messages.error(request, error.message)
+    change, success = NEWCOMER_STEPS[action]
+    with errors_as_messages(request):
+        change(request.POST.get("token", ""), author=request.user.get_username())
+        messages.success(request, success)
     return redirect("admin:nodes")

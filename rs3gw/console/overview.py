@@ -1,6 +1,6 @@
 """The overview: is the data where it should be, and what needs a person.
 
-Its work does not grow with the number of waiting changes: there may be very many.
+Its cost does not grow with the number of waiting changes: there may be very many.
 """
 
 import re
@@ -36,17 +36,17 @@ from rs3gw.common import clock, identity
 from rs3gw.common.pages import respond
 from rs3gw.common.units import format_duration
 from rs3gw.console import replication_map, work
-from rs3gw.console.core.acts import Act
+from rs3gw.console.core.buttons import Button, retry_parked
 from rs3gw.console.core.charts import Chart, Spark, lag_chart, spark
 from rs3gw.console.core.facts import LinkFacts
 from rs3gw.console.core.findings import (
-    HARM,
+    TONES_WORST_FIRST,
     Finding,
-    Worries,
-    changes,
-    needs,
+    Signals,
+    list_problems,
     since_text,
     verdict,
+    waits,
 )
 from rs3gw.console.first_steps import first_steps
 from rs3gw.console.risks import risks
@@ -58,10 +58,10 @@ LIVE_PARTS = ("pause", "verdict", "steps", "tiles", "needs", "map", "lag", "work
 SPANS = ((900, "15 min"), (3600, "1 h"), (86_400, "24 h"))
 HOUR_SECONDS = 3600
 LINKS_SHOWN = 25
-NEEDS_SHOWN = 8
+PROBLEMS_SHOWN = 8
 WORK_SHOWN = 4
-GROUPS_MAX = 5
-WORDS_CHARS_MAX = 200
+PARKED_GROUPS_MAX = 5
+REASON_CHARS_MAX = 200
 # If more changes wait, their number is the one recorded a minute ago.
 EVENTS_READ_MAX = 10_000
 # A running worker records history every minute; one that starts needs a moment.
@@ -78,22 +78,23 @@ class LinkRow:
 
 def show(request: HttpRequest) -> HttpResponse:
     now = clock.utcnow()
-    nodes, said = node_facts(cluster.members(), evicted=failures.evicted()), link_reports.recent()
+    nodes = node_facts(cluster.members(), evicted=failures.evicted())
+    reports = link_reports.recent()
     lanes = replication.lanes_overview(events_read_max=EVENTS_READ_MAX)
-    links = sorted(link_facts(lanes, reported_links(said, nodes)), key=_worst_first)
-    shown = len(links) if request.GET.get("links") == "all" else LINKS_SHOWN
+    links = sorted(link_facts(lanes, reported_links(reports, nodes)), key=_worst_first)
+    links_shown = len(links) if request.GET.get("links") == "all" else LINKS_SHOWN
     last_hour = link_history.read(
-        HOUR_SECONDS, links=[link.key for link in links[:shown] if not link.node]
+        HOUR_SECONDS, links=[link.key for link in links[:links_shown] if not link.node]
     )
-    links = _with_limit_of_rule(_in_context(links, last_hour))
-    regions, jobs = list(ReplicationRegion.objects.all()), work.under_way()
-    found = risks(links, jobs)
-    worries = replace(_worries(), risks=found, alerts=_alerts(found, links))
-    headline = verdict(nodes, links, worries, now)
-    needed = [finding for finding in needs(nodes, links, worries, now) if finding != headline]
-    needs_shown = len(needed) if request.GET.get("needs") == "all" else NEEDS_SHOWN
-    asked = request.GET.get("seconds", "")
-    span_seconds = next((span for span, _ in SPANS if str(span) == asked), HOUR_SECONDS)
+    links = _with_limit_of_rule(_with_targets_and_limits(links, last_hour))
+    regions, jobs = list(ReplicationRegion.objects.all()), work.open_jobs()
+    warnings = risks(links, jobs)
+    signals = replace(_signals(), risks=warnings, alerts=_alerts(warnings, links))
+    headline = verdict(nodes, links, signals, now)
+    problems = [one for one in list_problems(nodes, links, signals, now) if one != headline]
+    problems_shown = len(problems) if request.GET.get("needs") == "all" else PROBLEMS_SHOWN
+    seconds = request.GET.get("seconds", "")
+    span_seconds = next((span for span, _ in SPANS if str(span) == seconds), HOUR_SECONDS)
     lag, lag_empty = _lag_by_link(
         last_hour if span_seconds == HOUR_SECONDS else link_history.read(span_seconds)
     )
@@ -103,18 +104,18 @@ def show(request: HttpRequest) -> HttpResponse:
         "paused": [region.name for region in regions if region.pause],
         "verdict": headline,
         "steps": first_steps(has_others=len(nodes) > 1, has_regions=bool(regions)),
-        "tiles": overview_tiles(links, worries, last_hour),
-        "needs": needed[:needs_shown],
-        "needs_left_out": max(0, len(needed) - needs_shown),
-        "map": replication_map.draw(nodes, links, regions, said),
+        "tiles": overview_tiles(links, signals, last_hour),
+        "needs": problems[:problems_shown],
+        "needs_left_out": max(0, len(problems) - problems_shown),
+        "map": replication_map.draw(nodes, links, regions, reports),
         "spans": SPANS,
         "span_seconds": span_seconds,
         "lag": lag,
         "lag_empty": lag_empty,
         "work": jobs[:WORK_SHOWN],
         "work_left_out": max(0, len(jobs) - WORK_SHOWN),
-        "links": _rows(links[:shown], last_hour),
-        "links_left_out": max(0, len(links) - shown),
+        "links": _rows(links[:links_shown], last_hour),
+        "links_left_out": max(0, len(links) - links_shown),
     }
     return respond(request, "console/overview.html", context, live=LIVE_PARTS)
 
@@ -123,54 +124,54 @@ def show(request: HttpRequest) -> HttpResponse:
 
 
 def _worst_first(link: LinkFacts) -> tuple[int, float, str, str]:
-    return HARM.index(link.tone), -link.lag_seconds, link.kind, link.destination
+    return TONES_WORST_FIRST.index(link.tone), -link.lag_seconds, link.kind, link.destination
 
 
-def _in_context(links: Sequence[LinkFacts], history: Past) -> list[LinkFacts]:
+def _with_targets_and_limits(links: Sequence[LinkFacts], history: Past) -> list[LinkFacts]:
     """Add lag targets, bandwidth limits and measured latencies to links."""
     strictest = rpo_targets.strictest()
-    found = []
+    completed = []
     for link in links:
         target = settings.RS3GW_LAG_TARGET_SECONDS
         if link.kind == "region":
             target = strictest.get(link.destination, target)
         if link.node:
-            found.append(replace(link, target_seconds=float(target)))
+            completed.append(replace(link, target_seconds=float(target)))
             continue
         last = next(iter(reversed(history.links.get(link.key, ()))), None)
-        bound = flow_control.tightest_limit(link.destination) if link.kind == "region" else None
-        found.append(
+        limit = flow_control.tightest_limit(link.destination) if link.kind == "region" else None
+        completed.append(
             replace(
                 link,
                 target_seconds=float(target),
-                limit_name=bound.name if bound else "",
-                limit_bytes_per_second=int(bound.bytes_per_second) if bound else 0,
+                limit_name=limit.name if limit else "",
+                limit_bytes_per_second=int(limit.bytes_per_second) if limit else 0,
                 p50_seconds=last.p50_seconds if last else None,
                 p95_seconds=last.p95_seconds if last else None,
             )
         )
-    return found
+    return completed
 
 
 def _with_limit_of_rule(links: list[LinkFacts]) -> list[LinkFacts]:
-    """Check whether a rule's bandwidth limit slows the slowest link down."""
-    own = [link for link in links if link.kind == "region" and not link.node]
-    slowest = max(own, key=lambda link: link.lag_seconds, default=None)
-    bound = None if slowest is None else flow_control.tightest_rule_limit(slowest.destination)
-    if slowest is None or bound is None:
+    """Give the slowest link to a region the bandwidth limit of a rule, if that is tighter."""
+    to_regions = [link for link in links if link.kind == "region" and not link.node]
+    slowest = max(to_regions, key=lambda link: link.lag_seconds, default=None)
+    rule_limit = None if slowest is None else flow_control.tightest_rule_limit(slowest.destination)
+    if slowest is None or rule_limit is None:
         return links
-    if 0 < slowest.limit_bytes_per_second <= bound.bytes_per_second:
+    if 0 < slowest.limit_bytes_per_second <= rule_limit.bytes_per_second:
         return links
-    limit = int(bound.bytes_per_second)
-    limited = replace(slowest, limit_name=bound.name, limit_bytes_per_second=limit)
+    limit = int(rule_limit.bytes_per_second)
+    limited = replace(slowest, limit_name=rule_limit.name, limit_bytes_per_second=limit)
     return [limited if link is slowest else link for link in links]
 
 
 def _rows(links: Sequence[LinkFacts], history: Past) -> list[LinkRow]:
-    own = identity.load().node_id
+    this_node = identity.load().node_id
     return [
         LinkRow(
-            source=link.node or own,
+            source=link.node or this_node,
             link=link,
             spark=spark([] if link.node else list(map(_lag, history.links.get(link.key, ())))),
         )
@@ -182,28 +183,28 @@ def _lag(figures: Figures | None) -> float | None:
     return None if figures is None else figures.lag_seconds or 0.0
 
 
-def _lag_by_link(found: Past) -> tuple[Chart | None, str]:
+def _lag_by_link(history: Past) -> tuple[Chart | None, str]:
     """Return the chart of lag by link, or the reason why there is none."""
-    if not any(found.whole):
+    if not any(history.whole):
         return None, "No figures yet. The worker records them once a minute."
-    if not found.links:
+    if not history.links:
         return None, "No link had anything to send in this time."
     lags = {
         name: list(map(_lag, steps))
-        for (_, name), steps in islice(found.links.items(), link_history.LINKS_MAX)
+        for (_, name), steps in islice(history.links.items(), link_history.LINKS_MAX)
     }
-    return lag_chart(found.at, lags, settings.RS3GW_LAG_TARGET_SECONDS), ""
+    return lag_chart(history.at, lags, settings.RS3GW_LAG_TARGET_SECONDS), ""
 
 
 # --- problems ----------------------------------------------------------------------------------
 
 
-def _worries() -> Worries:
+def _signals() -> Signals:
     conflicts, sample = failures.open_conflicts(), link_history.last_sample()
     is_idle = sample is not None and clock.utcnow() - sample.at > IDLE_AFTER
     has_run = clock.monotonic() - _started_at > IDLE_AFTER.total_seconds()
     needs_quorum = settings.RS3GW_REPLICATION_MODE != "async"
-    return Worries(
+    return Signals(
         is_refusing=needs_quorum and not cluster.is_quorum_available(),
         idle_since=sample.at if sample is not None and is_idle and has_run else None,
         quarantined=failures.quarantined(),
@@ -218,42 +219,24 @@ def _worries() -> Worries:
         certificate=certificates.problem(),
         differing_settings=shared_settings.in_words(cluster.differing_settings()),
         late_rule=_late_rule(link_history.late_rules(sample)),
-        parked=[_parked(failure) for failure in failures.parked()[:GROUPS_MAX]],
+        parked=[_parked(failure) for failure in failures.parked()[:PARKED_GROUPS_MAX]],
     )
 
 
 def _parked(failure: failures.Failure) -> Finding:
-    """Return changes that a destination refuses for one cause."""
+    """Return the finding about changes that a destination refuses for one cause."""
     names = {"kind": failure.kind, "destination": failure.destination, "cause": failure.cause}
-    waits = "waits" if failure.count == 1 else "wait"
     since = since_text(failure.since, clock.utcnow())
-    said = failure.said[:WORDS_CHARS_MAX]
-    reason = f" It says “{said}”." if said else ""
-    return Finding(
-        tone="bad",
-        headline=failure.title,
-        detail=f"{changes(failure.count)} {waits} since {since}.{reason} {failure.advice.fix}",
-        acts=(
-            Act(
-                label="Retry",
-                page="admin:parked",
-                args=("retry",),
-                field="delivery",
-                value=":".join(names.values()),
-                permission="replication.change_delivery",
-            ),
-            Act(
-                label="Show them",
-                page="admin:events",
-                query=f"?{urlencode({**names, 'state': 'parked'})}",
-            ),
-        ),
-    )
+    reason = f" It says “{failure.said[:REASON_CHARS_MAX]}”." if failure.said else ""
+    detail = f"{waits(failure.count, 'change')} since {since}.{reason} {failure.advice.fix}"
+    retry = retry_parked("Retry", ":".join(names.values()))
+    show = Button("Show them", "admin:events", query=f"?{urlencode({**names, 'state': 'parked'})}")
+    return Finding("bad", failure.title, detail, [retry, show])
 
 
 def _alerts(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> list[Finding]:
     """Return alerts that nothing else on the overview shows; muted ones were seen already."""
-    own, now = {"", identity.load().node_id}, clock.utcnow()
+    this_node, now = {"", identity.load().node_id}, clock.utcnow()
     headlines = {re.sub(r"\d+ %", "", finding.headline) for finding in shown}
     paused = {("oldest_waiting", link.destination) for link in links if link.pause}
     return [
@@ -261,13 +244,13 @@ def _alerts(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> list[Findin
             tone=alert.tone,
             headline=alert.text,
             detail=f"Alert “{alert.rule.title}”, since {since_text(alert.since, now)}.",
-            acts=(Act(label="Open alerts", page="admin:alerts"),),
+            buttons=[Button("Open alerts", "admin:alerts")],
         )
         for alert in alerts.firing()
         if not alert.is_muted
         and re.sub(r"\d+ %", "", alert.text) not in headlines
         and (alert.rule.measure, alert.standing.about) not in paused
-        and not (alert.rule.watched.is_on_overview and alert.standing.node in own)
+        and not (alert.rule.watched.is_on_overview and alert.standing.node in this_node)
     ]
 
 
@@ -286,13 +269,13 @@ def _late_rule(late: Sequence[rpo_targets.MissedTarget]) -> str:
 def _pressure() -> str:
     """Return what applications notice of nodes that are behind, "" for nothing."""
     waiting = backlog.current()
-    felt = decide(waiting, backlog.default_limits())
-    if not felt.exceeds_soft_limit:
+    decision = decide(waiting, backlog.default_limits())
+    if not decision.exceeds_soft_limit:
         return ""
     age = format_duration(waiting.age_seconds)
-    lack = f"A node is missing {waiting.events:,} changes, the oldest {age} old. "
-    if felt.is_refused:
-        return f"{lack}Writes to buckets that follow the cluster's policy are refused."
-    if felt.delay_seconds:
-        return f"{lack}Writes are delayed by {felt.delay_seconds * 1000:.0f} ms."
-    return f"{lack}Applications can still write."
+    missing = f"A node is missing {waiting.events:,} changes, the oldest {age} old. "
+    if decision.is_refused:
+        return f"{missing}Writes to buckets that follow the cluster's policy are refused."
+    if decision.delay_seconds:
+        return f"{missing}Writes are delayed by {decision.delay_seconds * 1000:.0f} ms."
+    return f"{missing}Applications can still write."

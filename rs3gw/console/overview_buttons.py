@@ -1,4 +1,4 @@
-"""Buttons of the overview: pause or retry a link, lift a limit, settle refused changes."""
+"""Buttons of the overview: pause or retry a link, lift a limit, retry or skip refused changes."""
 
 from collections.abc import Callable
 from functools import partial
@@ -11,8 +11,7 @@ from django.views.decorators.http import require_POST
 
 from replication.log import bandwidth, failures, operator_actions
 from replication.models import Delivery, Lane
-from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import back, page
+from rs3gw.common.pages import back, errors_as_messages, page
 from rs3gw.common.undo import Undo, show_success
 
 # For each action: the function applied to each lane, the success message, and the undo action.
@@ -32,21 +31,19 @@ PARKED_MAX = 10_000
 @require_POST
 @permission_required("replication.change_lane", raise_exception=True)
 def change_link(request: HttpRequest, action: str) -> HttpResponse:
-    named = request.POST.get("link", "")
-    kind, _, destination = named.partition(":")
+    link = request.POST.get("link", "")
+    kind, _, destination = link.partition(":")
     lanes = failures.lanes_of(kind, destination)
     if action not in LINK_ACTIONS or not lanes:
         messages.error(request, "This link no longer exists.")
         return back(request)
-    change, said, reverse_action = LINK_ACTIONS[action]
+    change, success, undo_action = LINK_ACTIONS[action]
     if action == "pause":
         change = partial(operator_actions.pause_lane, author=request.user.get_username())
     for lane in lanes:
         change(lane)
-    undo = None
-    if reverse_action:
-        undo = Undo(reverse("admin:link", args=[reverse_action]), "link", named)
-    show_success(request, said.format(destination), undo)
+    undo = Undo(reverse("admin:link", args=[undo_action]), "link", link) if undo_action else None
+    show_success(request, success.format(destination), undo)
     return back(request)
 
 
@@ -54,29 +51,24 @@ def change_link(request: HttpRequest, action: str) -> HttpResponse:
 @require_POST
 @permission_required("replication.change_bandwidthlimit", raise_exception=True)
 def change_limit(request: HttpRequest, action: str) -> HttpResponse:
-    named = request.POST.get("limit", "")
-    scope, _, name = named.partition("/")
+    limit = request.POST.get("limit", "")
+    scope, _, name = limit.partition("/")
     if action not in LIMIT_ACTIONS:
         messages.error(request, "There is no such action.")
         return back(request)
-    seconds, said, reverse_action = LIMIT_ACTIONS[action]
-    try:
-        bandwidth.lift_limit(
-            scope=scope, name=name, seconds=seconds, author=request.user.get_username()
-        )
-    except Rs3gwError as error:
-        messages.error(request, error.message)
-    else:
-        show_success(
-            request, said, Undo(reverse("admin:limit", args=[reverse_action]), "limit", named)
-        )
+    seconds, success, undo_action = LIMIT_ACTIONS[action]
+    with errors_as_messages(request):
+        author = request.user.get_username()
+        bandwidth.lift_limit(scope=scope, name=name, seconds=seconds, author=author)
+        undo = Undo(reverse("admin:limit", args=[undo_action]), "limit", limit)
+        show_success(request, success, undo)
     return back(request)
 
 
 @page("parked/<str:action>/", "parked")
 @require_POST
 @permission_required("replication.change_delivery", raise_exception=True)
-def settle_parked(request: HttpRequest, action: str) -> HttpResponse:
+def retry_or_skip(request: HttpRequest, action: str) -> HttpResponse:
     """Send refused changes again, or give them up."""
     parked = _parked(request.POST.get("delivery", ""))
     if action == "retry":
@@ -91,11 +83,11 @@ def settle_parked(request: HttpRequest, action: str) -> HttpResponse:
     return back(request)
 
 
-def _parked(named: str) -> list[Delivery]:
+def _parked(which: str) -> list[Delivery]:
     """Return refused changes: "all", or those of a `kind:destination:cause`."""
-    if named == "all":
+    if which == "all":
         return failures.parked_deliveries(limit=PARKED_MAX)
-    kind, _, rest = named.partition(":")
+    kind, _, rest = which.partition(":")
     destination, _, cause = rest.rpartition(":")
-    found = failures.deliveries(cause=cause, kind=kind, destination=destination, state="parked")
-    return list(found[:PARKED_MAX])
+    parked = failures.deliveries(cause=cause, kind=kind, destination=destination, state="parked")
+    return list(parked[:PARKED_MAX])

@@ -1,6 +1,6 @@
 """Collects the places and routes of the replication map."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from urllib.parse import quote
 
@@ -10,7 +10,7 @@ from replication.log.link_reports import LinkReport
 from replication.models import RegionKind, ReplicationRegion
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.console.core.facts import LinkFacts, LinkState, NodeFacts
-from rs3gw.console.core.findings import HARM, changes
+from rs3gw.console.core.findings import TONES_WORST_FIRST, changes
 from rs3gw.console.core.map_drawing import RING_MAX, Matrix, Place, Ring, Route, matrix, ring
 from rs3gw.console.states import facts_of
 
@@ -39,11 +39,11 @@ def draw(
     """Return a map of the regions; of the nodes if there is no other region."""
     if regions:
         by_region = {report.name: report for report in reports if report.kind == "region"}
-        places = [_here(nodes), *(_place(region, by_region) for region in regions)]
+        places = [_this_region(nodes), *(_other_region(region, by_region) for region in regions)]
         routes = _routes_of_regions(links, by_region)
         title = "Regions"
     else:
-        places, routes = _nodes(nodes, links)
+        places, routes = _map_of_nodes(nodes, links)
         title = f"Nodes of {settings.RS3GW_REGION}"
     if len(places) < 2:
         return Drawing(title=title)
@@ -53,26 +53,26 @@ def draw(
     return Drawing(title=title, rings=rings)
 
 
-def _here(nodes: Sequence[NodeFacts]) -> Place:
+def _this_region(nodes: Sequence[NodeFacts]) -> Place:
     up = sum(node.is_up for node in nodes)
     return Place(
         name=settings.RS3GW_REGION,
-        detail=_counted(up, len(nodes)),
-        tone=_worst(node.tone for node in nodes),
+        detail=_nodes_up_text(up, len(nodes)),
+        tone=min((node.tone for node in nodes), key=TONES_WORST_FIRST.index, default="ok"),
         dots=tuple(node.tone for node in nodes),
         is_here=True,
         page=NODE_PAGE,
     )
 
 
-def _counted(up: int, nodes: int) -> str:
+def _nodes_up_text(up: int, nodes: int) -> str:
     return f"{up} of {nodes} nodes up" if nodes > 1 else "1 node" if up else "1 node, down"
 
 
-def _place(region: ReplicationRegion, by_region: Mapping[str, LinkReport]) -> Place:
+def _other_region(region: ReplicationRegion, by_region: Mapping[str, LinkReport]) -> Place:
     up, nodes = by_region[region.name].nodes if region.name in by_region else (0, 0)
     kind = "S3 endpoint" if region.kind == RegionKind.S3 else "region"
-    counted = _counted(up, nodes) if nodes else ""
+    counted = _nodes_up_text(up, nodes) if nodes else ""
     return Place(
         name=region.name,
         detail=", ".join(filter(None, [region.label or ("" if counted else kind), counted])),
@@ -87,28 +87,28 @@ def _routes_of_regions(
     links: Sequence[LinkFacts], by_region: Mapping[str, LinkReport]
 ) -> list[Route]:
     """Return a route for each pair of regions: the worst link of their nodes."""
-    own = settings.RS3GW_REGION
-    found: dict[str, LinkFacts] = {}
+    here = settings.RS3GW_REGION
+    worst: dict[str, LinkFacts] = {}
     for link in (link for link in links if link.kind == "region"):
-        known = found.get(link.destination)
-        worse = link if known is None else min(known, link, key=_harm)
-        rate = link.rate_bytes_per_second + (known.rate_bytes_per_second if known else 0)
-        found[link.destination] = replace(worse, rate_bytes_per_second=rate)
+        so_far = worst.get(link.destination)
+        worse = link if so_far is None else min(so_far, link, key=_worst_first)
+        rate = link.rate_bytes_per_second + (so_far.rate_bytes_per_second if so_far else 0)
+        worst[link.destination] = replace(worse, rate_bytes_per_second=rate)
     target = settings.RS3GW_LAG_TARGET_SECONDS
-    theirs = [
+    of_other_regions = [
         _route(name, replace(facts_of(link), target_seconds=target))
         for name, report in by_region.items()
         for link in report.links
-        if name != own
+        if name != here
     ]
-    return [*(_route(own, link) for link in found.values()), *theirs]
+    return [*(_route(here, link) for link in worst.values()), *of_other_regions]
 
 
-def _harm(link: LinkFacts) -> tuple[int, float]:
-    return HARM.index(link.tone), -link.lag_seconds
+def _worst_first(link: LinkFacts) -> tuple[int, float]:
+    return TONES_WORST_FIRST.index(link.tone), -link.lag_seconds
 
 
-def _nodes(
+def _map_of_nodes(
     nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]
 ) -> tuple[list[Place], list[Route]]:
     places = [
@@ -123,12 +123,8 @@ def _nodes(
         )
         for node in nodes
     ]
-    own = next((node.node_id for node in nodes if node.is_self), "")
-    return places, [_route(link.node or own, link) for link in links if link.kind == "member"]
-
-
-def _worst(tones: Iterable[str]) -> str:
-    return min(tones, key=lambda tone: HARM.index(tone) if tone in HARM else 9, default="ok")
+    this_node = next((node.node_id for node in nodes if node.is_self), "")
+    return places, [_route(link.node or this_node, link) for link in links if link.kind == "member"]
 
 
 def _route(source: str, link: LinkFacts) -> Route:

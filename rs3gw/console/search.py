@@ -15,7 +15,7 @@ def show(request: HttpRequest) -> HttpResponse:
     context = {
         "title": "Search",
         "text": text,
-        "found": search(text, request.user),
+        "found": search(text, request.user.has_perm),
         # Results load while the user types; the page does not poll.
         "is_live": False,
     }
@@ -26,9 +26,9 @@ def show(request: HttpRequest) -> HttpResponse:
 def pages(text: str) -> Iterator[Hit]:
     """Find pages by name, and the lists of inner workings by their description too."""
     wanted = text.casefold()
-    for entry in navigation.entries():
-        if wanted in entry.label.casefold() and (url := navigation.address(entry.page)):
-            yield Hit(title=entry.label, url=url, right=entry.right)
+    for section in navigation.sections():
+        if wanted in section.label.casefold() and (url := navigation.url_of(section.page)):
+            yield Hit(title=section.label, url=url, right=section.permission)
     for each in (each for lists in navigation.INNER_LISTS.values() for each in lists):
         if len(wanted) > 2 and wanted in f"{each.label}\n{each.meaning}".casefold():
-            yield Hit(title=each.label, url=navigation.address(each.page), note=each.meaning)
+            yield Hit(title=each.label, url=navigation.url_of(each.page), note=each.meaning)

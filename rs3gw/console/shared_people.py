@@ -53,30 +53,30 @@ def define_registers() -> None:
 
 def share() -> None:
     """Send what has changed about the people of this node to the others."""
-    if not settings.RS3GW_CLUSTER_ENABLED or cluster.closed_because() or not any(_steps()):
+    if not settings.RS3GW_CLUSTER_ENABLED or cluster.closed_because() or not any(_changes()):
         return
-    # The audit log has these changes already, in words.
+    # The audit log has these changes already, so the ones gathered here are dropped.
     with trail.gathering(), transaction.atomic():
         list(User.objects.select_for_update().order_by("pk"))
-        for step in _steps():
-            step()
+        for change in _changes():
+            change()
 
 
-def _steps() -> Iterator[Callable[[], None]]:
+def _changes() -> Iterator[Callable[[], None]]:
     for person in Person.objects.exclude(shared_name="").select_related("user"):
         if person.user is None or person.user.username != person.shared_name:
             yield partial(_remove, person)
-    known: dict[str, Value] = registers.read_all([SCOPE])
+    shared: dict[str, Value] = registers.read_all([SCOPE])
     # Older releases would refuse the registers, which an operator would see as failures.
     may_begin = cluster.quorum_size() > 1 and not cluster.nodes_without("people")
     related = ("groups", "authenticator_set", "socialaccount_set")
     for user in User.objects.select_related("person").prefetch_related(*related):
-        person, value = services.person_of(user), known.pop(user.username, {})
+        person, value = services.person_of(user), shared.pop(user.username, {})
         is_changed = person.shared_name and person.digest != _digest(_login_of(user))
         is_new = may_begin and services.can_be_shared(user) and _is_free(user, value)
         if is_changed or is_new or person.replaces:
             yield partial(_publish, user, value)
-    for name, value in known.items():
+    for name, value in shared.items():
         if value["login"]:
             yield partial(_apply, name, value)
 
@@ -93,7 +93,7 @@ def _publish(user: User, former: Value) -> None:
     person, login = services.person_of(user), _login_of(user)
     rank, replaces = Rank(*former.get("rank", ())), person.replaces
     if person.shared_name and former and not replaces:
-        rights_changes = rank.rights_changes + (login["rights"] != _opened(former)["rights"])
+        rights_changes = rank.rights_changes + (login["rights"] != _decrypt_login(former)["rights"])
         rank = rank._replace(rights_changes=rights_changes, changes=rank.changes + 1)
         replaces = former["replaces"]
     else:
@@ -134,9 +134,9 @@ def _apply(name: str, value: Any) -> None:
     if user is not None:
         origin = _origin_of(user)
         is_same = origin == value["origin"]
-        is_over = services.person_of(user).is_copy or origin in value["removed_origins"]
+        is_obsolete = services.person_of(user).is_copy or origin in value["removed_origins"]
         Person.objects.filter(user=user).update(shared_name="")
-        if not (is_same or is_over or value["replaces"]):
+        if not (is_same or is_obsolete or value["replaces"]):
             return
         if not value["login"]:
             Person.objects.filter(user=user).delete()
@@ -144,12 +144,12 @@ def _apply(name: str, value: Any) -> None:
         elif not is_same:
             _forget_former_owner(user, value)
     if value["login"]:
-        _write(user or User(username=name), _opened(value), value["origin"])
+        _write(user or User(username=name), _decrypt_login(value), value["origin"])
 
 
 def _forget_former_owner(user: Any, value: Value) -> None:
     """Keep the tokens of scripts only where an admin has joined two people of the same role."""
-    before, after = _login_of(user)["rights"], _opened(value)["rights"]
+    before, after = _login_of(user)["rights"], _decrypt_login(value)["rights"]
     if not value["replaces"] or any(before[name] != after[name] for name in (*RIGHTS, "groups")):
         user.api_tokens.all().delete()
     user.socialaccount_set.all().delete()
@@ -166,7 +166,7 @@ def _write(user: Any, login: Value, origin: str) -> None:
     user.groups.add(*Group.objects.filter(name__in=rights["groups"]))
     user.authenticator_set.exclude(type__in=login["factors"]).delete()
     for kind, data in login["factors"].items():
-        sealed = _with_secrets(data, services.seal_factor)
+        sealed = _convert_secrets(data, services.seal_factor)
         user.authenticator_set.update_or_create(type=kind, defaults={"data": sealed})
     person.user, person.needs_second_factor = user, rights["needs_second_factor"]
     person.shared_name, person.origin = user.username, origin
@@ -179,7 +179,7 @@ def _login_of(user: Any) -> dict[str, Any]:
     rights["groups"] = sorted(group.name for group in user.groups.all() if group.name in ROLES)
     rights["needs_second_factor"] = services.person_of(user).needs_second_factor
     factors = {
-        row.type: _with_secrets(row.data, services.unseal_factor)
+        row.type: _convert_secrets(row.data, services.unseal_factor)
         for row in user.authenticator_set.all()
     }
     return {
@@ -189,20 +189,23 @@ def _login_of(user: Any) -> dict[str, Any]:
     }
 
 
-def _with_secrets(data: Value, convert: Callable[[str], str]) -> dict[str, Any]:
+def _convert_secrets(data: Value, convert: Callable[[str], str]) -> dict[str, Any]:
     return {
         name: convert(item) if name in ("secret", "seed") else item for name, item in data.items()
     }
 
 
 def _origin_of(user: User) -> str:
-    """Return who a person is. First admins made from the same settings are one person."""
+    """Return the id that tells people of the same name apart.
+
+    First admins made from the same settings are one person.
+    """
     is_first_admin = user.username == settings.RS3GW_INIT_ADMIN_USER
-    made = _digest(user.password) if is_first_admin else secrets.token_hex(16)
-    return services.person_of(user).origin or made
+    new_origin = _digest(user.password) if is_first_admin else secrets.token_hex(16)
+    return services.person_of(user).origin or new_origin
 
 
-def _opened(value: Value) -> Any:
+def _decrypt_login(value: Value) -> Any:
     return json.loads(secretbox.unseal_from_cluster(value["login"], purpose=PURPOSE))
 
 

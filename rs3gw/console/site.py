@@ -12,7 +12,7 @@ from django.urls import URLPattern, URLResolver, path, reverse
 
 from rs3gw.common import identity
 from rs3gw.common.identity import IdentityError
-from rs3gw.common.pages import pages
+from rs3gw.common.pages import registered
 from rs3gw.console import navigation, overview
 from rs3gw.people.login import AdminLoginView, sign_on
 
@@ -35,8 +35,8 @@ class Rs3gwAdminSite(admin.AdminSite):
         context = super().each_context(request)
         sections = []
         if context["has_permission"]:
-            has_right: Any = request.user.has_perm
-            sections = navigation.groups(request.path, navigation.open_decisions(), has_right)
+            has_perm: Any = request.user.has_perm
+            sections = navigation.groups(request.path, navigation.open_decisions(), has_perm)
         context.update(
             node_name=node_name(),
             region_name=settings.RS3GW_REGION,
@@ -78,5 +78,8 @@ class Rs3gwAdminSite(admin.AdminSite):
         return super().get_app_list(request, app_label) if app_label else []
 
     def get_urls(self) -> list[URLPattern | URLResolver]:
-        own = [path(page.path, self.admin_view(page.view), name=page.name) for page in pages()]
-        return [*own, *super().get_urls()]
+        pages = [
+            path(route, self.admin_view(view), name=name)
+            for name, (route, view) in registered.items()
+        ]
+        return [*pages, *super().get_urls()]

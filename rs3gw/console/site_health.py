@@ -45,13 +45,13 @@ class SiteHealth:
 def _health_of(buckets: Sequence[Bucket]) -> list[BucketHealth]:
     lags = freshness.of_buckets(bucket.name for bucket in buckets)
     full = [] if disk_reserve.has_room() else ["The disk of this node is full."]
-    found = []
+    healths = []
     for bucket in buckets:
         sources = lags[bucket.name]
         stale = [_why_stale(source) for source in sources if not source.is_fresh]
         closed = full or _why_closed(bucket)
-        found.append(BucketHealth(bucket.name, not stale, not closed, stale + closed, sources))
-    return found
+        healths.append(BucketHealth(bucket.name, not stale, not closed, stale + closed, sources))
+    return healths
 
 
 def _why_stale(source: freshness.SourceLag) -> str:
@@ -76,10 +76,10 @@ def _fulfilled(name: str) -> dict[str, bool] | None:
         return None
     buckets = [bucket] if bucket else selectors.list_buckets()
     # A drill holds the writes to its own bucket, which must not move any clients.
-    found = _health_of([one for one in buckets if name or not one.name.startswith(DRILL_PREFIX)])
+    healths = _health_of([one for one in buckets if name or not one.name.startswith(DRILL_PREFIX)])
     return {
-        "fresh": all(one.is_fresh for one in found),
-        "writable": all(one.is_writable for one in found),
+        "fresh": all(one.is_fresh for one in healths),
+        "writable": all(one.is_writable for one in healths),
     }
 
 
@@ -87,12 +87,12 @@ def _fulfilled(name: str) -> dict[str, bool] | None:
 @require_safe
 def check(request: HttpRequest, name: str = "") -> HttpResponse:
     """Answer 200 or 503. Anybody may ask, so the answer has no reasons and no numbers."""
-    required = {word for text in request.GET.getlist("require") for word in text.split(",")}
+    required = {one for text in request.GET.getlist("require") for one in text.split(",")}
     if required - REQUIREMENTS or request.GET.keys() - {"require"}:
         status, text = 400, "Use require=fresh, require=writable or require=fresh,writable."
     else:
         met = None if why_not_ready() else _fulfilled(name)
-        is_ok = met is not None and all(met[word] for word in required)
+        is_ok = met is not None and all(met[one] for one in required)
         status, text = (200, "ok") if is_ok else (503, "unavailable")
     return HttpResponse(
         text, "text/plain", status, headers={"x-rs3gw-region": settings.RS3GW_REGION}

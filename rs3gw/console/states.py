@@ -36,23 +36,23 @@ def link_facts(
         return status.lane.destination_kind, status.lane.destination
 
     ordered = sorted(statuses, key=link_of)
-    shut, paused = failures.blocked_links(), pauses.current()
-    found = [
-        _link(*key, list(group), shut.get(key, STILL_TRIED))
+    blocked, paused = failures.blocked_links(), pauses.current()
+    links = [
+        _link(*key, list(group), blocked.get(key, STILL_TRIED))
         for key, group in groupby(ordered, key=link_of)
     ]
     return [
         replace(link, pause=pause, is_region_paused=True)
         if link.kind == "region" and (pause := paused.get(link.destination))
         else link
-        for link in (*found, *reported)
+        for link in (*links, *reported)
     ]
 
 
 def _link(
-    kind: str, destination: str, group: Sequence[replication.LaneStatus], shut: failures.BlockedLink
+    kind: str, destination: str, group: list[replication.LaneStatus], cause: failures.BlockedLink
 ) -> LinkFacts:
-    sums = replication.summarise(list(group))
+    sums = replication.summarise(group)
     lanes = [status.lane for status in group]
     failing = [lane for lane in lanes if lane.attempts and lane.last_error]
     held = [lane for lane in lanes if lane.state in ("held", "resync")]
@@ -70,9 +70,9 @@ def _link(
         lanes_paused=len(paused),
         pause=Pause.from_json(paused[0].pause) if paused else None,
         lanes_held=len(held),
-        error=held[0].last_error if held else shut.why if failing else "",
+        error=held[0].last_error if held else cause.why if failing else "",
         last_success_at=max(successes, default=None),
-        blocked=shut.blocked,
+        blocked=cause.blocked,
     )
 
 
@@ -108,8 +108,8 @@ def facts_of(reported: ReportedLink) -> LinkFacts:
 
 def node_facts(members: Sequence[NodeInfo], *, evicted: Collection[str] = ()) -> list[NodeFacts]:
     """Return the state of each node of this region, this one first."""
-    found = [_node(node, is_evicted=node.node_id in evicted) for node in members]
-    return sorted(found, key=lambda node: (not node.is_self, node.node_id))
+    nodes = [_node(node, is_evicted=node.node_id in evicted) for node in members]
+    return sorted(nodes, key=lambda node: (not node.is_self, node.node_id))
 
 
 def _node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:

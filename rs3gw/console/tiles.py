@@ -11,7 +11,7 @@ from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.console.core.charts import Spark, spark
 from rs3gw.console.core.facts import LinkFacts
-from rs3gw.console.core.findings import Worries
+from rs3gw.console.core.findings import Signals
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,35 +26,35 @@ class Tile:
     spark: Spark | None = None
 
 
-def overview_tiles(links: Sequence[LinkFacts], worries: Worries, history: Past) -> list[Tile]:
-    def past(read: Callable[[Figures], float]) -> Spark:
+def overview_tiles(links: Sequence[LinkFacts], signals: Signals, history: Past) -> list[Tile]:
+    def last_hour(read: Callable[[Figures], float]) -> Spark:
         return spark([None if figures is None else read(figures) for figures in history.whole])
 
     rate = sum(link.rate_bytes_per_second for link in links)
     busy = sum(link.rate_bytes_per_second > 0 for link in links)
     oldest = "none waits for a decision"
-    if worries.conflicts_since is not None:
-        age_seconds = (clock.utcnow() - worries.conflicts_since).total_seconds()
+    if signals.conflicts_since is not None:
+        age_seconds = (clock.utcnow() - signals.conflicts_since).total_seconds()
         oldest = f"oldest {format_duration(max(0.0, age_seconds))} old"
     return [
-        _lag(links, past(lambda figures: figures.lag_seconds or 0.0)),
+        _lag(links, last_hour(lambda figures: figures.lag_seconds or 0.0)),
         Tile(
             label="Waiting to copy",
             value=f"{sum(link.waiting for link in links):,}",
             detail=f"changes, {format_bytes(sum(link.waiting_bytes for link in links))}",
-            spark=past(lambda figures: figures.waiting),
+            spark=last_hour(lambda figures: figures.waiting),
         ),
         Tile(
             label="Copying now",
             value=format_rate(rate) if rate else "–",
             detail=f"over {busy} of {len(links)} links" if busy else "nothing now",
-            spark=past(lambda figures: figures.rate_bytes_per_second),
+            spark=last_hour(lambda figures: figures.rate_bytes_per_second),
         ),
         Tile(
             label="Conflicts to decide",
-            value=f"{worries.conflicts:,}",
+            value=f"{signals.conflicts:,}",
             detail=oldest,
-            tone="warn" if worries.conflicts else "off",
+            tone="warn" if signals.conflicts else "off",
             spark=spark(history.conflicts),
         ),
     ]

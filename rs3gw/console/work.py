@@ -26,12 +26,12 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import back, page, respond
 from rs3gw.common.undo import Undo, show_success
 from rs3gw.common.units import format_bytes, format_duration, format_rate
-from rs3gw.console.core.acts import Act
+from rs3gw.console.core.buttons import Button
 
 ENDED_MAX = 10
 OPEN_MAX = 200
 # The success message of each action, and the action that undoes it.
-SAID = {
+RESULTS = {
     "pause": ("Paused: {}.", "resume"),
     "resume": ("Resumed: {}.", "pause"),
     "finish": ("The last differences are copied: {}.", ""),
@@ -70,7 +70,7 @@ class Work:
     Attributes:
         work_id: Its id in the list, such as `copy-12`.
         total: 0 while it is not known.
-        unit: `bytes`, or what is counted; "" if that changes on the way.
+        unit: `bytes`, or what is counted; "" if that differs from step to step.
         started_by: "" when the node started it by itself.
         actions: What can be done now: `pause`, `resume`, `finish`, `cancel`.
         page: Name of its admin page, and `pk` its row there.
@@ -99,18 +99,18 @@ class Work:
         return TONES[self.state]
 
     @property
-    def acts(self) -> tuple[Act, ...]:
-        return tuple(
-            Act(
-                label=action.capitalize(),
-                page="admin:work-action",
+    def buttons(self) -> list[Button]:
+        return [
+            Button(
+                action.capitalize(),
+                "admin:work-action",
                 args=(action,),
                 field="work",
                 value=self.work_id,
                 permission=self.permission,
             )
             for action in self.actions
-        )
+        ]
 
     @property
     def percent(self) -> float:
@@ -158,75 +158,71 @@ class NotPermitted(Rs3gwError):
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """A kind of job: its table, how a row reads, and its actions."""
+    """A kind of job: its table, the fields of `Work` for a row, and a function for each action."""
 
     model: type[Model]
-    open_states: Iterable[str]
     permission: str
     describe: Callable[[Any], Mapping[str, Any]]
-    actions: Mapping[str, Callable[[Any, str], object]]
-
-    def work_of(self, row: Model) -> Work:
-        return Work(
-            work_id=f"{next(name for name, kind in KINDS.items() if kind is self)}-{row.pk}",
-            pk=row.pk,
-            page=f"admin:{row._meta.app_label}_{row._meta.model_name}_change",
-            permission=self.permission,
-            **self.describe(row),
-        )
+    actions: Mapping[str, Callable[..., object]]
+    open_states: Iterable[str] = OPEN_STATES
 
 
-def _copy(job: CopyJob) -> dict[str, Any]:
-    state, advice = WorkState(job.state), imports.advice_of(job)
-    # An import that has copied everything waits until somebody finishes it.
-    worked_seconds = 0.0 if advice else job.worked_seconds
-    done, total, unit = job.done_bytes, job.total_bytes, "bytes"
-    if job.total_objects and not total:
-        done, total, unit = job.done_objects, job.total_objects, "objects"
-    return {
-        "title": f"{job}. {advice}" if advice else str(job),
-        "state": state,
-        "done": done,
-        "total": total,
-        "unit": unit,
-        "rate_per_second": done / worked_seconds if worked_seconds else 0.0,
-        "seconds_left": None if advice else job.seconds_left,
-        "started_by": job.changed_by,
-        "started_at": job.started_at,
-        "ended_at": job.finished_at,
-        "failures": job.left,
-        "problem": job.last_error,
-        "actions": (*(["finish"] if advice else []), *ACTIONS.get(state, ())),
-    }
-
-
-def _healing(job: HealingJob) -> dict[str, Any]:
+def _job(job: CopyJob | HealingJob | Comparison) -> dict[str, Any]:
     state = WorkState(job.state)
     return {
-        "title": job.get_kind_display(),
+        "title": str(job),
         "state": state,
-        "done": job.done_bytes,
-        "total": job.total_bytes,
-        "rate_per_second": job.rate_bytes_per_second,
         "seconds_left": job.seconds_left,
         "started_by": job.changed_by,
         "started_at": job.started_at,
         "ended_at": job.finished_at,
-        "failures": job.damaged_bodies,
         "problem": job.last_error,
         "actions": ACTIONS.get(state, ()),
     }
 
 
+def _copy(job: CopyJob) -> dict[str, Any]:
+    done, total, unit = job.done_bytes, job.total_bytes, "bytes"
+    if job.total_objects and not total:
+        done, total, unit = job.done_objects, job.total_objects, "objects"
+    fields = _job(job) | {"done": done, "total": total, "unit": unit, "failures": job.left}
+    # An import that has copied everything waits until somebody finishes it.
+    if advice := imports.advice_of(job):
+        actions = ("finish", *fields["actions"])
+        return fields | {"title": f"{job}. {advice}", "seconds_left": None, "actions": actions}
+    return fields | {"rate_per_second": done / job.worked_seconds if job.worked_seconds else 0.0}
+
+
+def _healing(job: HealingJob) -> dict[str, Any]:
+    return _job(job) | {
+        "title": job.get_kind_display(),
+        "done": job.done_bytes,
+        "total": job.total_bytes,
+        "rate_per_second": job.rate_bytes_per_second,
+        "failures": job.damaged_bodies,
+    }
+
+
+def _comparison(job: Comparison) -> dict[str, Any]:
+    return _job(job) | {
+        "done": job.done,
+        "total": job.total,
+        "unit": "buckets",
+        "started_at": job.started_at or job.created_at,
+        "failures": job.keys_left,
+    }
+
+
 def _leave(run: LeaveRun) -> dict[str, Any]:
+    rate = run.rate_per_second
     return {
         "title": f"This node leaves the cluster: {run.step}" if run.step else "This node leaves",
         "state": WorkState(run.state),
         "done": run.done,
         "total": run.total,
         "unit": "",
-        "rate_per_second": run.rate_per_second,
-        "seconds_left": _seconds_left(run.done, run.total, run.rate_per_second),
+        "rate_per_second": rate,
+        "seconds_left": max(0, run.total - run.done) / rate if rate > 0 and run.total else None,
         "started_by": run.requested_by,
         "started_at": run.created_at,
         "ended_at": run.finished_at,
@@ -235,91 +231,50 @@ def _leave(run: LeaveRun) -> dict[str, Any]:
     }
 
 
-def _comparison(run: Comparison) -> dict[str, Any]:
-    state = WorkState(run.state)
-    return {
-        "title": str(run),
-        "state": state,
-        "done": run.done,
-        "total": run.total,
-        "unit": "buckets",
-        "seconds_left": run.seconds_left,
-        "started_by": run.changed_by,
-        "started_at": run.started_at or run.created_at,
-        "ended_at": run.finished_at,
-        "failures": run.keys_left,
-        "problem": run.last_error,
-        "actions": ACTIONS.get(state, ()),
-    }
-
-
-def _seconds_left(done: int, total: int, rate_per_second: float) -> float | None:
-    return max(0, total - done) / rate_per_second if rate_per_second > 0 and total else None
-
-
-def _steps(module: Any, *names: str) -> dict[str, Callable[[Any, str], object]]:
-    """Return functions of a module that take a job and `author`."""
-
-    def step(name: str) -> Callable[[Any, str], object]:
-        return lambda job, author: getattr(module, name)(job, author=author)
-
-    return {name: step(name) for name in names}
-
-
-STEER = _steps(steering, "pause", "resume", "cancel")
+STEER = {"pause": steering.pause, "resume": steering.resume, "cancel": steering.cancel}
 KINDS = {
     "leave": Kind(
         LeaveRun,
-        ("waiting", "running"),
         "cluster.change_node",
         _leave,
-        {"cancel": lambda _run, _author: leaving.cancel_leave()},
+        {"cancel": lambda run, author: leaving.cancel_leave()},
+        open_states=("waiting", "running"),
     ),
-    "copy": Kind(
-        CopyJob,
-        OPEN_STATES,
-        "replication.change_copyjob",
-        _copy,
-        STEER | _steps(imports, "finish"),
-    ),
-    "healing": Kind(
-        HealingJob,
-        OPEN_STATES,
-        "replication.change_healingjob",
-        _healing,
-        STEER,
-    ),
-    "comparison": Kind(
-        Comparison,
-        OPEN_STATES,
-        "replication.change_comparison",
-        _comparison,
-        STEER,
-    ),
+    "copy": Kind(CopyJob, "replication.change_copyjob", _copy, {**STEER, "finish": imports.finish}),
+    "healing": Kind(HealingJob, "replication.change_healingjob", _healing, STEER),
+    "comparison": Kind(Comparison, "replication.change_comparison", _comparison, STEER),
 }
 
 
-def under_way() -> list[Work]:
+def _work_of(kind_name: str, row: Model) -> Work:
+    kind = KINDS[kind_name]
+    return Work(
+        work_id=f"{kind_name}-{row.pk}",
+        pk=row.pk,
+        page=f"admin:{row._meta.app_label}_{row._meta.model_name}_change",
+        permission=kind.permission,
+        **kind.describe(row),
+    )
+
+
+def open_jobs() -> list[Work]:
     """Return open jobs, running ones first, with one query for each kind."""
-    found = [
-        kind.work_of(row)
-        for kind in KINDS.values()
+    jobs = [
+        _work_of(name, row)
+        for name, kind in KINDS.items()
         for row in kind.model._base_manager.filter(state__in=kind.open_states)[:OPEN_MAX]
     ]
-    return sorted(found, key=lambda work: work.state is not WorkState.RUNNING)
+    return sorted(jobs, key=lambda job: job.state is not WorkState.RUNNING)
 
 
-def ended() -> list[Work]:
+def ended_jobs() -> list[Work]:
     """Return the jobs that ended last, the newest first."""
-    found = [
-        kind.work_of(row)
-        for kind in KINDS.values()
-        for row in kind.model._base_manager.exclude(state__in=kind.open_states).order_by("-pk")[
-            :ENDED_MAX
-        ]
-    ]
-    dated = [work for work in found if work.ended_at is not None]
-    return sorted(dated, key=lambda work: str(work.ended_at), reverse=True)[:ENDED_MAX]
+    jobs = []
+    for name, kind in KINDS.items():
+        rows = kind.model._base_manager.exclude(state__in=kind.open_states).order_by("-pk")
+        jobs += [_work_of(name, row) for row in rows[:ENDED_MAX]]
+    dated = [job for job in jobs if job.ended_at is not None]
+    return sorted(dated, key=lambda job: str(job.ended_at), reverse=True)[:ENDED_MAX]
 
 
 def steer(work_id: str, action: str, *, user: AbstractBaseUser | AnonymousUser) -> Work:
@@ -333,20 +288,20 @@ def steer(work_id: str, action: str, *, user: AbstractBaseUser | AnonymousUser) 
         raise NoSuchWork
     if not user.has_perm(kind.permission):  # type: ignore[union-attr]
         raise NotPermitted
-    kind.actions[action](row, user.get_username())
+    kind.actions[action](row, author=user.get_username())
     row.refresh_from_db()
-    return kind.work_of(row)
+    return _work_of(name, row)
 
 
 @page("work/", "work")
 def show(request: HttpRequest) -> HttpResponse:
-    context = {"title": "Running work", "under_way": under_way(), "ended": ended()}
+    context = {"title": "Running work", "under_way": open_jobs(), "ended": ended_jobs()}
     return respond(request, "console/work.html", context, live=("under_way", "ended"))
 
 
 @page("work/<str:action>/", "work-action")
 @require_POST
-def act(request: HttpRequest, action: str) -> HttpResponse:
+def run_action(request: HttpRequest, action: str) -> HttpResponse:
     work_id = request.POST.get("work", "")
     try:
         changed = steer(work_id, action, user=request.user)
@@ -355,7 +310,7 @@ def act(request: HttpRequest, action: str) -> HttpResponse:
     except Rs3gwError as error:
         messages.error(request, error.message)
         return back(request, "admin:work")
-    said, reverse_action = SAID[action]
-    undo = Undo(reverse("admin:work-action", args=[reverse_action or action]), "work", work_id)
-    show_success(request, said.format(changed.title), undo if reverse_action else None)
+    success, undo_action = RESULTS[action]
+    undo = Undo(reverse("admin:work-action", args=[undo_action or action]), "work", work_id)
+    show_success(request, success.format(changed.title), undo if undo_action else None)
     return back(request, "admin:work")

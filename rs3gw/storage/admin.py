@@ -19,25 +19,25 @@ KEY_SHOWN_CHARS = 90
 PARTS_SHOWN = 1000
 
 
-def shown_key(key: str) -> str:
-    """Return a key short enough for a list."""
-    return key if len(key) <= KEY_SHOWN_CHARS else f"{key[: KEY_SHOWN_CHARS - 1]}…"
-
-
 class KeyPrefixSearch(ReadOnlyModelAdmin):
-    """Lists that are searched by the beginning of a key: a range of the index, not a scan."""
+    """A list whose search takes a key prefix, so that it reads a range of the index."""
 
     search_fields = ["key"]
     search_help_text = "Keys that begin with"
+
+    @admin.display(description="Key", ordering="key")
+    def short_key(self, row: ObjectVersion | MultipartUpload) -> str:
+        key = row.key
+        return key if len(key) <= KEY_SHOWN_CHARS else f"{key[: KEY_SHOWN_CHARS - 1]}…"
 
     def get_search_results(
         self, request: HttpRequest, queryset: QuerySet[Any], search_term: str
     ) -> tuple[QuerySet[Any], bool]:
         if not search_term:
             return queryset, False
-        found = queryset.filter(key__gte=search_term)
+        rows = queryset.filter(key__gte=search_term)
         end = successor(search_term)
-        return (found if end is None else found.filter(key__lt=end)), False
+        return (rows if end is None else rows.filter(key__lt=end)), False
 
 
 @admin.register(ObjectVersion)
@@ -73,12 +73,8 @@ class ObjectVersionAdmin(KeyPrefixSearch):
         "other_headers",
         "checksums",
         "part_list",
-        "seen_of_earlier_buckets",
+        "seen_writes",
     ]
-
-    @admin.display(description="Key", ordering="key")
-    def short_key(self, version: ObjectVersion) -> str:
-        return shown_key(version.key)
 
     @admin.display(description="State")
     def status(self, version: ObjectVersion) -> SafeString:
@@ -98,11 +94,9 @@ class ObjectVersionAdmin(KeyPrefixSearch):
     def trace(self, version: ObjectVersion) -> SafeString:
         return format_html('<a href="{}">Trace</a>', trace_url(version.bucket.name, version.key))
 
-    @admin.display(description="Dot")
     def dot(self, version: ObjectVersion) -> str:
         return f"change {version.seq} of writer {version.actor}"
 
-    @admin.display(description="User metadata")
     def user_metadata(self, version: ObjectVersion) -> SafeString:
         return table(["Name", "Value"], version.metadata.items(), "none")
 
@@ -110,7 +104,6 @@ class ObjectVersionAdmin(KeyPrefixSearch):
     def object_tags(self, version: ObjectVersion) -> SafeString:
         return table(["Name", "Value"], version.tags.items(), "none")
 
-    @admin.display(description="Other headers")
     def other_headers(self, version: ObjectVersion) -> SafeString:
         return table(["Name", "Value"], version.headers.items(), "none")
 
@@ -121,7 +114,7 @@ class ObjectVersionAdmin(KeyPrefixSearch):
         return table(["Number", "Size", "ETag"], rows, "in one piece")
 
     @admin.display(description="Writes it had seen")
-    def seen_of_earlier_buckets(self, version: ObjectVersion) -> SafeString:
+    def seen_writes(self, version: ObjectVersion) -> SafeString:
         return format_html("<code>{}</code>", json.dumps(version.context))
 
 
@@ -132,10 +125,6 @@ class MultipartUploadAdmin(KeyPrefixSearch):
     list_select_related = ["bucket"]
     ordering = ["-pk"]
     fields = ["bucket", "key", "owner", "initiated_at", "upload_id", "part_list"]
-
-    @admin.display(description="Key", ordering="key")
-    def short_key(self, upload: MultipartUpload) -> str:
-        return shown_key(upload.key)
 
     @admin.display(description="Parts so far")
     def part_list(self, upload: MultipartUpload) -> SafeString:

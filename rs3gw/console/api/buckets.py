@@ -1,34 +1,27 @@
-"""`/api/buckets`: buckets, their consistency and their objects."""
+"""`/api/buckets`: buckets, their quotas and their objects."""
 
 from typing import Any
 
 from django.conf import settings
-from drf_spectacular.types import OpenApiTypes
 from drf_spectacular.utils import OpenApiParameter, extend_schema, extend_schema_field
-from rest_framework import mixins, serializers, viewsets
-from rest_framework.decorators import action
+from rest_framework import mixins, serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from cluster.core.config import ReplicationMode
-from replication.log import bucket_writes, consistency
-from replication.log import consistency as consistency_now
-from replication.log.core.consistency import DEGRADE_SECONDS_MAX, ReadMode
-from replication.log.core.consistency import make as make_consistency
+from replication.log import bucket_writes
 from replication.repair import reads
-from rs3gw.common.api_operations import Data, operation
-from rs3gw.console.api.bucket_settings import BackpressureMixin, DeleteGuardMixin, ResolutionMixin
+from rs3gw.common.api_operations import Data, Serializer, operation
+from rs3gw.console.api.bucket_settings import BucketSettingViews, bucket_action
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.names import check_bucket_name
-from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.quota_fields import QuotaSerializer, wanted_quota
 
 OBJECTS_MAX = 1000
-_OF_A_NEW_BUCKET = ("name", "owner", "quota_bytes", "quota_objects")
+_FIELDS_OF_NEW_BUCKET = ("name", "owner", "quota_bytes", "quota_objects")
 
 
-class UsageSerializer(serializers.Serializer[Any]):
+class UsageSerializer(Serializer):
     """The size of a bucket when it was last counted."""
 
     object_count = serializers.IntegerField()
@@ -70,11 +63,11 @@ class BucketSerializer(QuotaSerializer, serializers.ModelSerializer[Any]):
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         """Refuse fields that a new bucket would not get, instead of ignoring them."""
-        as_made = {"region": settings.RS3GW_REGION, "versioning": ""}
+        defaults = {"region": settings.RS3GW_REGION, "versioning": ""}
         refused = [
             name
             for name, value in self.initial_data.items()
-            if name not in _OF_A_NEW_BUCKET and as_made.get(name, self) != value
+            if name not in _FIELDS_OF_NEW_BUCKET and defaults.get(name, self) != value
         ]
         if refused:
             problem = "A bucket cannot be created with this field. Set it afterwards."
@@ -82,40 +75,12 @@ class BucketSerializer(QuotaSerializer, serializers.ModelSerializer[Any]):
         return attrs
 
     def validate_name(self, name: str) -> str:
-        problem = check_bucket_name(name)
-        if problem:
+        if problem := check_bucket_name(name):
             raise serializers.ValidationError(problem)
         return name
 
 
-class ConsistencySerializer(serializers.Serializer[Any]):
-    """Which nodes confirm writes, and which are asked before a read."""
-
-    write = serializers.ChoiceField(
-        choices=[str(mode) for mode in ReplicationMode],
-        allow_blank=True,
-        default="",
-        help_text="Who must confirm a write; empty for the cluster's default.",
-    )
-    read = serializers.ChoiceField(
-        choices=[str(mode) for mode in ReadMode],
-        default=str(ReadMode.LOCAL),
-        help_text="local: this node answers alone; quorum: it asks a majority first.",
-    )
-    degrade_after_seconds = serializers.IntegerField(
-        default=0,
-        min_value=0,
-        max_value=DEGRADE_SECONDS_MAX,
-        help_text=(
-            "Seconds after which a sync bucket stops waiting for a node that is down; 0 for never."
-        ),
-    )
-    effective_write = serializers.CharField(
-        read_only=True, help_text="Who must confirm a write now: async, quorum or sync."
-    )
-
-
-class ObjectSerializer(serializers.Serializer[Any]):
+class ObjectSerializer(Serializer):
     """An object of a listing."""
 
     key = serializers.CharField()
@@ -123,11 +88,11 @@ class ObjectSerializer(serializers.Serializer[Any]):
     etag = serializers.CharField()
     last_modified = serializers.DateTimeField()
     version_id = serializers.CharField()
-    content_type = serializers.CharField()
+    content_type = serializers.CharField(source="headers.content_type")
     origin_node = serializers.CharField()
 
 
-class ObjectPageSerializer(serializers.Serializer[Any]):
+class ObjectPageSerializer(Serializer):
     """A page of a listing, in key order."""
 
     objects = ObjectSerializer(many=True)
@@ -136,7 +101,7 @@ class ObjectPageSerializer(serializers.Serializer[Any]):
     next_start_after = serializers.CharField()
 
 
-class ListingQuerySerializer(serializers.Serializer[Any]):
+class ListingQuerySerializer(Serializer):
     """Which part of a bucket to list."""
 
     prefix = serializers.CharField(default="", allow_blank=True, trim_whitespace=False)
@@ -146,14 +111,11 @@ class ListingQuerySerializer(serializers.Serializer[Any]):
 
 
 class BucketViewSet(
-    BackpressureMixin,
-    DeleteGuardMixin,
-    ResolutionMixin,
     mixins.ListModelMixin,
     mixins.RetrieveModelMixin,
     mixins.CreateModelMixin,
     mixins.DestroyModelMixin,
-    viewsets.GenericViewSet[Any],
+    BucketSettingViews,
 ):
     """Buckets of this region."""
 
@@ -168,92 +130,44 @@ class BucketViewSet(
         quota = wanted_quota(None, fields)
         bucket = bucket_writes.create_bucket(**fields)
         if quota is not None:
-            bucket_writes.save_quota(
-                bucket=bucket, quota=quota, author=self.request.user.get_username()
-            )
+            author = self.request.user.get_username()
+            bucket_writes.save_quota(bucket=bucket, quota=quota, author=author)
         serializer.instance = selectors.get_bucket(bucket.name)
 
     @operation(body=QuotaSerializer, answer=BucketSerializer)
-    def partial_update(self, request: Request, data: Data, name: str) -> Response:
+    def partial_update(self, request: Request, data: Data, name: str) -> object:
         """Set how much a bucket may hold."""
         bucket = self.get_object()
         quota = wanted_quota(bucket, data)
         if quota is not None:
             bucket_writes.save_quota(bucket=bucket, quota=quota, author=request.user.get_username())
-        return Response(self.get_serializer(self.get_object()).data)
+        return self.get_object()
 
     def perform_destroy(self, instance: Bucket) -> None:
         bucket_writes.delete_bucket(bucket=instance)
 
-    @extend_schema(methods=["GET"], responses=ConsistencySerializer, filters=False)
-    @extend_schema(
-        methods=["PUT"],
-        request=ConsistencySerializer,
-        responses=ConsistencySerializer,
-        filters=False,
-    )
-    @action(detail=True, methods=["get", "put"], pagination_class=None, filter_backends=[])
-    def consistency(self, request: Request, name: str) -> Response:
-        """Return or set which nodes confirm writes, and which are asked before a read."""
-        bucket = self.get_object()
-        if request.method == "PUT":
-            form = ConsistencySerializer(data=request.data)
-            form.is_valid(raise_exception=True)
-            wanted = make_consistency(**form.validated_data)
-            bucket_writes.save_consistency(
-                bucket=bucket, wanted=wanted, author=request.user.get_username()
-            )
-            bucket = self.get_object()
-        return Response(_consistency(bucket))
-
     @extend_schema(
         parameters=[
-            OpenApiParameter("prefix", OpenApiTypes.STR, description="Only keys with this prefix."),
-            OpenApiParameter("delimiter", OpenApiTypes.STR, description="Groups keys, often /."),
-            OpenApiParameter(
-                "start_after", OpenApiTypes.STR, description="Only keys after this one."
-            ),
-            OpenApiParameter("limit", OpenApiTypes.INT, description=f"1 to {OBJECTS_MAX}."),
+            OpenApiParameter("prefix", str, description="Only keys with this prefix."),
+            OpenApiParameter("delimiter", str, description="Groups keys, often /."),
+            OpenApiParameter("start_after", str, description="Only keys after this one."),
+            OpenApiParameter("limit", int, description=f"1 to {OBJECTS_MAX}."),
         ],
-        filters=False,
         responses=ObjectPageSerializer,
     )
-    @action(detail=True, methods=["get"], pagination_class=None, filter_backends=[])
+    @bucket_action()
     def objects(self, request: Request, name: str) -> Response:
         """List a bucket's objects in key order."""
         query = ListingQuerySerializer(data=request.query_params)
         query.is_valid(raise_exception=True)
-        wanted = dict(query.validated_data)
-        bucket = self.get_object()
+        options, bucket = dict(query.validated_data), self.get_object()
         reads.prepare_listing(bucket)
-        page = listing.list_keys(bucket=bucket, max_keys=wanted.pop("limit"), **wanted)
+        page = listing.list_keys(bucket=bucket, max_keys=options.pop("limit"), **options)
         return Response(
             {
-                "objects": [_shown(entry) for entry in page.entries],
+                "objects": ObjectSerializer(page.entries, many=True).data,
                 "common_prefixes": page.common_prefixes,
                 "is_truncated": page.is_truncated,
                 "next_start_after": page.next_start_after if page.is_truncated else "",
             }
         )
-
-
-def _consistency(bucket: Bucket) -> dict[str, object]:
-    wanted = consistency.of(bucket)
-    return {
-        "write": str(wanted.write or ""),
-        "read": str(wanted.read),
-        "degrade_after_seconds": wanted.degrade_after_seconds,
-        "effective_write": str(consistency_now.write_mode(bucket)),
-    }
-
-
-def _shown(entry: Entry) -> dict[str, object]:
-    return {
-        "key": entry.key,
-        "size_bytes": entry.size_bytes,
-        "etag": entry.etag,
-        "last_modified": entry.last_modified,
-        "version_id": entry.version_id,
-        "content_type": entry.headers.content_type,
-        "origin_node": entry.origin_node,
-    }

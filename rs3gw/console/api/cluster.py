@@ -1,7 +1,5 @@
 """`/api/cluster/status` and `/api/cluster/replication`, for monitoring."""
 
-from typing import Any
-
 from django.conf import settings
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -12,10 +10,10 @@ from cluster import selectors as cluster
 from cluster.conf import cluster_id, is_enabled
 from replication.log import selectors as replication
 from replication.log.api.lanes import LaneSerializer
-from rs3gw.common.api_operations import operation
+from rs3gw.common.api_operations import Data, Serializer, operation
 
 
-class HealthSerializer(serializers.Serializer[Any]):
+class HealthSerializer(Serializer):
     """Counts over the nodes that have not left."""
 
     total_nodes = serializers.IntegerField()
@@ -23,7 +21,7 @@ class HealthSerializer(serializers.Serializer[Any]):
     failed_nodes = serializers.IntegerField()
 
 
-class StatusSerializer(serializers.Serializer[Any]):
+class StatusSerializer(Serializer):
     """The region as this node sees it."""
 
     cluster_id = serializers.CharField()
@@ -40,7 +38,7 @@ class StatusSerializer(serializers.Serializer[Any]):
     quorum_size = serializers.IntegerField(help_text="Nodes that count for a majority.")
 
 
-class StatsSerializer(serializers.Serializer[Any]):
+class StatsSerializer(Serializer):
     """Sums over all lanes of this node."""
 
     events_replicated = serializers.IntegerField()
@@ -48,18 +46,18 @@ class StatsSerializer(serializers.Serializer[Any]):
     events_retrying = serializers.IntegerField()
     events_parked = serializers.IntegerField()
     bytes_pending = serializers.IntegerField()
-    bandwidth_bytes_per_sec = serializers.FloatField()
+    bandwidth_bytes_per_sec = serializers.FloatField(source="bandwidth_bytes_per_second")
 
 
-class LagSerializer(serializers.Serializer[Any]):
+class LagSerializer(Serializer):
     """Ages of the oldest waiting change over all lanes, in seconds."""
 
-    average = serializers.FloatField()
-    max = serializers.FloatField()
-    p95 = serializers.FloatField()
+    average = serializers.FloatField(source="average_seconds")
+    max = serializers.FloatField(source="max_seconds")
+    p95 = serializers.FloatField(source="p95_seconds")
 
 
-class ReplicationSerializer(serializers.Serializer[Any]):
+class ReplicationSerializer(Serializer):
     """What this node has sent, and what waits."""
 
     stats = StatsSerializer()
@@ -73,29 +71,23 @@ class ReplicationSerializer(serializers.Serializer[Any]):
 
 class StatusView(APIView):
     @operation("cluster_status", answer=StatusSerializer)
-    def get(self, request: Request) -> Response:
+    def get(self, request: Request) -> Data:
         """Return the state of this node's region."""
-        own, health = cluster.self_info(), cluster.health()
-        return Response(
-            {
-                "cluster_id": cluster_id(),
-                "node_id": own.node_id,
-                "region": settings.RS3GW_REGION,
-                "version": settings.RS3GW_VERSION,
-                "commit": own.commit,
-                "state": own.shown_state.value,
-                "enabled": is_enabled(),
-                "mode": settings.RS3GW_REPLICATION_MODE,
-                "replication_factor": settings.RS3GW_REPLICATION_FACTOR,
-                "health": {
-                    "total_nodes": health.total_nodes,
-                    "healthy_nodes": health.healthy_nodes,
-                    "failed_nodes": health.failed_nodes,
-                },
-                "quorum_available": cluster.is_quorum_available(),
-                "quorum_size": cluster.quorum_size(),
-            }
-        )
+        node = cluster.self_info()
+        return {
+            "cluster_id": cluster_id(),
+            "node_id": node.node_id,
+            "region": settings.RS3GW_REGION,
+            "version": settings.RS3GW_VERSION,
+            "commit": node.commit,
+            "state": node.shown_state.value,
+            "enabled": is_enabled(),
+            "mode": settings.RS3GW_REPLICATION_MODE,
+            "replication_factor": settings.RS3GW_REPLICATION_FACTOR,
+            "health": cluster.health(),
+            "quorum_available": cluster.is_quorum_available(),
+            "quorum_size": cluster.quorum_size(),
+        }
 
 
 class ReplicationView(APIView):
@@ -104,27 +96,11 @@ class ReplicationView(APIView):
         """Return counts, lag and lanes of this node."""
         statuses = replication.lanes_overview()
         stats = replication.summarise(statuses)
-        lanes = LaneSerializer(
-            [status.lane for status in statuses],
-            many=True,
-            context={"statuses": {status.lane.pk: status for status in statuses}},
-        )
-        return Response(
-            {
-                "stats": {
-                    "events_replicated": stats.events_replicated,
-                    "events_pending": stats.events_pending,
-                    "events_retrying": stats.events_retrying,
-                    "events_parked": stats.events_parked,
-                    "bytes_pending": stats.bytes_pending,
-                    "bandwidth_bytes_per_sec": stats.bandwidth_bytes_per_second,
-                },
-                "lag": {
-                    "average": stats.lag.average_seconds,
-                    "max": stats.lag.max_seconds,
-                    "p95": stats.lag.p95_seconds,
-                },
-                "lanes": lanes.data,
-                "frontiers": {str(actor): seq for actor, seq in replication.frontiers().items()},
-            }
-        )
+        answer = {
+            "stats": stats,
+            "lag": stats.lag,
+            "lanes": [status.lane for status in statuses],
+            "frontiers": replication.frontiers(),
+        }
+        context = {"statuses": {status.lane.pk: status for status in statuses}}
+        return Response(ReplicationSerializer(answer, context=context).data)

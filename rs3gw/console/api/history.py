@@ -1,20 +1,17 @@
 """`/api/cluster/history/`: lag, backlog and rate of this node's links over time."""
 
-from typing import Any
-
 from django.conf import settings
 from rest_framework import serializers
 from rest_framework.request import Request
-from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.log import link_history
-from rs3gw.common.api_operations import Data, operation
+from rs3gw.common.api_operations import Data, Serializer, operation
 
 SIGNIFICANT_DIGITS = 4
 
 
-class HistoryQuerySerializer(serializers.Serializer[Any]):
+class HistoryQuerySerializer(Serializer):
     """How far to look back."""
 
     seconds = serializers.IntegerField(
@@ -25,7 +22,7 @@ class HistoryQuerySerializer(serializers.Serializer[Any]):
     )
 
 
-class FiguresSerializer(serializers.Serializer[Any]):
+class FiguresSerializer(Serializer):
     """One figure for each step; null where nothing was recorded."""
 
     lag_seconds = serializers.ListField(
@@ -50,7 +47,7 @@ class PastLinkSerializer(FiguresSerializer):
     destination = serializers.CharField()
 
 
-class HistorySerializer(serializers.Serializer[Any]):
+class HistorySerializer(Serializer):
     """Figures of links, in equal steps of time."""
 
     step_seconds = serializers.IntegerField()
@@ -67,40 +64,32 @@ class HistorySerializer(serializers.Serializer[Any]):
 
 class HistoryView(APIView):
     @operation("cluster_history", query=HistoryQuerySerializer, answer=HistorySerializer)
-    def get(self, request: Request, data: Data) -> Response:
+    def get(self, request: Request, data: Data) -> Data:
         """Return lag, backlog and rate over time, in total and for the slowest links."""
-        found = link_history.read(data["seconds"])
-        return Response(
-            {
-                "step_seconds": found.step_seconds,
-                "target_seconds": settings.RS3GW_LAG_TARGET_SECONDS,
-                "at": [int(moment.timestamp()) for moment in found.at],
-                "conflicts": found.conflicts,
-                "whole": _columns(found.whole),
-                "links": [
-                    {"kind": kind, "destination": name, **_columns(steps)}
-                    for (kind, name), steps in found.links.items()
-                ],
-            }
-        )
+        history = link_history.read(data["seconds"])
+        return {
+            "step_seconds": history.step_seconds,
+            "target_seconds": settings.RS3GW_LAG_TARGET_SECONDS,
+            "at": [int(moment.timestamp()) for moment in history.at],
+            "conflicts": history.conflicts,
+            "whole": _columns(history.whole),
+            "links": [
+                {"kind": kind, "destination": name, **_columns(steps)}
+                for (kind, name), steps in history.links.items()
+            ],
+        }
 
 
-def _columns(steps: link_history.Steps) -> dict[str, list[float | None]]:
-    def column(read: Any) -> list[float | None]:
-        return [None if figures is None else read(figures) for figures in steps]
-
+def _columns(steps: link_history.Steps) -> Data:
+    """Return a list for each figure; a step without a sample is None in all of them."""
     return {
-        "lag_seconds": column(lambda figures: _rounded(figures.lag_seconds or 0.0)),
-        "p50_seconds": column(
-            lambda figures: figures.p50_seconds and _rounded(figures.p50_seconds)
-        ),
-        "p95_seconds": column(
-            lambda figures: figures.p95_seconds and _rounded(figures.p95_seconds)
-        ),
-        "waiting": column(lambda figures: figures.waiting),
-        "waiting_bytes": column(lambda figures: figures.waiting_bytes),
-        "bytes_per_second": column(lambda figures: _rounded(figures.rate_bytes_per_second)),
-        "parked": column(lambda figures: figures.parked),
+        "lag_seconds": [step and _rounded(step.lag_seconds or 0.0) for step in steps],
+        "p50_seconds": [step and _rounded(step.p50_seconds) for step in steps],
+        "p95_seconds": [step and _rounded(step.p95_seconds) for step in steps],
+        "waiting": [step and step.waiting for step in steps],
+        "waiting_bytes": [step and step.waiting_bytes for step in steps],
+        "bytes_per_second": [step and _rounded(step.rate_bytes_per_second) for step in steps],
+        "parked": [step and step.parked for step in steps],
     }
 
 

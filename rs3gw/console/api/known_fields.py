@@ -7,7 +7,7 @@ client can send back what it received.
 import inspect
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from rest_framework.exceptions import ValidationError
 from rest_framework.serializers import ListSerializer, Serializer
@@ -19,11 +19,8 @@ if TYPE_CHECKING:
 CSRF_FIELD = "csrfmiddlewaretoken"
 
 
-class _Operation(NamedTuple):
-    takes: Serializer[Any] | None
-    answers: frozenset[str]
-
-
+# For each view and method: the serializer of its request, and the fields of its answer.
+_Operation = tuple[Serializer[Any] | None, frozenset[str]]
 _operations: dict[tuple[type["APIView"], str], _Operation] = {}
 
 
@@ -33,23 +30,22 @@ def check(body: Any, view: "APIView") -> None:
     key = (type(view), name)
     if key not in _operations:
         _operations[key] = _operation_of(view, name)
-    takes, answers = _operations[key]
-    if takes is None or not isinstance(body, Mapping):
+    serializer, answer_fields = _operations[key]
+    if serializer is None or not isinstance(body, Mapping):
         return
-    if problems := dict(_problems(body, takes, answers | {CSRF_FIELD})):
+    if problems := dict(_problems(body, serializer, answer_fields | {CSRF_FIELD})):
         raise ValidationError(problems)
 
 
 def _operation_of(view: "APIView", name: str) -> _Operation:
     """Read the schema that `extend_schema` has attached to a method, or else its view."""
-    described = getattr(getattr(view, name), "kwargs", {}).get("schema")
-    kind: Any = described or type(view.schema)
+    kind: Any = getattr(getattr(view, name), "kwargs", {}).get("schema") or type(view.schema)
     schema = kind()
     schema.view, schema.method = view, str(view.request.method)
-    takes, answers = schema.get_request_serializer(), schema.get_response_serializers()
-    answered = answers.values() if isinstance(answers, dict) else [answers]
-    shown = [found for each in answered if (found := _serializer(each)) is not None]
-    return _Operation(_serializer(takes), frozenset(str(n) for each in shown for n in each.fields))
+    responses = schema.get_response_serializers()
+    answers = map(_serializer, responses.values() if isinstance(responses, dict) else [responses])
+    answer_fields = frozenset(str(name) for one in answers if one for name in one.fields)
+    return _serializer(schema.get_request_serializer()), answer_fields
 
 
 def _serializer(described: Any) -> Serializer[Any] | None:
@@ -62,27 +58,27 @@ def _serializer(described: Any) -> Serializer[Any] | None:
 
 
 def _problems(
-    body: Mapping[str, Any], takes: Serializer[Any], let_through: frozenset[str] = frozenset()
+    body: Mapping[str, Any], serializer: Serializer[Any], ignored: frozenset[str] = frozenset()
 ) -> Iterator[tuple[str, Any]]:
-    fields = takes.fields
+    fields = serializer.fields
     settable = [name for name, field in fields.items() if not field.read_only]
     for name, value in body.items():
         if name in fields:
             inner = _serializer(getattr(fields[name], "child", fields[name]))
             values = value if isinstance(value, list) else [value]
-            found = [
+            problems = [
                 dict(_problems(each, inner)) if inner and isinstance(each, Mapping) else {}
                 for each in values
             ]
-            if any(found):
-                yield name, found if isinstance(value, list) else found[0]
-        elif name not in let_through:
+            if any(problems):
+                yield name, problems if isinstance(value, list) else problems[0]
+        elif name not in ignored:
             yield name, [_advice(name, settable)]
 
 
 def _advice(name: str, settable: list[str]) -> str:
-    near = [each for each in settable if name.lower() in each.lower().split("_")]
-    near = near or get_close_matches(name.lower(), settable, n=1)
-    meant = f" Did you mean {near[0]}?" if near else ""
+    similar = [each for each in settable if name.lower() in each.lower().split("_")]
+    similar = similar or get_close_matches(name.lower(), settable, n=1)
+    meant = f" Did you mean {similar[0]}?" if similar else ""
     known = f" The fields are {', '.join(settable)}." if settable else ""
     return f"There is no such field.{meant}{known}"

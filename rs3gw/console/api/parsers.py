@@ -14,6 +14,7 @@ DEPTH_MAX = 40
 # What every database here can store.
 NUMBER_MAX = 2**63 - 1
 _UNSTORABLE = re.compile("[\x00\ud800-\udfff]")
+_TOO_DEEP = f"The JSON is nested deeper than {DEPTH_MAX} levels."
 
 
 class _KnownFields(BaseParser):
@@ -44,9 +45,8 @@ class BoundedJsonParser(_KnownFields, JSONParser):
         try:
             value = super().parse(stream, media_type, parser_context)
         except RecursionError:
-            raise ParseError(_too_deep()) from None
-        problem = problem_of(value)
-        if problem:
+            raise ParseError(_TOO_DEEP) from None
+        if problem := problem_of(value):
             raise ParseError(problem)
         return value
 
@@ -59,10 +59,6 @@ class KnownMultiPartParser(_KnownFields, MultiPartParser):
     """Parses multipart forms."""
 
 
-def _too_deep() -> str:
-    return f"The JSON is nested deeper than {DEPTH_MAX} levels."
-
-
 def problem_of(value: Any) -> str:
     """Return why a JSON value is refused, "" if it is not."""
     level = [value]
@@ -70,11 +66,11 @@ def problem_of(value: Any) -> str:
         problem = next(filter(None, map(_problem_of_one, level)), "")
         if problem or not level:
             return problem
-        level = [inner for outer in level for inner in _inside(outer)]
-    return _too_deep()
+        level = [inner for outer in level for inner in _children(outer)]
+    return _TOO_DEEP
 
 
-def _inside(value: Any) -> list[Any]:
+def _children(value: Any) -> list[Any]:
     if isinstance(value, dict):
         return [*value, *value.values()]
     return value if isinstance(value, list) else []

@@ -58,15 +58,12 @@ def handle(error: Exception, context: Mapping[str, Any]) -> Response | None:
             "message": "Some fields are invalid; see fields.",
             "fields": error.detail,
         }
-        return answer
-    answer.data = _describe(error, answer.status_code)
+    elif isinstance(error, exceptions.APIException):
+        codes = error.get_codes()
+        code = codes if isinstance(codes, str) else error.default_code
+        message = f"{error.detail} {_NEXT_STEPS.get(code, '')}".strip()
+        answer.data = {"code": code, "message": message}
+    else:
+        status = HTTPStatus(answer.status_code)
+        answer.data = {"code": status.name.lower(), "message": status.phrase}
     return answer
-
-
-def _describe(error: Exception, status: int) -> dict[str, str]:
-    if not isinstance(error, exceptions.APIException):
-        return {"code": HTTPStatus(status).name.lower(), "message": HTTPStatus(status).phrase}
-    codes = error.get_codes()
-    code = codes if isinstance(codes, str) else error.default_code
-    message = " ".join([str(error.detail), _NEXT_STEPS.get(code, "")]).strip()
-    return {"code": code, "message": message}

@@ -1,26 +1,18 @@
 """`/api/settings`: the effective settings of this node."""
 
-from typing import Any
-
 from drf_spectacular.utils import extend_schema
-from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from rs3gw.console.effective_settings import effective_settings
+from rs3gw.common.api_operations import serializer_of
+from rs3gw.console.effective_settings import Setting, effective_settings
 
-
-class SettingSerializer(serializers.Serializer[Any]):
-    """One setting of this node."""
-
-    name = serializers.CharField()
-    section = serializers.CharField()
-    value = serializers.CharField(
-        help_text="The value as text; for a secret, only whether it is set."
-    )
-    origin = serializers.CharField(help_text="environment, file, region or default.")
-    meaning = serializers.CharField()
+SettingSerializer = serializer_of(
+    Setting,
+    value="The value as text; for a secret, only whether it is set.",
+    origin="environment, file, region or default.",
+)
 
 
 class SettingsView(APIView):

@@ -1,19 +1,17 @@
 """`/api/work/`: all long-running jobs."""
 
-from typing import Any
-
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from rs3gw.common.api_operations import operation
+from rs3gw.common.api_operations import Serializer, operation
 from rs3gw.console import work
 from rs3gw.console.work import WorkState
 
 
-class WorkSerializer(serializers.Serializer[Any]):
+class WorkSerializer(Serializer):
     """A long-running job."""
 
     work_id = serializers.CharField(help_text="Its id on this node, such as copy-12 or healing-3.")
@@ -38,7 +36,7 @@ class WorkListView(APIView):
     @extend_schema(operation_id="work_list", responses=WorkSerializer(many=True))
     def get(self, request: Request) -> Response:
         """Return open jobs, then those that ended last."""
-        return Response(WorkSerializer([*work.under_way(), *work.ended()], many=True).data)
+        return Response(WorkSerializer([*work.open_jobs(), *work.ended_jobs()], many=True).data)
 
 
 class WorkActionView(APIView):

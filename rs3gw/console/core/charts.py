@@ -11,7 +11,7 @@ from datetime import datetime
 
 from rs3gw.common.units import format_duration
 
-LEAST_SECONDS = 0.1
+LAG_SECONDS_MIN = 0.1
 TICKS_SECONDS = (0.1, 1, 10, 60, 600, 3600, 36_000, 86_400, 864_000)
 TIMES_MAX = 6
 SPARK_WIDTH = 120
@@ -20,7 +20,7 @@ SPARK_TOP = 2
 
 
 @dataclass(frozen=True, slots=True)
-class Mark:
+class Tick:
     """A label and its position, in percent from the left or the top."""
 
     at: str
@@ -37,7 +37,7 @@ class Line:
 
 
 @dataclass(frozen=True, slots=True)
-class Moment:
+class Column:
     """One step of time: a column of the chart that shows its values on hover."""
 
     left: str
@@ -48,10 +48,10 @@ class Moment:
 @dataclass(frozen=True, slots=True)
 class Chart:
     lines: tuple[Line, ...]
-    heights: tuple[Mark, ...]
-    times: tuple[Mark, ...]
-    target: Mark
-    moments: tuple[Moment, ...]
+    heights: tuple[Tick, ...]
+    times: tuple[Tick, ...]
+    target: Tick
+    moments: tuple[Column, ...]
 
 
 def lag_chart(
@@ -61,12 +61,12 @@ def lag_chart(
 
     `lags` has the lag of each link at each step, None where nothing was measured.
     """
-    known = [lag for steps in lags.values() for lag in steps if lag is not None]
-    most = max(4 * target_seconds, 1.5 * max(known, default=0.0))
+    measured = [lag for steps in lags.values() for lag in steps if lag is not None]
+    top_seconds = max(4 * target_seconds, 1.5 * max(measured, default=0.0))
 
     def height(seconds: float) -> float:
-        share = math.log(max(seconds, LEAST_SECONDS) / LEAST_SECONDS)
-        return 100 - 100 * share / math.log(most / LEAST_SECONDS)
+        share = math.log(max(seconds, LAG_SECONDS_MIN) / LAG_SECONDS_MIN)
+        return 100 - 100 * share / math.log(top_seconds / LAG_SECONDS_MIN)
 
     step = 100 / max(1, len(at) - 1)
     every = math.ceil(len(at) / TIMES_MAX)
@@ -75,27 +75,27 @@ def lag_chart(
             Line(
                 name=name,
                 path=_path([None if lag is None else height(lag) for lag in steps], step),
-                latest=_said(next((lag for lag in reversed(steps) if lag is not None), None)),
+                latest=_lag_text(next((lag for lag in reversed(steps) if lag is not None), None)),
             )
             for name, steps in lags.items()
         ),
         heights=tuple(
-            Mark(_percent(height(tick)), format_duration(tick))
+            Tick(_percent(height(tick)), format_duration(tick))
             for tick in TICKS_SECONDS
-            if LEAST_SECONDS < tick < most
+            if LAG_SECONDS_MIN < tick < top_seconds
         ),
         times=tuple(
-            Mark(_percent(number * step), f"{moment:%H:%M}")
+            Tick(_percent(number * step), f"{moment:%H:%M}")
             for number, moment in enumerate(at)
             if number % every == every // 2
         ),
-        target=Mark(_percent(height(target_seconds)), format_duration(target_seconds)),
+        target=Tick(_percent(height(target_seconds)), format_duration(target_seconds)),
         moments=tuple(
-            Moment(
+            Column(
                 left=_percent((number - 0.5) * step),
                 width=_percent(step),
                 text=f"{moment:%H:%M} UTC"
-                + "".join(f"\n{name}: {_said(steps[number])}" for name, steps in lags.items()),
+                + "".join(f"\n{name}: {_lag_text(steps[number])}" for name, steps in lags.items()),
             )
             for number, moment in enumerate(at)
         ),
@@ -104,22 +104,22 @@ def lag_chart(
 
 def _path(heights: Sequence[float | None], step: float) -> str:
     """Return a path through the known heights, with gaps where one is missing."""
-    drawn = []
-    former = None
+    commands = []
+    previous = None
     for number, height in enumerate(heights):
         if height is not None:
             place = f"{number * step:.2f} {height:.2f}"
             # A line of length 0 draws a dot, so an isolated value is visible.
-            drawn.append(f"M{place}h0" if former is None else f"L{place}")
-        former = height
-    return "".join(drawn)
+            commands.append(f"M{place}h0" if previous is None else f"L{place}")
+        previous = height
+    return "".join(commands)
 
 
 def _percent(share: float) -> str:
     return f"{share:.2f}%"
 
 
-def _said(seconds: float | None) -> str:
+def _lag_text(seconds: float | None) -> str:
     return "–" if seconds is None else format_duration(seconds)
 
 
@@ -136,24 +136,24 @@ def spark(values: Sequence[float | None]) -> Spark:
 
     It begins at 0, so that small changes look small.
     """
-    most = max((value for value in values if value is not None), default=0.0) or 1.0
+    highest = max((value for value in values if value is not None), default=0.0) or 1.0
     step = SPARK_WIDTH / max(1, len(values) - 1)
     runs: list[list[tuple[float, float]]] = [[]]
     for number, value in enumerate(values):
         if value is None:
             runs.append([])
         else:
-            height = (SPARK_HEIGHT - SPARK_TOP - 1) * value / most
+            height = (SPARK_HEIGHT - SPARK_TOP - 1) * value / highest
             runs[-1].append((round(number * step, 1), round(SPARK_HEIGHT - 1 - height, 1)))
     drawn = [run for run in runs if len(run) > 1]
     return Spark(
-        line="".join(_through(run) for run in drawn),
+        line="".join(_polyline(run) for run in drawn),
         area="".join(
-            f"{_through(run)}L{run[-1][0]:g} {SPARK_HEIGHT}L{run[0][0]:g} {SPARK_HEIGHT}Z"
+            f"{_polyline(run)}L{run[-1][0]:g} {SPARK_HEIGHT}L{run[0][0]:g} {SPARK_HEIGHT}Z"
             for run in drawn
         ),
     )
 
 
-def _through(points: Sequence[tuple[float, float]]) -> str:
+def _polyline(points: Sequence[tuple[float, float]]) -> str:
     return "M" + "L".join(f"{x:g} {y:g}" for x, y in points)

@@ -1,4 +1,4 @@
-"""States of links and nodes, as the overview judges and shows them."""
+"""States of links and nodes, as the overview shows them."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from replication.core.pause import Pause
 from rs3gw.common.units import format_duration
-from rs3gw.console.core.acts import Act, on_link
+from rs3gw.console.core.buttons import Button, change_link, resume_regions
 
 LAG_TARGET_SECONDS = 15.0
 # A link that uses this share of its bandwidth limit counts as slowed down by it.
@@ -89,8 +89,8 @@ class LinkFacts:
         if self.is_region_paused:
             return LinkState.PAUSED
         if self.lanes_paused:
-            whole = self.lanes_paused == self.lanes
-            return LinkState.PAUSED if whole else LinkState.PARTLY_PAUSED
+            is_every_lane = self.lanes_paused == self.lanes
+            return LinkState.PAUSED if is_every_lane else LinkState.PARTLY_PAUSED
         if self.lanes_held:
             return LinkState.HELD
         if self.error and self.waiting:
@@ -104,28 +104,20 @@ class LinkFacts:
         return LINK_TONES[self.state]
 
     @property
-    def acts(self) -> tuple[Act, ...]:
-        """Return the possible actions; links of other nodes are changed there."""
+    def buttons(self) -> list[Button]:
+        """Return what an operator can do; a link of another node is changed in its admin."""
         if self.node and not self.is_region_paused:
-            label = f"Open {self.node}"
-            return (Act(label=label, url=self.node_url),) if self.node_url else ()
+            return [Button(f"Open {self.node}", url=self.node_url)] if self.node_url else []
         if self.lanes_paused or self.is_region_paused:
-            return (self.resume,)
-        pause = on_link("pause", "Pause", *self.key)
-        return (on_link("retry", "Try now", *self.key), pause) if self.error else (pause,)
+            return [self.resume_button]
+        pause = change_link("Pause", "pause", *self.key)
+        return [change_link("Try now", "retry", *self.key), pause] if self.error else [pause]
 
     @property
-    def resume(self) -> Act:
-        """Return the button that resumes the link, or its whole region."""
-        if not self.is_region_paused:
-            return on_link("resume", "Resume", *self.key)
-        return Act(
-            label="Resume",
-            page="admin:resume",
-            field="regions",
-            value=self.destination,
-            permission="replication.change_lane",
-        )
+    def resume_button(self) -> Button:
+        if self.is_region_paused:
+            return resume_regions(self.destination)
+        return change_link("Resume", "resume", *self.key)
 
     @property
     def lag_text(self) -> str:

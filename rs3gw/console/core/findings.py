@@ -9,10 +9,10 @@ from datetime import datetime, timedelta
 from urllib.parse import quote
 
 from rs3gw.common.units import format_bytes, format_duration, format_rate
-from rs3gw.console.core.acts import Act, listed, on_link
+from rs3gw.console.core.buttons import OPEN_NODES, Button, change_link, open_list, retry_parked
 from rs3gw.console.core.facts import LinkFacts, LinkState, NodeFacts
 
-HARM = ("bad", "warn", "info", "ok")
+TONES_WORST_FIRST = ("bad", "warn", "info", "ok")
 SLOW_STATES = (
     LinkState.FAILING,
     LinkState.HELD,
@@ -22,26 +22,19 @@ SLOW_STATES = (
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True)
 class Finding:
-    """A problem or a state.
-
-    Attributes:
-        tone: `ok`, `info`, `warn` or `bad`.
-        headline: One sentence.
-        detail: What it means and what to do; may be "".
-        acts: Actions, the most likely one first.
-    """
+    """A problem or a state; `detail` says what to do, and the most useful button comes first."""
 
     tone: str
     headline: str
     detail: str = ""
-    acts: tuple[Act, ...] = ()
+    buttons: Sequence[Button] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Worries:
-    """Problems other than those of nodes and links; the defaults mean that there is none.
+class Signals:
+    """Signs of problems other than those of nodes and links; the defaults mean no problem.
 
     Attributes:
         is_refusing: Whether writes are refused because too few nodes answer.
@@ -74,64 +67,59 @@ class Worries:
     risks: Sequence[Finding] = ()
 
 
-def needs(
-    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], worries: Worries, now: datetime
+def list_problems(
+    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: Signals, now: datetime
 ) -> list[Finding]:
     """Return all problems that need a person, the most harmful first."""
-    found = [
-        *_of_nodes(nodes, links, worries, now),
-        *worries.parked,
-        *_of_worries(links, worries, now),
+    findings = [
+        *_of_nodes(nodes, links, signals, now),
+        *signals.parked,
+        *_of_replication(links, signals),
+        *_of_settings(signals),
+        *_of_open_questions(signals, now),
         *_of_links(nodes, links),
-        *worries.risks,
-        *worries.alerts,
+        *signals.risks,
+        *signals.alerts,
     ]
-    return sorted(found, key=lambda finding: HARM.index(finding.tone))
+    return sorted(findings, key=lambda finding: TONES_WORST_FIRST.index(finding.tone))
 
 
 def verdict(
-    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], worries: Worries, now: datetime
+    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: Signals, now: datetime
 ) -> Finding:
-    """Return the headline: is the data where it should be? The worst problem wins."""
-    for finding in _of_nodes(nodes, links, worries, now):
+    """Return the headline of the overview: the worst problem, or that there is none."""
+    for finding in _of_nodes(nodes, links, signals, now):
         return finding
-    refusing = [link for link in links if link.parked and not link.node]
-    if refusing:
+    if refusing := [link for link in links if link.parked and not link.node]:
         return _refused(refusing)
-    return next(iter(needs(nodes, links, worries, now)), None) or _all_well(nodes, links)
-
-
-# --- nodes -----------------------------------------------------------------------------------
+    problems = list_problems(nodes, links, signals, now)
+    return problems[0] if problems else _no_problem(nodes, links)
 
 
 def _of_nodes(
-    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], worries: Worries, now: datetime
+    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: Signals, now: datetime
 ) -> Iterator[Finding]:
     down = [node for node in nodes if not node.is_up and node.counts]
-    evicted = sorted(node.node_id for node in nodes if node.is_evicted)
-    if worries.is_refusing:
+    if signals.is_refusing:
         counted = sum(node.counts for node in nodes)
         yield Finding(
-            tone="bad",
-            headline="Too few nodes answer: this node refuses writes",
-            detail=f"{counted - len(down)} of {counted} registered nodes can be reached. Reads "
-            "still work from local data. Start a node that is down, or remove one that is lost.",
-            acts=(Act(label="Open nodes", page="admin:nodes"),),
+            "bad",
+            "Too few nodes answer: this node refuses writes",
+            f"{counted - len(down)} of {counted} registered nodes can be reached. Reads still "
+            "work from local data. Start a node that is down, or remove one that is lost.",
+            [OPEN_NODES],
         )
-    if worries.idle_since is not None:
-        since = since_text(worries.idle_since, now)
+    if signals.idle_since is not None:
+        since = since_text(signals.idle_since, now)
+        headline = f"Replication stopped: the worker has been down since {since}"
+        yield Finding("bad", headline, "Start rs3gw worker on this node. Waiting changes are kept.")
+    if evicted := sorted(node.node_id for node in nodes if node.is_evicted):
         yield Finding(
-            tone="bad",
-            headline=f"Replication stopped: the worker has been down since {since}",
-            detail="Start rs3gw worker on this node. Waiting changes are kept.",
-        )
-    if evicted:
-        yield Finding(
-            tone="bad",
-            headline=f"{', '.join(evicted)} was down for too long and must join again",
-            detail="Other nodes no longer keep changes for it. It joins again by itself when it is "
+            "bad",
+            f"{', '.join(evicted)} was down for too long and must join again",
+            "Other nodes no longer keep changes for it. It joins again by itself when it is "
             "started. If it is lost, remove it.",
-            acts=(listed("Open evictions", "replication_eviction"),),
+            [open_list("Open evictions", "replication_eviction")],
         )
     if down:
         yield _nodes_down(down, links, now)
@@ -141,221 +129,156 @@ def _nodes_down(down: Sequence[NodeFacts], links: Sequence[LinkFacts], now: date
     first = down[0]
     names = {node.node_id for node in down}
     waiting = max((link.waiting for link in links if link.destination in names), default=0)
-    waits = f"{changes(waiting)} {'waits' if waiting == 1 else 'wait'}"
     if len(down) == 1:
         headline = f"{first.node_id} has not answered since {since_text(first.last_seen_at, now)}"
-        tail = f": {waits} for it" if waiting else ""
-        act = Act(label="Open node", page="admin:nodes", query=f"#{quote(first.node_id)}")
+        tail = f": {waits(waiting, 'change')} for it" if waiting else ""
+        button = Button("Open node", "admin:nodes", query=f"#{quote(first.node_id)}")
     else:
         headline = f"{len(down)} nodes do not answer: {', '.join(sorted(names))}"
-        tail = f"; up to {waits} for them" if waiting else ""
-        act = Act(label="Open nodes", page="admin:nodes")
-    return Finding(
-        tone="bad",
-        headline=headline + tail,
-        detail="Waiting changes are kept, and sent when the node is back.",
-        acts=(act,),
-    )
+        tail = f"; up to {waits(waiting, 'change')} for them" if waiting else ""
+        button = OPEN_NODES
+    detail = "Waiting changes are kept, and sent when the node is back."
+    return Finding("bad", headline + tail, detail, [button])
 
 
-# --- what waits for a decision -----------------------------------------------------------------
-
-
-def _of_worries(links: Sequence[LinkFacts], worries: Worries, now: datetime) -> Iterator[Finding]:
-    if worries.held_deletes:
+def _of_replication(links: Sequence[LinkFacts], signals: Signals) -> Iterator[Finding]:
+    if signals.held_deletes:
         yield Finding(
-            tone="bad",
-            headline=f"{worries.held_deletes:,} deletes from another region wait for your decision",
-            detail="They exceed the safety limit for deletes. Release them or reject them.",
-            acts=(listed("Decide", "replication_deletehold", "?state__exact=held"),),
+            "bad",
+            f"{signals.held_deletes:,} deletes from another region wait for your decision",
+            "They exceed the safety limit for deletes. Release them or reject them.",
+            [open_list("Decide", "replication_deletehold", "?state__exact=held")],
         )
     yield from (_blocked(link) for link in links if link.blocked)
     for link in links:
         if link.node and link.parked:
-            yield Finding(
-                tone="bad",
-                headline=f"{link.destination} refuses {changes(link.parked)} from {link.node}",
-                detail=f"The admin of {link.node} shows the reasons and can send them again.",
-                acts=link.acts,
-            )
-    if worries.degraded:
-        more = " and others" if len(worries.degraded) > 3 else ""
+            headline = f"{link.destination} refuses {changes(link.parked)} from {link.node}"
+            detail = f"The admin of {link.node} shows the reasons and can send them again."
+            yield Finding("bad", headline, detail, link.buttons)
+    if signals.degraded:
+        more = " and others" if len(signals.degraded) > 3 else ""
         yield Finding(
-            tone="bad",
-            headline="Synchronous buckets accept writes without waiting for a node that is down",
-            detail=f"{', '.join(worries.degraded[:3])}{more}: a new object is on one node only "
-            "until it has been copied.",
-            acts=(Act(label="Open nodes", page="admin:nodes"),),
+            "bad",
+            "Synchronous buckets accept writes without waiting for a node that is down",
+            f"{', '.join(signals.degraded[:3])}{more}: a new object is on one node only until it "
+            "has been copied.",
+            [OPEN_NODES],
         )
-    yield from _of_settings(worries)
-    if worries.quarantined:
-        waits = "object waits" if worries.quarantined == 1 else "objects wait"
-        yield Finding(
-            tone="warn",
-            headline=f"{worries.quarantined:,} {waits} in quarantine for your decision",
-            detail="This node still had them after it was down for a long time, and no other node "
-            "knows them.",
-            acts=(listed("Decide", "replication_quarantinedversion"),),
-        )
-    if worries.conflicts:
-        waits = "conflict waits" if worries.conflicts == 1 else "conflicts wait"
-        age_seconds = (now - (worries.conflicts_since or now)).total_seconds()
-        yield Finding(
-            tone="warn",
-            headline=f"{worries.conflicts:,} {waits} for your decision",
-            detail="Meanwhile every node serves the same version. The oldest is "
-            f"{format_duration(max(0.0, age_seconds))} old.",
-            acts=(OPEN_CONFLICTS,),
-        )
-    yield from _of_region(worries)
 
 
-def _of_settings(worries: Worries) -> Iterator[Finding]:
-    if worries.wrong_seed:
-        headline = "A seed node belongs to another cluster"
-        yield Finding(tone="bad", headline=headline, detail=worries.wrong_seed)
-    if worries.certificate:
-        headline = "This node's certificate must be renewed"
-        yield Finding(tone="bad", headline=headline, detail=worries.certificate)
-    if worries.differing_settings:
+def _of_settings(signals: Signals) -> Iterator[Finding]:
+    if signals.wrong_seed:
+        yield Finding("bad", "A seed node belongs to another cluster", signals.wrong_seed)
+    if signals.certificate:
+        yield Finding("bad", "This node's certificate must be renewed", signals.certificate)
+    if signals.differing_settings:
         yield Finding(
-            tone="bad",
-            headline="Nodes of this region have different settings for confirming writes",
-            detail=f"{worries.differing_settings} Objects written through a node with the weaker "
+            "bad",
+            "Nodes of this region have different settings for confirming writes",
+            f"{signals.differing_settings} Objects written through a node with the weaker "
             "setting are on fewer disks. Give all nodes the same value and restart them.",
         )
-    if worries.late_rule:
+    if signals.late_rule:
+        rules = open_list("Open rules", "replication_bucketreplicationconfig")
+        yield Finding("bad", "A rule misses its RPO target", signals.late_rule, [rules])
+
+
+def _of_open_questions(signals: Signals, now: datetime) -> Iterator[Finding]:
+    if signals.quarantined:
         yield Finding(
-            tone="bad",
-            headline="A rule misses its RPO target",
-            detail=worries.late_rule,
-            acts=(listed("Open rules", "replication_bucketreplicationconfig"),),
+            "warn",
+            f"{waits(signals.quarantined, 'object')} in quarantine for your decision",
+            "This node still had them after it was down for a long time, and no other node "
+            "knows them.",
+            [open_list("Decide", "replication_quarantinedversion")],
         )
-
-
-def _of_region(worries: Worries) -> Iterator[Finding]:
-    if worries.differs_from:
+    if signals.conflicts:
+        age_seconds = (now - (signals.conflicts_since or now)).total_seconds()
+        query = "?state__exact=open&is_standing__exact=1"
         yield Finding(
-            tone="warn",
-            headline=f"This node and {worries.differs_from} have different data",
-            detail="The last comparison lists the keys with the reasons, and can repair them.",
-            acts=(listed("Open comparisons", "replication_comparison"),),
+            "warn",
+            f"{waits(signals.conflicts, 'conflict')} for your decision",
+            "Meanwhile every node serves the same version. The oldest is "
+            f"{format_duration(max(0.0, age_seconds))} old.",
+            [open_list("Decide", "storage_conflictrecord", query)],
         )
-    if worries.pressure:
-        yield Finding(tone="warn", headline="Other nodes are behind", detail=worries.pressure)
-    if worries.newcomers:
-        waits = "new node waits" if worries.newcomers == 1 else "new nodes wait"
+    if signals.differs_from:
         yield Finding(
-            tone="info",
-            headline=f"{worries.newcomers} {waits} for approval",
-            detail="Compare the fingerprints, then approve or refuse the node.",
-            acts=(Act(label="Decide", page="admin:nodes"),),
+            "warn",
+            f"This node and {signals.differs_from} have different data",
+            "The last comparison lists the keys with the reasons, and can repair them.",
+            [open_list("Open comparisons", "replication_comparison")],
         )
-
-
-OPEN_CONFLICTS = listed(
-    "Decide", "storage_conflictrecord", "?state__exact=open&is_standing__exact=1"
-)
+    if signals.pressure:
+        yield Finding("warn", "Other nodes are behind", signals.pressure)
+    if signals.newcomers:
+        headline = f"{waits(signals.newcomers, 'new node')} for approval"
+        detail = "Compare the fingerprints, then approve or refuse the node."
+        yield Finding("info", headline, detail, [Button("Decide", "admin:nodes")])
 
 
 def _blocked(link: LinkFacts) -> Finding:
     query = f"?q={quote(link.destination)}"
-    act = listed("Open link", "replication_peerlink", query)
+    button = open_list("Open link", "replication_peerlink", query)
     if link.kind == "region":
-        act = listed("Update region", "replication_replicationregion", query)
-    return Finding(
-        tone="bad",
-        headline=f"Nothing is sent to {link.destination} until you act",
-        detail=link.blocked,
-        acts=(act,),
-    )
+        button = open_list("Update region", "replication_replicationregion", query)
+    headline = f"Nothing is sent to {link.destination} until you act"
+    return Finding("bad", headline, link.blocked, [button])
 
 
 def _refused(links: Sequence[LinkFacts]) -> Finding:
     parked = sum(link.parked for link in links)
-    need = "needs" if parked == 1 else "need"
     return Finding(
-        tone="bad",
-        headline=f"{changes(parked)} cannot be delivered and {need} you",
-        detail=f"Refused by {', '.join(link.destination for link in links)}.",
-        acts=(
-            Act(
-                label="Retry all",
-                page="admin:parked",
-                args=("retry",),
-                field="delivery",
-                value="all",
-                permission="replication.change_delivery",
-            ),
-            Act(label="Show them", page="admin:events"),
-        ),
+        "bad",
+        f"{changes(parked)} cannot be delivered and {'needs' if parked == 1 else 'need'} you",
+        f"Refused by {', '.join(link.destination for link in links)}.",
+        [retry_parked("Retry all", "all"), Button("Show them", "admin:events")],
     )
-
-
-# --- links -------------------------------------------------------------------------------------
 
 
 def _of_links(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Iterator[Finding]:
     """Yield the worst link to each destination whose trouble no other finding explains."""
-    seen = {("member", node.node_id) for node in nodes if not node.is_up and node.counts}
-    seen |= {link.key for link in links if link.blocked or link.is_region_paused}
+    explained = {("member", node.node_id) for node in nodes if not node.is_up and node.counts}
+    explained |= {link.key for link in links if link.blocked or link.is_region_paused}
     slow = [
         link for link in links if link.state in SLOW_STATES and (link.waiting or not link.parked)
     ]
     for link in sorted(slow, key=lambda link: (SLOW_STATES.index(link.state), -link.lag_seconds)):
-        if link.key not in seen:
-            seen.add(link.key)
-            yield _slow_link(link)
+        if link.key in explained:
+            continue
+        explained.add(link.key)
+        finding = _slow_link(link)
+        if link.node:
+            detail = f"{link.node} reports this about its own link. {finding.detail}".strip()
+            finding = replace(finding, detail=detail, buttons=link.buttons)
+        yield finding
 
 
 def _slow_link(link: LinkFacts) -> Finding:
-    found = _own_slow_link(link)
-    if not link.node:
-        return found
-    detail = f"{link.node} reports this about its own link. {found.detail}".strip()
-    return replace(found, detail=detail, acts=link.acts)
-
-
-def _own_slow_link(link: LinkFacts) -> Finding:
     name, waiting = link.destination, changes(link.waiting)
     size = f" ({format_bytes(link.waiting_bytes)})" if link.waiting_bytes else ""
-    show = listed("Show link", "replication_lane", f"?q={quote(name)}")
+    show = open_list("Show link", "replication_lane", f"?q={quote(name)}")
     if link.state in (LinkState.PAUSED, LinkState.PARTLY_PAUSED):
-        waits = f"{waiting}{size} waiting" if link.waiting else "no change waits yet"
-        who = f"{link.pause} " if link.pause else ""
-        return Finding(
-            tone="info",
-            headline=f"The link to {name} is {str(link.state).lower()}: {waits}",
-            detail=f"{who}No change is lost: resume the link to send what waits.",
-            acts=(link.resume, show),
-        )
+        backlog = f"{waiting}{size} waiting" if link.waiting else "no change waits yet"
+        headline = f"The link to {name} is {str(link.state).lower()}: {backlog}"
+        detail = f"{link.pause or ''} No change is lost: resume the link to send what waits."
+        return Finding("info", headline, detail.lstrip(), [link.resume_button, show])
     if link.state is LinkState.HELD:
-        return Finding(
-            tone="warn",
-            headline=f"The link to {name} waits for your decision: {waiting} behind it",
-            detail=link.error,
-            acts=(link.resume, show),
-        )
+        headline = f"The link to {name} waits for your decision: {waiting} behind it"
+        return Finding("warn", headline, link.error, [link.resume_button, show])
     headline = f"{name} is {format_duration(link.lag_seconds)} behind: {waiting}{size} waiting"
     if link.state is LinkState.FAILING:
-        return Finding(
-            tone="bad",
-            headline=headline,
-            detail=f"Last attempt: {link.error}",
-            acts=(on_link("retry", "Try now", link.kind, name), show),
-        )
-    acts: tuple[Act, ...] = (show,)
-    if link.is_at_limit:
-        lift = Act(
-            label="Lift limit for 1 hour",
-            page="admin:limit",
-            args=("lift",),
-            field="limit",
-            value=link.limit_name,
-            permission="replication.change_bandwidthlimit",
-        )
-        acts = (lift, show)
-    return Finding(tone="warn", headline=headline, detail=_time_left(link), acts=acts)
+        retry = change_link("Try now", "retry", *link.key)
+        return Finding("bad", headline, f"Last attempt: {link.error}", [retry, show])
+    lift = Button(
+        "Lift limit for 1 hour",
+        "admin:limit",
+        args=("lift",),
+        field="limit",
+        value=link.limit_name,
+        permission="replication.change_bandwidthlimit",
+    )
+    return Finding("warn", headline, _time_left(link), [lift, show] if link.is_at_limit else [show])
 
 
 def _time_left(link: LinkFacts) -> str:
@@ -368,28 +291,20 @@ def _time_left(link: LinkFacts) -> str:
     return f"About {left} left at the current rate."
 
 
-def _all_well(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Finding:
+def _no_problem(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Finding:
     if not links:
-        return Finding(
-            tone="ok",
-            headline="This node works alone",
-            detail="Objects are stored on this node only. Add nodes or a region to keep copies.",
-        )
-    waiting = max(link.waiting for link in links)
-    if waiting:
-        return Finding(tone="ok", headline=f"{changes(waiting)} on the way, none late")
-    has_regions = any(link.kind == "region" for link in links)
-    where = "every node" if len(nodes) > 1 or not has_regions else "its region"
-    if has_regions and len(nodes) > 1:
-        where = "every node and region"
-    return Finding(tone="ok", headline=f"Everything written here has reached {where}")
-
-
-# --- words -------------------------------------------------------------------------------------
+        detail = "Objects are stored on this node only. Add nodes or a region to keep copies."
+        return Finding("ok", "This node works alone", detail)
+    if waiting := max(link.waiting for link in links):
+        return Finding("ok", f"{changes(waiting)} on the way, none late")
+    where = "every node"
+    if any(link.kind == "region" for link in links):
+        where = "every node and region" if len(nodes) > 1 else "its region"
+    return Finding("ok", f"Everything written here has reached {where}")
 
 
 def since_text(moment: datetime | None, now: datetime) -> str:
-    """Return a past moment as `14:02 UTC`, with its date unless it was today."""
+    """Return a past moment as `14:02 UTC`, with its date if it is 20 hours ago or more."""
     if moment is None:
         return "it was first configured"
     day = "" if now - moment < timedelta(hours=20) else f"{moment:%d %B }"
@@ -398,3 +313,8 @@ def since_text(moment: datetime | None, now: datetime) -> str:
 
 def changes(count: int) -> str:
     return f"{count:,} change" + ("" if count == 1 else "s")
+
+
+def waits(count: int, noun: str) -> str:
+    """Return a text such as `1 change waits` or `2,300 changes wait`."""
+    return f"1 {noun} waits" if count == 1 else f"{count:,} {noun}s wait"

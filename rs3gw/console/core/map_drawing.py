@@ -130,11 +130,11 @@ def ring(places: Sequence[Place], routes: Sequence[Route], *, is_tall: bool) -> 
     ordered = sorted(places, key=lambda place: (not place.is_here, place.name))
     width, height = _size(len(ordered), is_tall=is_tall)
     box_width, box_height = (138, 84) if is_tall else (164, 92)
-    first = -math.pi / 2 if is_tall else math.pi
+    start_angle = -math.pi / 2 if is_tall else math.pi
     reach_x, reach_y = (width - box_width) / 2 - 3, (height - box_height) / 2 - 3
     boxes = {}
     for number, place in enumerate(ordered):
-        angle = first + 2 * math.pi * number / len(ordered)
+        angle = start_angle + 2 * math.pi * number / len(ordered)
         across, down = round(math.cos(angle), 6), round(math.sin(angle), 6)
         if is_tall and across:
             # Two boxes beside each other need the whole width.
@@ -241,12 +241,12 @@ def matrix(places: Sequence[Place], routes: Sequence[Route]) -> Matrix:
     known = {place.name for place in places}
     by_pair = {(r.source, r.target): r for r in routes if r.source in known and r.target in known}
 
-    def chosen(names: set[str]) -> tuple[str, ...]:
+    def worst_of(names: set[str]) -> tuple[str, ...]:
         ranked = sorted(names, key=lambda name: (worst[name], name))
         return tuple(sorted(ranked[:MATRIX_MAX]))
 
-    sources = chosen({source for source, _ in by_pair})
-    targets = chosen({target for _, target in by_pair})
+    sources = worst_of({source for source, _ in by_pair})
+    targets = worst_of({target for _, target in by_pair})
     rows = tuple(
         (source, tuple(by_pair.get((source, target)) for target in targets)) for source in sources
     )

@@ -13,53 +13,39 @@ from rs3gw.common import clock
 from rs3gw.common.admin import badge, trace_url
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.visible_text import shown
-from rs3gw.console.core.acts import Act
+from rs3gw.console.core.buttons import Button
+
+BUTTON_HTML = (
+    '<button class="{}" form="acts" formaction="{}" name="{}" value="{}" data-stay>{}</button>'
+)
 
 register = template.Library()
+register.simple_tag(trace_url)
+register.filter("chip", badge)
+register.filter("size", format_bytes)
+register.filter("rate", format_rate)
+# For text from outside: it makes invisible characters visible.
+register.filter("foreign", shown)
 
 
 @register.simple_tag(takes_context=True)
-def act(context: Context, what: Act | None, look: str = "button quietly small") -> SafeString | str:
-    """Render an action as a button or link; nothing when the user may not do it."""
+def button(context: Context, button: Button | None, css: str = "button quietly small") -> str:
+    """Render a button or link; nothing when the user lacks its permission."""
     user: Any = context["request"].user
-    if what is None or (what.permission and not user.has_perm(what.permission)):
+    if button is None or (button.permission and not user.has_perm(button.permission)):
         return ""
-    if what.url:
-        return format_html('<a class="{}" href="{}">{}</a>', look, what.url, what.label)
     try:
-        url = reverse(what.page, args=what.args) + what.query
+        url = button.url or reverse(button.page, args=button.args) + button.query
     except NoReverseMatch:
         return ""
-    if not what.field:
-        return format_html('<a class="{}" href="{}">{}</a>', look, url, what.label)
-    return format_html(
-        '<button class="{}" form="acts" formaction="{}" name="{}" value="{}" data-stay>{}</button>',
-        look,
-        url,
-        what.field,
-        what.value,
-        what.label,
-    )
-
-
-@register.filter
-def chip(text: object, tone: str) -> SafeString:
-    return badge(text, tone)
+    if not button.field:
+        return format_html('<a class="{}" href="{}">{}</a>', css, url, button.label)
+    return format_html(BUTTON_HTML, css, url, button.field, button.value, button.label)
 
 
 @register.filter
 def grouped(count: int) -> str:
     return f"{count:,}"
-
-
-@register.filter
-def size(size_bytes: float) -> str:
-    return format_bytes(size_bytes)
-
-
-@register.filter
-def rate(bytes_per_second: float) -> str:
-    return format_rate(bytes_per_second)
 
 
 @register.filter
@@ -100,12 +86,6 @@ def ago(moment: datetime | None) -> SafeString | str:
 
 
 @register.filter
-def foreign(text: str) -> SafeString:
-    """Return text from outside, with invisible characters made visible."""
-    return shown(text)
-
-
-@register.filter
 def counted(number: int, thing: str) -> str:
     """Return a number of things: `1 bucket`, `2,300 buckets`."""
     return f"{number:,} {thing}" if number == 1 else f"{number:,} {thing}s"
@@ -121,6 +101,3 @@ def moment(at: datetime) -> SafeString:
         f"{at:%Y-%m-%d %H:%M:%S} UTC",
         f"{at:{'' if is_today else '%d %b %Y '}%H:%M:%S}.{at.microsecond // 1000:03}",
     )
-
-
-register.simple_tag(trace_url, name="trace_url")

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from rs3gw.console.core.facts import LinkFacts, LinkState, NodeFacts
-from rs3gw.console.core.findings import Worries, needs, since_text, verdict
+from rs3gw.console.core.findings import Signals, list_problems, since_text, verdict
 
 NOW = datetime(2026, 11, 23, 15, 0, tzinfo=UTC)
 
@@ -18,8 +18,8 @@ def node(node_id, **facts):
     return NodeFacts(node_id=node_id, state="Active", tone="ok", **facts)
 
 
-def sentence(nodes=(), links=(), **worries):
-    return verdict(list(nodes), list(links), Worries(**worries), NOW)
+def sentence(nodes=(), links=(), **signals):
+    return verdict(list(nodes), list(links), Signals(**signals), NOW)
 
 
 def test_all_is_well():
@@ -188,12 +188,12 @@ def test_nodes_with_different_settings_are_said():
 
 
 def test_needs_come_by_harm_and_each_has_one_thing_to_do():
-    worries = Worries(newcomers=1, conflicts=3, quarantined=1, held_deletes=9)
+    signals = Signals(newcomers=1, conflicts=3, quarantined=1, held_deletes=9)
     gone = node("c", is_up=False, last_seen_at=NOW)
-    found = needs([node("a"), gone], [link("b", blocked="check the key")], worries, NOW)
+    found = list_problems([node("a"), gone], [link("b", blocked="check the key")], signals, NOW)
 
     assert [finding.tone for finding in found] == ["bad"] * 3 + ["warn"] * 2 + ["info"]
-    assert all(finding.acts for finding in found)
+    assert all(finding.buttons for finding in found)
 
 
 def test_a_link_at_its_limit_offers_to_lift_it():
@@ -202,9 +202,9 @@ def test_a_link_at_its_limit_offers_to_lift_it():
     slow = sentence([node("a")], [link("eu", rate_bytes_per_second=10**6, **facts, **limit)])
     quick = sentence([node("a")], [link("eu", rate_bytes_per_second=10**5, **facts, **limit)])
 
-    assert [act.label for act in slow.acts] == ["Lift limit for 1 hour", "Show link"]
+    assert [button.label for button in slow.buttons] == ["Lift limit for 1 hour", "Show link"]
     assert "bandwidth limit of 976.6 KiB/s slows it down" in slow.detail
-    assert [act.label for act in quick.acts] == ["Show link"]
+    assert [button.label for button in quick.buttons] == ["Show link"]
 
 
 def test_what_another_node_sends_is_steered_there():
@@ -212,4 +212,4 @@ def test_what_another_node_sends_is_steered_there():
     found = sentence([node("a")], [link("eu", waiting=4, lag_seconds=60.0, **there)])
 
     assert found.detail.startswith("node-2 reports this")
-    assert found.acts[0].url == "https://node-2/admin/"
+    assert found.buttons[0].url == "https://node-2/admin/"
