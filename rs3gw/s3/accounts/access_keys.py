@@ -9,8 +9,7 @@ from rs3gw.common import cache, clock, ids, secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core import checks
-from rs3gw.s3.accounts.users import apply_user
-from rs3gw.s3.models import AccessKey, S3User
+from rs3gw.s3.models import AccessKey
 
 PURPOSE = "access-key"
 OVERLAP_SECONDS_MAX = 366 * 86_400
@@ -45,8 +44,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
     user = users.get_user(owner)
     key_id = ids.new_access_key_id() if access_key_id is None else access_key_id
     secret = ids.new_secret_key() if secret_key is None else secret_key
-    problem = checks.access_key_id_problem(key_id) or checks.secret_key_problem(secret)
-    if problem:
+    if problem := checks.access_key_id_problem(key_id) or checks.secret_key_problem(secret):
         raise AccessKeyError(problem)
     if AccessKey.objects.filter(access_key_id=key_id).exists():
         raise AccessKeyError(f"The access key {key_id} exists already.")
@@ -79,10 +77,10 @@ def rotate_access_key(
         raise AccessKeyError(f"The access key {key.access_key_id} is not in use. Make a new one.")
     if not 0 <= overlap_seconds <= OVERLAP_SECONDS_MAX:
         raise AccessKeyError("Both keys can be accepted for at most 366 days.")
-    made = create_access_key(name=key.name, owner=key.owner, policy=key.policy, author=author)
+    new_key = create_access_key(name=key.name, owner=key.owner, policy=key.policy, author=author)
     ends_at = now + timedelta(seconds=overlap_seconds)
     end_access_key(key, min(key.ends_at or ends_at, ends_at), author=author)
-    return made
+    return new_key
 
 
 def end_access_key(key: AccessKey, ends_at: datetime | None, *, author: str = "") -> None:
@@ -170,11 +168,7 @@ def apply_access_key(name: str, value: registers.Value) -> None:
 def define_registers() -> None:
     """Tell the registers how changes of users and access keys take effect here."""
     registers.define(users.KEY_SCOPE, apply_access_key, keeps=users.revocation_stays)
-    registers.define(users.USER_SCOPE, apply_user, keeps=users.revocation_stays)
-
-
-def keys_of(user: S3User) -> list[AccessKey]:
-    return list(AccessKey.objects.filter(owner=user.user_id).order_by("-created_at"))
+    registers.define(users.USER_SCOPE, users.apply_user, keeps=users.revocation_stays)
 
 
 def find_key(access_key_id: str) -> AccessKey | None:

@@ -32,8 +32,10 @@ def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
 
 def delete_policy(name: str, *, author: str = "") -> None:
     """Delete a policy that is attached to no user or group."""
-    with users.changing():
-        _refuse_in_use(f"Detach the policy {name} first from", holders_of(name))
+    with users.change_lock():
+        if holders := holders_of(name):
+            first = users.first_names(holders)
+            raise users.UserConflict(f"Detach the policy {name} first from {first}.")
         publishing.delete_register(scope=POLICY_SCOPE, name=name, author=author)
 
 
@@ -55,28 +57,29 @@ def put_group(
     users.require_upgraded("groups")
     wanted = set(members or ())
     changed = set() if members is None else wanted ^ set(members_by_group().get(name, ()))
-    moving = [users.get_user(user_id) for user_id in sorted(changed)]
-    for user in moving:
+    joining_or_leaving = [users.get_user(user_id) for user_id in sorted(changed)]
+    for user in joining_or_leaving:
         users.refuse_account(user)
-    with users.changing():
+    with users.change_lock():
         former = registers.read(GROUP_SCOPE, name)
         value = dict(former or {"attached_policies": [], "is_enabled": True})
         if attached_policies is not None:
-            value["attached_policies"] = users.existing(S3Policy, attached_policies)
+            value["attached_policies"] = users.checked_names(S3Policy, attached_policies)
         if is_enabled is not None and is_enabled != value["is_enabled"]:
             value = {**value, "is_enabled": True} if is_enabled else users.disabled(value)
         if value != former:
             publishing.put_register(scope=GROUP_SCOPE, name=name, value=value, author=author)
-    for user in moving:
+    for user in joining_or_leaving:
         set_member(name, user, is_member=user.user_id in wanted, author=author)
     return S3Group.objects.get(name=name)
 
 
 def delete_group(name: str, *, author: str = "") -> None:
     """Delete a group that has no members."""
-    with users.changing():
-        members = members_by_group().get(name, [])
-        _refuse_in_use(f"Remove the members of the group {name} first:", members)
+    with users.change_lock():
+        if members := members_by_group().get(name):
+            first = users.first_names(members)
+            raise users.UserConflict(f"Remove the members of the group {name} first: {first}.")
         publishing.delete_register(scope=GROUP_SCOPE, name=name, author=author)
 
 
@@ -105,12 +108,13 @@ def _set_listed(
     if isinstance(holder, S3User):
         users.refuse_account(holder)
         scope = users.USER_SCOPE
-    with users.changing():
+    with users.change_lock():
         value = registers.read(scope, str(holder))
         if value is None:
             raise users.UserConflict(f"{holder} was deleted meanwhile.")
         others = sorted(set(users.names(value, field)) - {name})
-        value = {**value, field: users.existing(model, [*others, name]) if is_listed else others}
+        names = users.checked_names(model, [*others, name]) if is_listed else others
+        value = {**value, field: names}
         if isinstance(holder, S3User):
             users.publish(holder.user_id, value, author)
         else:
@@ -118,11 +122,11 @@ def _set_listed(
 
 
 def members_by_group() -> dict[str, list[str]]:
-    found: dict[str, list[str]] = {}
+    members: dict[str, list[str]] = {}
     for user_id, groups in S3User.objects.values_list("user_id", "groups"):
         for name in groups:
-            found.setdefault(name, []).append(user_id)
-    return found
+            members.setdefault(name, []).append(user_id)
+    return members
 
 
 def holders_of(policy: str) -> list[str]:
@@ -132,12 +136,6 @@ def holders_of(policy: str) -> list[str]:
         "user": S3User.objects.values_list("user_id", "attached_policies"),
     }
     return [f"{kind} {name}" for kind in rows for name, names in rows[kind] if policy in names]
-
-
-def _refuse_in_use(advice: str, names: list[str]) -> None:
-    if names:
-        more = " and more" if len(names) > users.NAMED_MAX else ""
-        raise users.UserConflict(f"{advice} {', '.join(names[: users.NAMED_MAX])}{more}.")
 
 
 def _apply_policy(name: str, value: registers.Value) -> None:

@@ -44,7 +44,7 @@ class Session:
         groups: Names of a web identity's groups.
         claims: Condition keys of a web identity, such as "jwt:sub".
         limits: Each has names of policies and a document or "", and must allow a request too.
-        marks: See `_mark`; the session ends when one of them grows.
+        marks: The `_revocation_count` of some registers; the session ends when one of them grows.
         seed: Random, and never stored; the secret access key is derived from it.
     """
 
@@ -64,28 +64,28 @@ class Session:
     seed: str = field(default="", repr=False)
 
 
-def issue(wanted: Session, *, duration_seconds: int) -> tuple[Session, str, str]:
+def issue(draft: Session, *, duration_seconds: int) -> tuple[Session, str, str]:
     """Return a new session with its secret access key and its token.
 
     It does not outlast the access key or the session that asks for it.
     """
     key_id, now_ms = "ASIA" + ids.new_access_key_id()[-16:], clock.now_ms()
-    source = cache.key(wanted.source_key_id)
+    source = cache.key(draft.source_key_id)
     key_end_ms = clock.to_ms(source.ends_at) if source and source.ends_at else 0
-    ends_ms = (now_ms + 1000 * duration_seconds, wanted.expires_at_ms, key_end_ms)
-    watched = (
+    ends_ms = (now_ms + 1000 * duration_seconds, draft.expires_at_ms, key_end_ms)
+    registers_watched = (
         f"{END_SCOPE}/key/{key_id}",
-        f"{END_SCOPE}/user/{wanted.user_id}",
-        f"{users.USER_SCOPE}/{wanted.user_id}",
-        f"{users.USER_SCOPE}/{wanted.account_id}",
-        f"{users.KEY_SCOPE}/{wanted.source_key_id}",
+        f"{END_SCOPE}/user/{draft.user_id}",
+        f"{users.USER_SCOPE}/{draft.user_id}",
+        f"{users.USER_SCOPE}/{draft.account_id}",
+        f"{users.KEY_SCOPE}/{draft.source_key_id}",
     )
     session = replace(
-        wanted,
+        draft,
         access_key_id=key_id,
         created_at_ms=now_ms,
         expires_at_ms=min(filter(None, ends_ms)),
-        marks={**{name: _mark(name) for name in watched}, **wanted.marks},
+        marks={**{name: _revocation_count(name) for name in registers_watched}, **draft.marks},
         seed=ids.new_secret_key(),
     )
     packed = zlib.compress(json.dumps(asdict(session)).encode())
@@ -189,7 +189,7 @@ def check(session: Session) -> cache.KeyFacts | None:
         is_valid = False
     else:
         raise S3Error("ServiceUnavailable", "This node does not have the session's key yet. Retry.")
-    if not is_valid or any(_mark(name) > mark for name, mark in session.marks.items()):
+    if not is_valid or any(_revocation_count(name) > mark for name, mark in session.marks.items()):
         raise S3Error(
             "AccessDenied",
             "An administrator ended this session, or disabled its user, access key or sign-on.",
@@ -198,7 +198,7 @@ def check(session: Session) -> cache.KeyFacts | None:
 
 
 @cached
-def _mark(register: str) -> int:
+def _revocation_count(register: str) -> int:
     """Return a number that grows whenever the sessions that depend on a register must end.
 
     Unlike a comparison of times, this needs no agreement between the clocks of the nodes.
@@ -219,7 +219,7 @@ def end(*, access_key_id: str = "", user: str = "", author: str = "") -> None:
     if user and not WEB_USER_ID.fullmatch(user) and not cache.is_known(user):
         raise users.NoSuchUser(f"There is no user {user}. A web identity is {WEB_PREFIX}SUBJECT.")
     name = f"user/{user}" if user else f"key/{access_key_id}"
-    value = {"revoked": max(_mark(f"{END_SCOPE}/{name}") + 1, clock.now_ms())}
+    value = {"revoked": max(_revocation_count(f"{END_SCOPE}/{name}") + 1, clock.now_ms())}
     publishing.put_register(scope=END_SCOPE, name=name, value=value, author=author)
 
 

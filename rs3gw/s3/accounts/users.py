@@ -1,4 +1,4 @@
-"""Create, change, delete and find accounts and their users; every node gets to know them.
+"""Create, change, delete and find accounts and their users; every node of the region has them.
 
 A user is one register: of two changes made on different nodes at the same time, the later counts.
 """
@@ -27,6 +27,7 @@ KEY_SCOPE = "access_key"
 # Older releases would ignore the policy of a key, and the named policies of a user. They get this
 # as its owner or account, find no such user, and refuse the key.
 LIMITED = "(limited)"
+NAMED_MAX = 3
 
 
 def revocation_stays(current: registers.Value, incoming: registers.Value) -> bool:
@@ -43,8 +44,8 @@ def number(value: Mapping[str, object], name: str) -> int:
 
 def names(value: Mapping[str, object], field: str) -> list[str]:
     """Return a list of names from a register's value, empty when it is missing."""
-    found = value.get(field)
-    return [str(name) for name in found] if isinstance(found, list) else []
+    stored = value.get(field)
+    return [str(name) for name in stored] if isinstance(stored, list) else []
 
 
 def account_in(value: Mapping[str, object]) -> str:
@@ -62,11 +63,13 @@ def next_revision(revision: int) -> int:
     return max(revision + 1, int(clock.now() * 1_000_000))
 
 
-NAMED_MAX = 3
+def first_names(names: Sequence[str]) -> str:
+    """Return the first of some names for an error message."""
+    return ", ".join(names[:NAMED_MAX]) + (" and more" if len(names) > NAMED_MAX else "")
 
 
-def changing() -> AbstractContextManager[None]:
-    """Changes read a register and write it back, so they must take turns."""
+def change_lock() -> AbstractContextManager[None]:
+    """Changes read a register and write it back, so only one may run at a time."""
     return shared.locked(settings.RS3GW_DATA_DIR / "users.lock")
 
 
@@ -88,19 +91,19 @@ class NoSuchUserPolicy(UserError):
     code = "NoSuchUserPolicy"
 
 
-def get_user(user_id: str) -> S3User:
-    """Return a user; the account root is created on first use.
+def find_user(user_id: str) -> S3User | None:
+    return S3User.objects.filter(user_id=user_id).first()
 
-    Raises:
-        NoSuchUser
-    """
-    found = S3User.objects.filter(user_id=user_id).first()
-    if found is None and user_id == checks.ROOT:
+
+def get_user(user_id: str) -> S3User:
+    """Return a user, or raise `NoSuchUser`; the account root is created on first use."""
+    user = find_user(user_id)
+    if user is None and user_id == checks.ROOT:
         ensure_account(checks.ROOT)
-        found = S3User.objects.filter(user_id=user_id).first()
-    if found is None:
+        user = find_user(user_id)
+    if user is None:
         raise NoSuchUser(f"There is no user {user_id}. Make it first.")
-    return found
+    return user
 
 
 def ensure_account(user_id: str) -> None:
@@ -142,7 +145,7 @@ def create_user(
     wanted = ids.new_canonical_id() if user_id is None else user_id
     refuse(checks.user_id_problem(wanted))
     account = account_id or wanted
-    with changing():
+    with change_lock():
         if wanted == checks.ROOT or S3User.objects.filter(user_id=wanted).exists():
             raise UserConflict(f"The user {wanted} exists already.")
         if account != wanted:
@@ -177,7 +180,7 @@ def update_user(  # noqa: PLR0913  (one for each field)
         UserError: A value cannot be used.
         UserConflict: The e-mail address is another user's.
     """
-    with changing():
+    with change_lock():
         value = _current(user)
         if display_name is not None:
             value["display_name"] = _display_name(display_name or user.user_id)
@@ -196,9 +199,9 @@ def update_user(  # noqa: PLR0913  (one for each field)
         if attached_policies or groups:
             refuse_account(user)
         if attached_policies is not None:
-            value["attached_policies"] = existing(S3Policy, attached_policies)
+            value["attached_policies"] = checked_names(S3Policy, attached_policies)
         if groups is not None:
-            value["groups"] = existing(S3Group, groups)
+            value["groups"] = checked_names(S3Group, groups)
         publish(user.user_id, value, author)
     return S3User.objects.get(user_id=user.user_id)
 
@@ -219,13 +222,9 @@ def delete_user(user: S3User, *, author: str = "") -> None:
         ("access keys", keys.values_list("access_key_id", flat=True)),
         ("users", users.values_list("user_id", flat=True)),
     ):
-        found = list(names[: NAMED_MAX + 1])
-        if found:
-            more = " and more" if len(found) > NAMED_MAX else ""
-            raise UserConflict(
-                f"{user.user_id} still has {what}: {', '.join(found[:NAMED_MAX])}{more}. "
-                "Delete them first."
-            )
+        if owned := list(names[: NAMED_MAX + 1]):
+            first = first_names(owned)
+            raise UserConflict(f"{user.user_id} still has {what}: {first}. Delete them first.")
     targets.withdraw_from(user.user_id, author=author)
     publishing.delete_register(scope=USER_SCOPE, name=user.user_id, author=author)
 
@@ -239,7 +238,7 @@ def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> 
     """
     refuse(checks.policy_name_problem(name))
     checks.check_user_policy(text)
-    with changing():
+    with change_lock():
         value = _current(user)
         policies = {**_policies(value), name: text}
         if len(policies) > checks.POLICIES_MAX:
@@ -249,7 +248,7 @@ def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> 
 
 
 def delete_user_policy(user: S3User, name: str, *, author: str = "") -> S3User:
-    with changing():
+    with change_lock():
         value = _current(user)
         policies = _policies(value)
         if policies.pop(name, None) is None:
@@ -306,8 +305,8 @@ def _current(user: S3User) -> dict[str, object]:
 
 
 def _policies(value: registers.Value) -> dict[str, str]:
-    found = (value or {}).get("policies")
-    return {str(k): str(v) for k, v in found.items()} if isinstance(found, dict) else {}
+    stored = (value or {}).get("policies")
+    return {str(k): str(v) for k, v in stored.items()} if isinstance(stored, dict) else {}
 
 
 def _check_account(user_id: str, account_id: str) -> None:
@@ -325,11 +324,11 @@ def _display_name(name: str) -> str:
 
 def _email(email: str, user_id: str) -> str:
     refuse(checks.email_problem(email))
-    folded = email.lower()
-    taken = S3User.objects.filter(email=folded).exclude(user_id=user_id).first()
-    if folded and taken is not None:
-        raise UserConflict(f"The e-mail address {folded} is {taken.user_id}'s.")
-    return folded
+    lower_case = email.lower()
+    other = S3User.objects.filter(email=lower_case).exclude(user_id=user_id).first()
+    if lower_case and other is not None:
+        raise UserConflict(f"The e-mail address {lower_case} is {other.user_id}'s.")
+    return lower_case
 
 
 def refuse(problem: str) -> None:
@@ -350,14 +349,14 @@ def require_upgraded(feature: str) -> None:
         raise UserConflict(f"Upgrade {', '.join(older)} first: its release has no {feature}.")
 
 
-def existing(model: type[S3Policy | S3Group], wanted: Iterable[str]) -> list[str]:
+def checked_names(model: type[S3Policy | S3Group], wanted: Iterable[str]) -> list[str]:
     """Return names of policies or groups, sorted; refuse unknown ones."""
-    found = set(wanted)
-    if len(found) > checks.ATTACHED_MAX:
+    unique = set(wanted)
+    if len(unique) > checks.ATTACHED_MAX:
         raise UserError(f"Choose at most {checks.ATTACHED_MAX} {model._meta.verbose_name_plural}.")
-    if missing := found - set(model.objects.values_list("name", flat=True)):
+    if missing := unique - set(model.objects.values_list("name", flat=True)):
         raise UserError(f"There is no {model._meta.verbose_name} {min(missing)}. Create it first.")
-    return sorted(found)
+    return sorted(unique)
 
 
 @dataclass(frozen=True, slots=True)
@@ -385,22 +384,9 @@ def list_users(*, find: str = "", limit: int) -> tuple[list[UserSummary], int]:
             | Q(user_id__in=owners)
         )
     shown = list(users[:limit])
-    return _summaries(shown), users.count()
-
-
-def _summaries(users: Sequence[S3User]) -> list[UserSummary]:
-    now = clock.utcnow()
-    is_usable = Q(is_enabled=True) & (Q(ends_at=None) | Q(ends_at__gt=now))
-    keys = AccessKey.objects.filter(owner__in=[user.user_id for user in users])
-    counted = keys.order_by().values("owner")
-    found = {
-        row["owner"]: (row["usable"], row["last_used"])
-        for row in counted.annotate(
-            usable=Count("pk", filter=is_usable), last_used=Max("last_used_at")
-        )
-    }
-    return [UserSummary(user, *found.get(user.user_id, (0, None))) for user in users]
-
-
-def find_user(user_id: str) -> S3User | None:
-    return S3User.objects.filter(user_id=user_id).first()
+    is_usable = Q(is_enabled=True) & (Q(ends_at=None) | Q(ends_at__gt=clock.utcnow()))
+    keys = AccessKey.objects.filter(owner__in=[user.user_id for user in shown])
+    rows = keys.order_by().values_list("owner")
+    counted = rows.annotate(usable=Count("pk", filter=is_usable), last_used=Max("last_used_at"))
+    use = {owner: (usable, last_used) for owner, usable, last_used in counted}
+    return [UserSummary(user, *use.get(user.user_id, (0, None))) for user in shown], users.count()

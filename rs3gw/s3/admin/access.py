@@ -1,23 +1,25 @@
-"""Who may use S3, and with which access keys: a list, and a page for each user."""
+"""Who may use S3, and with which access keys: the list, the page of a user, and sessions."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from django.conf import settings
 from django.contrib import messages
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.views.decorators.http import require_POST, require_safe
 
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import page, respond
+from rs3gw.common.pages import errors_as_messages, page, respond
 from rs3gw.common.units import format_duration
-from rs3gw.s3.accounts import access_keys, users
-from rs3gw.s3.admin.addresses import address, demand
-from rs3gw.s3.admin.forms import GrantForm, ProgramForm
+from rs3gw.s3.accounts import access_keys, sessions, users
+from rs3gw.s3.admin.addresses import address, require_permission
+from rs3gw.s3.admin.forms import GrantForm, UserWithKeyForm
 from rs3gw.s3.admin.keys import show_secret
 from rs3gw.s3.core.policies.templates import describe, policy_name, policy_text
 from rs3gw.s3.models import AccessKey, S3User
+from rs3gw.s3.sts.history import list_sessions
 from rs3gw.storage import selectors as storage
 
 USERS_SHOWN = 500
@@ -34,16 +36,16 @@ OVERLAPS = (
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """An inline policy; `words` says what it allows, "" when it comes from no template."""
+    """An inline policy; `summary` says what it allows, "" when it comes from no template."""
 
     name: str
-    words: str
+    summary: str
     text: str
 
 
 @dataclass(frozen=True, slots=True)
 class KeyRow:
-    """An access key on its user's page; `state` is a word and the style of its badge."""
+    """An access key on its user's page; `state` is the text and the tone of its badge."""
 
     key: AccessKey
     state: tuple[str, str]
@@ -56,20 +58,20 @@ class KeyRow:
 @require_safe
 def show_users(request: HttpRequest) -> HttpResponse:
     """Show accounts and users with the use of their keys."""
-    demand(request, "s3.view_s3user")
+    require_permission(request, "s3.view_s3user")
     find = request.GET.get("find", "").strip()
-    found, total = users.list_users(find=find, limit=USERS_SHOWN)
+    summaries, total = users.list_users(find=find, limit=USERS_SHOWN)
     rows = [
         {
             "summary": summary,
             "url": address("access-user", user=summary.user.user_id),
             "permissions": [
-                *(grant.words or grant.name for grant in _grants(summary.user)),
+                *(grant.summary or grant.name for grant in _grants(summary.user)),
                 *(f"policy {name}" for name in summary.user.attached_policies),
                 *(f"group {name}" for name in summary.user.groups),
             ],
         }
-        for summary in found
+        for summary in summaries
     ]
     context = {
         "title": "Access keys",
@@ -86,22 +88,22 @@ def _grants(user: S3User) -> list[Grant]:
 
 @page("access/user/", "access-user")
 def show_user(request: HttpRequest) -> HttpResponse:
-    demand(request, "s3.view_s3user")
+    require_permission(request, "s3.view_s3user")
     user = users.find_user(request.GET.get("user", ""))
     if user is None:
         raise Http404("There is no such user.")
     if request.method == "POST":
-        return _act(request, user)
+        return _change_user(request, user)
     return _show(request, user, GrantForm())
 
 
 def _show(request: HttpRequest, user: S3User, form: GrantForm) -> HttpResponse:
-    now = clock.utcnow()
+    now, keys = clock.utcnow(), AccessKey.objects.filter(owner=user.user_id)
     context = {
         "title": user.display_name or user.user_id,
         "user_shown": user,
         "grants": _grants(user),
-        "keys": [_key_row(key, now) for key in access_keys.keys_of(user)],
+        "keys": [_key_row(key, now) for key in keys.order_by("-created_at")],
         "form": form,
         "overlaps": OVERLAPS,
         "bucket_names": _bucket_names(),
@@ -123,17 +125,17 @@ def _key_row(key: AccessKey, now: datetime) -> KeyRow:
     return KeyRow(key, state, is_usable, is_old, address("access-key", key=key.access_key_id))
 
 
-def _act(request: HttpRequest, user: S3User) -> HttpResponse:
+def _change_user(request: HttpRequest, user: S3User) -> HttpResponse:
     author = request.user.get_username()
     action = request.POST.get("action")
     here = HttpResponseRedirect(address("access-user", user=user.user_id))
-    try:
+    with errors_as_messages(request):
         if action == "new-key":
-            demand(request, "s3.change_accesskey")
+            require_permission(request, "s3.change_accesskey")
             name = request.POST.get("name", "")[:100]
-            made = access_keys.create_access_key(name=name, owner=user.user_id, author=author)
-            return show_secret(request, *made)
-        demand(request, "s3.change_s3user")
+            created = access_keys.create_access_key(name=name, owner=user.user_id, author=author)
+            return show_secret(request, *created)
+        require_permission(request, "s3.change_s3user")
         if action == "grant":
             form = GrantForm(request.POST)
             if not form.is_valid():
@@ -146,32 +148,29 @@ def _act(request: HttpRequest, user: S3User) -> HttpResponse:
         else:
             messages.error(request, "Unknown action.")
             return here
-    except Rs3gwError as error:
-        messages.error(request, error.message)
-    else:
         messages.success(request, "Saved. Other nodes follow within seconds.")
     return here
 
 
-def grant(user: S3User, given: Mapping[str, str], author: str) -> None:
-    kind, bucket = given["may"], given["bucket"]
-    text = policy_text(kind, bucket, sees_names=bool(given["sees_names"]))
+def grant(user: S3User, values: Mapping[str, str], author: str) -> None:
+    kind, bucket = values["may"], values["bucket"]
+    text = policy_text(kind, bucket, sees_names=bool(values["sees_names"]))
     users.put_user_policy(user, policy_name(kind, bucket), text, author=author)
 
 
 @page("access/new/", "access-new")
-def new_program(request: HttpRequest) -> HttpResponse:
+def new_user(request: HttpRequest) -> HttpResponse:
     """Create a user with a policy and its first access key on one page."""
-    for right in ("s3.change_s3user", "s3.change_accesskey"):
-        demand(request, right)
-    form = ProgramForm(request.POST or None)
-    if request.method == "POST" and form.is_valid():
+    require_permission(request, "s3.change_s3user")
+    require_permission(request, "s3.change_accesskey")
+    form = UserWithKeyForm(request.POST or None)
+    if form.is_valid():
         try:
-            made = _make_program(form.cleaned_data, request.user.get_username())
+            created = _create_user_with_key(form.cleaned_data, request.user.get_username())
         except Rs3gwError as error:
             form.add_error(None, error.message)
         else:
-            return show_secret(request, *made)
+            return show_secret(request, *created)
     context = {"title": "New user", "form": form, "bucket_names": _bucket_names()}
     return respond(request, "s3/new_user.html", context)
 
@@ -180,15 +179,15 @@ def _bucket_names() -> list[str]:
     return [bucket.name for bucket in storage.list_buckets()[:NAMES_OFFERED]]
 
 
-def _make_program(given: Mapping[str, str], author: str) -> tuple[AccessKey, str]:
+def _create_user_with_key(values: Mapping[str, str], author: str) -> tuple[AccessKey, str]:
     user = users.create_user(
-        user_id=given["user_id"] or None,
-        display_name=given["display_name"],
-        account_id=given["account"],
+        user_id=values["user_id"] or None,
+        display_name=values["display_name"],
+        account_id=values["account"],
         author=author,
     )
-    if given["account"]:
-        grant(user, given, author)
+    if values["account"]:
+        grant(user, values, author)
     return access_keys.create_access_key(owner=user.user_id, author=author)
 
 
@@ -199,11 +198,11 @@ def change_key(request: HttpRequest) -> HttpResponse:
     key = access_keys.find_key(request.GET.get("key", ""))
     if key is None:
         raise Http404("There is no such access key.")
-    demand(request, "s3.change_accesskey")
+    require_permission(request, "s3.change_accesskey")
     author = request.user.get_username()
     action = request.POST.get("action", "")
     back = HttpResponseRedirect(address("access-user", user=key.owner))
-    try:
+    with errors_as_messages(request):
         if action == "rotate":
             return _rotate(request, key, author)
         if action == "disable":
@@ -218,9 +217,6 @@ def change_key(request: HttpRequest) -> HttpResponse:
         else:
             messages.error(request, "Unknown action.")
             return back
-    except Rs3gwError as error:
-        messages.error(request, error.message)
-    else:
         messages.success(request, f"Saved {key.access_key_id}. Other nodes follow within seconds.")
     return back
 
@@ -228,6 +224,29 @@ def change_key(request: HttpRequest) -> HttpResponse:
 def _rotate(request: HttpRequest, key: AccessKey, author: str) -> HttpResponse:
     overlaps = {str(seconds): seconds for seconds, _ in OVERLAPS}
     seconds = overlaps.get(request.POST.get("overlap", ""), OVERLAPS[1][0])
-    made = access_keys.rotate_access_key(key, overlap_seconds=seconds, author=author)
+    created = access_keys.rotate_access_key(key, overlap_seconds=seconds, author=author)
     until = f"accepted for {format_duration(seconds)} more" if seconds else "refused now"
-    return show_secret(request, *made, f"The old key {key.access_key_id} is {until}.")
+    return show_secret(request, *created, f"The old key {key.access_key_id} is {until}.")
+
+
+@page("access/sessions/", "access-sessions")
+def show_sessions(request: HttpRequest) -> HttpResponse:
+    """List the sessions of temporary credentials, or end some."""
+    require_permission(request, "s3.view_accesskey")
+    find = request.GET.get("find", "")
+    if request.method == "POST":
+        require_permission(request, "s3.change_accesskey")
+        key_id, user = request.POST.get("access_key_id", ""), request.POST.get("user", "")
+        with errors_as_messages(request):
+            sessions.end(access_key_id=key_id, user=user, author=request.user.get_username())
+            ended = f"all sessions of {user}" if user else f"the session {key_id}"
+            messages.success(request, f"Ended {ended}. Other nodes follow within seconds.")
+        return HttpResponseRedirect(address("access-sessions", find=find))
+    context = {
+        "title": "Sessions",
+        "find": find,
+        "listed": list_sessions(find),
+        "issuer": settings.RS3GW_OIDC_ISSUER,
+        "account": settings.RS3GW_STS_ACCOUNT,
+    }
+    return respond(request, "s3/sessions.html", context)

@@ -1,4 +1,4 @@
-"""Addresses of the pages about buckets and objects.
+"""Writes and reads the addresses of the pages about buckets and objects.
 
 Bucket, key and version stand in the query. In a path, browsers would take `..` of a key for a
 directory; in a form's field, they would change its line ends.
@@ -7,7 +7,6 @@ directory; in a form's field, they would change its line ends.
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest
 from django.urls import reverse
-from django.utils.http import urlencode
 
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.core.names import check_key
@@ -17,8 +16,7 @@ from rs3gw.storage.models import Bucket
 
 def address(page: str, **query: str | None) -> str:
     """Return the URL of an admin page; parameters that are None or "" are left out."""
-    given = {name: text for name, text in query.items() if text}
-    return reverse(f"admin:{page}") + (f"?{urlencode(given)}" if given else "")
+    return reverse(f"admin:{page}", query={name: text for name, text in query.items() if text})
 
 
 def asked_bucket(request: HttpRequest) -> Bucket:
@@ -37,7 +35,7 @@ def asked_key(request: HttpRequest) -> str:
     return key
 
 
-def demand(request: HttpRequest, right: str) -> None:
+def require_permission(request: HttpRequest, permission: str) -> None:
     """Refuse a user without a permission such as `storage.view_objectversion`."""
-    if not request.user.has_perm(right):
+    if not request.user.has_perm(permission):
         raise PermissionDenied

@@ -14,19 +14,19 @@ from replication.models import CopyJob, JobState
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import MomentField
-from rs3gw.common.pages import page, respond
-from rs3gw.s3.admin.addresses import address, asked_bucket, demand
+from rs3gw.common.pages import errors_as_messages, page, respond
+from rs3gw.s3.admin.addresses import address, asked_bucket, require_permission
 from rs3gw.s3.admin.rows import code_of, crumbs_of, folder_above
 from rs3gw.s3.objects import emptying, jobs, moving, restoring
 from rs3gw.s3.objects.selection import Selection, zip_response
 from rs3gw.storage import selectors, usage
 from rs3gw.storage.models import Bucket
 
-# A job moves more than this.
+# More objects than this are moved by a job.
 MOVED_AT_ONCE_MAX = 100
 
 
-def selection(request: HttpRequest) -> Selection:
+def asked_selection(request: HttpRequest) -> Selection:
     """Return the object that the address names, or the rows that were ticked in a folder."""
     bucket, prefix = asked_bucket(request), request.GET.get("prefix", "")
     # Percent-encoded, because browsers change line ends in form fields.
@@ -38,25 +38,32 @@ def selection(request: HttpRequest) -> Selection:
     return Selection(bucket, prefix, names)
 
 
-def place(bucket: Bucket, prefix: str) -> dict[str, Any]:
+def folder_context(bucket: Bucket, prefix: str) -> dict[str, Any]:
     back_url = address("browse", bucket=bucket.name, prefix=prefix)
     crumbs = crumbs_of(bucket, prefix)
     return {"bucket": bucket, "prefix": prefix, "crumbs": crumbs, "back_url": back_url}
 
 
-def back_with(request: HttpRequest, chosen: Selection, problem: str = "") -> HttpResponse:
+def back_with_error(request: HttpRequest, chosen: Selection, problem: str = "") -> HttpResponse:
     messages.error(request, problem or "Select at least one object or folder.")
     return HttpResponseRedirect(address("browse", bucket=chosen.bucket.name, prefix=chosen.prefix))
 
 
-def started(request: HttpRequest, job: CopyJob) -> HttpResponse:
+def redirect_to_job(request: HttpRequest, job: CopyJob) -> HttpResponse:
     messages.success(request, "The job has started. It goes on when you leave this page.")
     return HttpResponseRedirect(address("bucket-job", name=job.name))
 
 
+def regions_that_delete_too(bucket: Bucket, *, of_versions: bool) -> list[str]:
+    """Return the regions to which rules copy deletes of objects, or of single versions."""
+    rules = [rule for rule in replication.rules_of(bucket.name) if rule.is_enabled]
+    copying = [r for r in rules if (r.version_deletes if of_versions else r.delete_markers)]
+    return sorted({rule.region for rule in copying})
+
+
 @page("buckets/job/", "bucket-job")
 def show_job(request: HttpRequest) -> HttpResponse:
-    demand(request, "replication.view_copyjob")
+    require_permission(request, "replication.view_copyjob")
     job = get_object_or_404(CopyJob, name=request.GET.get("name", ""), kind__in=jobs.KINDS)
     context = {"title": str(job), "job": job, "tone": JOB_TONES.get(JobState(job.state), "off")}
     if selectors.find_bucket(job.bucket):
@@ -66,30 +73,26 @@ def show_job(request: HttpRequest) -> HttpResponse:
 
 @page("buckets/empty/", "empty-bucket")
 def empty_bucket(request: HttpRequest) -> HttpResponse:
-    demand(request, "storage.change_bucket")
+    require_permission(request, "storage.change_bucket")
     bucket, prefix = asked_bucket(request), request.GET.get("prefix", "")
     deletes = "delete" in request.GET and not prefix
     if request.method == "POST" and not prefix and request.POST.get("name") != bucket.name:
         messages.error(request, f"Nothing was deleted. Type {bucket.name} to confirm.")
     elif request.method == "POST":
         author = request.user.get_username()
-        try:
+        with errors_as_messages(request):
             job = emptying.start(bucket=bucket, prefix=prefix, delete_bucket=deletes, author=author)
-            return started(request, job)
-        except Rs3gwError as error:
-            messages.error(request, error.message)
+            return redirect_to_job(request, job)
     count, size_bytes = usage.count_below(bucket, prefix)
-    rules = [rule for rule in replication.rules_of(bucket.name) if rule.is_enabled]
-    copying = [r for r in rules if (r.version_deletes if bucket.versioning else r.delete_markers)]
     context = {
         "title": f"Empty{' and delete' * deletes} this {'folder' if prefix else 'bucket'}?",
         "count": count,
         "noun": "version" if bucket.versioning else "object",
         "size_bytes": size_bytes,
         "deletes": deletes,
-        "regions": sorted({rule.region for rule in copying}),
+        "regions": regions_that_delete_too(bucket, of_versions=bool(bucket.versioning)),
     }
-    return respond(request, "s3/empty.html", context | place(bucket, prefix))
+    return respond(request, "s3/empty.html", context | folder_context(bucket, prefix))
 
 
 class RestoreForm(forms.Form):
@@ -104,17 +107,17 @@ class RestoreForm(forms.Form):
 
 @page("buckets/restore/", "restore-bucket")
 def restore_bucket(request: HttpRequest) -> HttpResponse:
-    demand(request, "storage.change_bucket")
+    require_permission(request, "storage.change_bucket")
     bucket, prefix = asked_bucket(request), request.GET.get("prefix", "")
     form = RestoreForm(request.POST or None)
-    context = {"title": "Restore objects", "form": form, **place(bucket, prefix)}
+    context = {"title": "Restore objects", "form": form, **folder_context(bucket, prefix)}
     if form.is_valid():
         moment = {form.cleaned_data["what"]: form.cleaned_data["moment"]}
         chosen, since = Selection(bucket, prefix, as_of=moment.get("as_of")), moment.get("since")
         author = request.user.get_username()
         try:
             if "count" not in request.POST:
-                return started(request, restoring.start(chosen, since=since, author=author))
+                return redirect_to_job(request, restoring.start(chosen, since=since, author=author))
             context |= restoring.count(chosen, since)
         except Rs3gwError as error:
             form.add_error("moment", error.message)
@@ -135,10 +138,10 @@ class MoveForm(forms.Form):
 
 @page("buckets/move/", "move-objects")
 def move_objects(request: HttpRequest) -> HttpResponse:
-    demand(request, "storage.change_objectversion")
-    chosen = selection(request)
+    require_permission(request, "storage.change_objectversion")
+    chosen = asked_selection(request)
     if not chosen.names:
-        return back_with(request, chosen)
+        return back_with_error(request, chosen)
     name = chosen.names[0].rstrip("/")
     initial = {"name": name, "to_folder": chosen.prefix, "to_bucket": chosen.bucket.name}
     form = MoveForm(request.POST if "to_bucket" in request.POST else None, initial=initial)
@@ -158,7 +161,7 @@ def move_objects(request: HttpRequest) -> HttpResponse:
         "codes": [code_of(chosen.prefix + name) for name in chosen.names],
         "regions": replication.regions_by_bucket().get(chosen.bucket.name),
     }
-    return respond(request, "s3/move.html", context | place(chosen.bucket, chosen.prefix))
+    return respond(request, "s3/move.html", context | folder_context(chosen.bucket, chosen.prefix))
 
 
 def _move(request: HttpRequest, chosen: Selection, to: dict[str, str], count: int) -> HttpResponse:
@@ -173,7 +176,7 @@ def _move(request: HttpRequest, chosen: Selection, to: dict[str, str], count: in
     # In another bucket, the bytes may have to be encrypted.
     if count > MOVED_AT_ONCE_MAX or target.pk != bucket.pk:
         author = request.user.get_username()
-        return started(request, moving.start_move(chosen, target, to_prefix, author=author))
+        return redirect_to_job(request, moving.start_move(chosen, target, to_prefix, author=author))
     moving.check_move(chosen, target, to_prefix)
     moves = [(entry, to_prefix + entry.key[len(chosen.prefix) :]) for entry in chosen.entries()]
     for _, key in moves:
@@ -187,9 +190,9 @@ def _move(request: HttpRequest, chosen: Selection, to: dict[str, str], count: in
 
 @page("buckets/download/", "download-objects")
 def download_objects(request: HttpRequest) -> Any:
-    demand(request, "storage.change_objectversion")
-    chosen = selection(request)
+    require_permission(request, "storage.change_objectversion")
+    chosen = asked_selection(request)
     try:
         return zip_response(chosen)
     except Rs3gwError as error:
-        return back_with(request, chosen, error.message)
+        return back_with_error(request, chosen, error.message)

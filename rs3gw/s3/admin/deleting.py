@@ -1,4 +1,4 @@
-"""Deleting objects and folders in the admin: what it means is said before it is done."""
+"""Deleting objects and folders in the admin: a page shows the effects first."""
 
 from collections import Counter
 from itertools import islice
@@ -6,18 +6,17 @@ from itertools import islice
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
-from replication.log import selectors as replication
 from replication.log.errors import WriteIndeterminate
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import page, respond
-from rs3gw.s3.admin.addresses import address, demand
-from rs3gw.s3.admin.bucket_jobs import back_with, place, selection, started
+from rs3gw.common.pages import errors_as_messages, page, respond
+from rs3gw.s3.admin import bucket_jobs
+from rs3gw.s3.admin.addresses import address, require_permission
 from rs3gw.s3.admin.rows import code_of
 from rs3gw.s3.objects import admin_actions, moving
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
-# A job deletes more than this.
+# More objects than this are deleted by a job.
 AT_ONCE_MAX = 100
 NAMED_MAX = 8
 
@@ -25,29 +24,24 @@ NAMED_MAX = 8
 @page("buckets/delete-objects/", "delete-objects")
 def delete_objects(request: HttpRequest) -> HttpResponse:
     """Ask for confirmation, then delete objects and folders, or one version."""
-    demand(request, "storage.change_objectversion")
-    chosen, key = selection(request), request.GET.get("key", "")
+    require_permission(request, "storage.change_objectversion")
+    chosen, key = bucket_jobs.asked_selection(request), request.GET.get("key", "")
     bucket, version_id = chosen.bucket, (key and request.GET.get("version_id")) or None
     keys = [key] if key else [entry.key for entry in islice(chosen.entries(), AT_ONCE_MAX + 1)]
     if not chosen.names or not keys:
-        return back_with(request, chosen)
-    context = place(bucket, chosen.prefix)
+        return bucket_jobs.back_with_error(request, chosen)
+    context = bucket_jobs.folder_context(bucket, chosen.prefix)
     if version_id:
         context["back_url"] = address("object", bucket=bucket.name, key=key)
     if "confirmed" in request.POST and len(keys) <= AT_ONCE_MAX:
         _delete(request, bucket, keys, version_id)
         return HttpResponseRedirect(context["back_url"])
     if "confirmed" in request.POST:
-        try:
-            return started(request, moving.start_delete(chosen, author=request.user.get_username()))
-        except Rs3gwError as error:
-            messages.error(request, error.message)
+        with errors_as_messages(request):
+            job = moving.start_delete(chosen, author=request.user.get_username())
+            return bucket_jobs.redirect_to_job(request, job)
     count = 1 if key else chosen.count()[0]
     version = version_id and selectors.find_version(bucket, key, version_id)
-    rules = [rule for rule in replication.rules_of(bucket.name) if rule.is_enabled]
-    copying = [
-        rule for rule in rules if (rule.version_deletes if version_id else rule.delete_markers)
-    ]
     context |= {
         "title": "Delete this version?" if version_id else "Delete?",
         "version_id": version_id,
@@ -57,7 +51,7 @@ def delete_objects(request: HttpRequest) -> HttpResponse:
         "codes": [code_of(chosen.prefix + name) for name in chosen.names],
         "keeps_versions": bucket.versioning == "Enabled" and not version_id,
         "is_marker": version and version.is_delete_marker,
-        "regions": sorted({rule.region for rule in copying}),
+        "regions": bucket_jobs.regions_that_delete_too(bucket, of_versions=bool(version_id)),
     }
     return respond(request, "s3/delete.html", context)
 

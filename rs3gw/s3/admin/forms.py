@@ -17,7 +17,7 @@ POLICY_PREFIX = "policy:"
 NEW_NAME, NEW_TEXT = "new_policy_name", "new_policy"
 
 
-def _valid(problem_of: Callable[[str], str]) -> Callable[[str], None]:
+def _validator(problem_of: Callable[[str], str]) -> Callable[[str], None]:
     """Return a validator for a field; `problem_of` returns "" for a good value."""
 
     def validate(text: str) -> None:
@@ -29,12 +29,12 @@ def _valid(problem_of: Callable[[str], str]) -> Callable[[str], None]:
 
 def check_policy(text: str) -> None:
     try:
-        checks.check_user_policy(_newlines(text))
+        checks.check_user_policy(_unix_line_ends(text))
     except Rs3gwError as error:
         raise forms.ValidationError(error.message) from None
 
 
-def _newlines(text: str) -> str:
+def _unix_line_ends(text: str) -> str:
     # Browsers send line ends as CR LF.
     return text.replace("\r\n", "\n")
 
@@ -44,7 +44,7 @@ class PolicyField(forms.CharField):
     default_validators = [check_policy]
 
     def to_python(self, value: Any) -> str:
-        return _newlines(super().to_python(value) or "")
+        return _unix_line_ends(super().to_python(value) or "")
 
 
 def names_field(rows: QuerySet[Any], label: str) -> forms.MultipleChoiceField:
@@ -58,28 +58,32 @@ def names_field(rows: QuerySet[Any], label: str) -> forms.MultipleChoiceField:
     )
 
 
+def _user_id_field() -> forms.CharField:
+    return forms.CharField(
+        label="User ID",
+        required=False,
+        max_length=checks.USER_ID_CHARS_MAX,
+        validators=[_validator(checks.user_id_problem)],
+        help_text="Policies use it. Random when left out; it cannot be changed later.",
+    )
+
+
 class _UserForm(forms.ModelForm):  # type: ignore[type-arg]
     display_name = forms.CharField(
         required=False,
         max_length=checks.DISPLAY_NAME_CHARS_MAX,
-        validators=[_valid(checks.display_name_problem)],
+        validators=[_validator(checks.display_name_problem)],
     )
     email = forms.CharField(
         label="E-mail",
         required=False,
         max_length=checks.EMAIL_CHARS_MAX,
-        validators=[_valid(checks.email_problem)],
+        validators=[_validator(checks.email_problem)],
     )
 
 
 class NewUserForm(_UserForm):
-    user_id = forms.CharField(
-        label="User ID",
-        required=False,
-        max_length=checks.USER_ID_CHARS_MAX,
-        validators=[_valid(checks.user_id_problem)],
-        help_text="Policies use it. Random when left out; it cannot be changed later.",
-    )
+    user_id = _user_id_field()
     account = forms.ModelChoiceField(
         queryset=S3User.objects.filter(account_id=F("user_id")),
         to_field_name="user_id",
@@ -102,7 +106,7 @@ class ChangeUserForm(_UserForm, QuotaForm):
         label="Name of a new policy",
         required=False,
         max_length=checks.POLICY_NAME_CHARS_MAX,
-        validators=[_valid(checks.policy_name_problem)],
+        validators=[_validator(checks.policy_name_problem)],
     )
     new_policy = forms.CharField(
         label="JSON of the new policy", required=False, strip=False, widget=forms.Textarea
@@ -129,17 +133,17 @@ class ChangeUserForm(_UserForm, QuotaForm):
 
     def changed_policies(self) -> dict[str, str]:
         """Return the policies that were edited, by name; "" for those to delete."""
-        found = {}
+        changed = {}
         for name, old in self.instance.policies.items():
             field = f"{POLICY_PREFIX}{name}"
             # Policies that were created after the page was opened stay.
             if field in self.cleaned_data and self.add_prefix(field) in self.data:
-                text = _newlines(self.cleaned_data[field])
-                if text != _newlines(old):
-                    found[name] = text
+                text = _unix_line_ends(self.cleaned_data[field])
+                if text != _unix_line_ends(old):
+                    changed[name] = text
         if self.cleaned_data.get(NEW_NAME):
-            found[self.cleaned_data[NEW_NAME]] = _newlines(self.cleaned_data[NEW_TEXT])
-        return found
+            changed[self.cleaned_data[NEW_NAME]] = _unix_line_ends(self.cleaned_data[NEW_TEXT])
+        return changed
 
 
 class GrantForm(forms.Form):
@@ -151,7 +155,7 @@ class GrantForm(forms.Form):
         label="In the bucket",
         required=False,
         max_length=63,
-        validators=[_valid(check_bucket_name)],
+        validators=[_validator(check_bucket_name)],
         help_text="Leave it out for all buckets of the account. The bucket need not exist yet.",
         widget=forms.TextInput(attrs={"list": "bucket-names", "autocomplete": "off"}),
     )
@@ -163,20 +167,14 @@ class GrantForm(forms.Form):
     )
 
 
-class ProgramForm(GrantForm):
+class UserWithKeyForm(GrantForm):
     display_name = forms.CharField(
         label="Name",
         max_length=checks.DISPLAY_NAME_CHARS_MAX,
-        validators=[_valid(checks.display_name_problem)],
+        validators=[_validator(checks.display_name_problem)],
         help_text="Shown in lists, for example the name of the application.",
     )
-    user_id = forms.CharField(
-        label="User ID",
-        required=False,
-        max_length=checks.USER_ID_CHARS_MAX,
-        validators=[_valid(checks.user_id_problem)],
-        help_text="Policies use it. Random when left out; it cannot be changed later.",
-    )
+    user_id = _user_id_field()
     account = forms.CharField(
         label="Account",
         required=False,

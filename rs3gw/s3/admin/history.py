@@ -13,11 +13,11 @@ from replication.regions import delete_guard
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import MomentField
 from rs3gw.common.pages import page, respond
-from rs3gw.s3.admin import setting_words
-from rs3gw.s3.admin.addresses import address, demand
+from rs3gw.s3.admin import setting_summaries
+from rs3gw.s3.admin.addresses import address, require_permission
 from rs3gw.s3.admin.browser import ITEMS_A_PAGE, asked_prefix
-from rs3gw.s3.admin.bucket_jobs import place, selection, started
-from rs3gw.s3.admin.rows import DELIMITER, code_of, crumbs_of, folder_of, item_of
+from rs3gw.s3.admin.bucket_jobs import asked_selection, folder_context, redirect_to_job
+from rs3gw.s3.admin.rows import DELIMITER, code_of, crumbs_of, folder_of, folders_to, item_of
 from rs3gw.s3.objects import restoring
 from rs3gw.s3.objects.selection import Selection, zip_response
 from rs3gw.storage import history, listing, selectors
@@ -34,16 +34,16 @@ class MomentForm(forms.Form):
 
 @page("buckets/history/", "bucket-history")
 def show(request: HttpRequest) -> Any:
-    demand(request, "storage.view_objectversion")
-    chosen = selection(request)
+    require_permission(request, "storage.view_objectversion")
+    chosen = asked_selection(request)
     bucket, prefix = chosen.bucket, asked_prefix(request)
     form = MomentForm(request.GET if "at" in request.GET else None)
     context = {
-        **place(bucket, prefix),
+        **folder_context(bucket, prefix),
         "title": f"History of {bucket.name}",
         "form": form,
         "prefix_code": code_of(prefix),
-        "lines": setting_words.of(bucket),
+        "lines": setting_summaries.of(bucket),
         "guard": delete_guard.limits_of(bucket),
         "holds": DeleteHold.objects.filter(bucket=bucket.name, state=HoldState.HELD),
     }
@@ -55,13 +55,13 @@ def show(request: HttpRequest) -> Any:
             form.add_error("at", error.message)
         else:
             if request.method == "POST":
-                return _act(request, replace(chosen, as_of=moment))
-            context |= _folder(bucket, prefix, moment, request.GET.get("after", ""))
+                return _download_or_restore(request, replace(chosen, as_of=moment))
+            context |= _folder_as_of(bucket, prefix, moment, request.GET.get("after", ""))
     return respond(request, "s3/history.html", context)
 
 
-def _folder(bucket: Bucket, prefix: str, moment: datetime, after: str) -> dict[str, Any]:
-    found = listing.list_keys(
+def _folder_as_of(bucket: Bucket, prefix: str, moment: datetime, after: str) -> dict[str, Any]:
+    keys = listing.list_keys(
         bucket=bucket,
         prefix=prefix,
         delimiter=DELIMITER,
@@ -69,54 +69,54 @@ def _folder(bucket: Bucket, prefix: str, moment: datetime, after: str) -> dict[s
         max_keys=ITEMS_A_PAGE,
         as_of=moment,
     )
-    now = selectors.newest_entries(bucket, [entry.key for entry in found.entries])
+    now = selectors.newest_entries(bucket, [entry.key for entry in keys.entries])
     since = history.complete_since(bucket)
 
     def url(prefix: str, after: str = "") -> str:
         at = f"{moment:%F %T}"
         return address("bucket-history", bucket=bucket.name, prefix=prefix, at=at, after=after)
 
-    above = ["", *(prefix[: end + 1] for end, sign in enumerate(prefix) if sign == DELIMITER)]
-    crumbs = zip(crumbs_of(bucket, prefix), above, strict=True)
+    crumbs = zip(crumbs_of(bucket, prefix), folders_to(prefix), strict=True)
     return {
         "moment": moment,
         "s3_name": past_name(bucket.name, moment),
         "is_complete": since is not None and since <= moment,
         "crumbs": [replace(crumb, url=url(path)) for crumb, path in crumbs],
         "folders": [
-            replace(folder_of(bucket, prefix, one), url=url(one)) for one in found.common_prefixes
+            replace(folder_of(bucket, prefix, one), url=url(one)) for one in keys.common_prefixes
         ],
         "items": [
             (item_of(bucket, one, prefix=prefix, is_version=True), *_state(one, now.get(one.key)))
-            for one in found.entries
+            for one in keys.entries
         ],
         "here_url": url(prefix),
-        "next_url": found.is_truncated and url(prefix, found.next_start_after),
+        "next_url": keys.is_truncated and url(prefix, keys.next_start_after),
     }
 
 
 def _state(then: Entry, now: Entry | None) -> tuple[str, str]:
-    """Return what has become of an object, and the style of its badge."""
+    """Return what has become of an object, and the tone of its badge."""
     if now is None or now.is_delete_marker or now.is_tombstone:
         return "Deleted", "bad"
     return ("Unchanged", "off") if restoring.is_same(then, now) else ("Changed", "warn")
 
 
-def _act(request: HttpRequest, chosen: Selection) -> Any:
+def _download_or_restore(request: HttpRequest, chosen: Selection) -> Any:
     """Download the selection, or restore it after a confirmation."""
-    demand(request, "storage.change_objectversion")
+    require_permission(request, "storage.change_objectversion")
     try:
         if "zip" in request.POST:
             return zip_response(chosen)
-        demand(request, "storage.change_bucket")
+        require_permission(request, "storage.change_bucket")
         if "confirmed" in request.POST:
             author, deletes = request.user.get_username(), "delete_newer" in request.POST
-            return started(request, restoring.start(chosen, delete_newer=deletes, author=author))
+            job = restoring.start(chosen, delete_newer=deletes, author=author)
+            return redirect_to_job(request, job)
     except Rs3gwError as error:
         messages.error(request, error.message)
         return HttpResponseRedirect(request.get_full_path())
     context = {
-        **place(chosen.bucket, chosen.prefix),
+        **folder_context(chosen.bucket, chosen.prefix),
         **restoring.count(chosen),
         "title": "Restore these objects?",
         "chosen": chosen,

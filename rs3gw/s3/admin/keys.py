@@ -1,4 +1,4 @@
-"""Access keys in the admin: made, disabled and deleted by services; a secret is shown once."""
+"""Access keys in the admin. Services create, disable and delete them; a secret is shown once."""
 
 from typing import Any
 

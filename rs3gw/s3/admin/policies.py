@@ -34,15 +34,15 @@ class GroupForm(forms.ModelForm):  # type: ignore[type-arg]
 
 
 class _NamedAdmin(ServiceModelAdmin):
-    """Rows that keep their name. People who may not change them see the fields in `shown`."""
+    """Rows that cannot be renamed. People who may not change them see `viewer_fields`."""
 
     change_list_template = "s3/access_list.html"
     search_fields = ["name"]
     search_help_text = "Search by name"
-    shown: list[str]
+    viewer_fields: list[str]
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
-        return self.fields if self.has_change_permission(request) else self.shown
+        return self.fields if self.has_change_permission(request) else self.viewer_fields
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
         return [*self.readonly_fields, "name"] if obj else self.readonly_fields
@@ -53,7 +53,7 @@ class S3PolicyAdmin(_NamedAdmin):
     form = PolicyForm
     list_display = ["name", "allows"]
     fields = ["name", "document", "attached_to"]
-    shown = ["name", "text", "attached_to"]
+    viewer_fields = ["name", "text", "attached_to"]
     readonly_fields = ["text", "attached_to"]
 
     @admin.display(description="Permissions")
@@ -81,8 +81,8 @@ class S3GroupAdmin(_NamedAdmin):
     form = GroupForm
     list_display = ["name", "policy_names", "status"]
     fields = ["name", "attached_policies", "members", "is_enabled"]
-    shown = ["name", "policy_names", "member_names", "status"]
-    readonly_fields = shown[1:]
+    viewer_fields = ["name", "policy_names", "member_names", "status"]
+    readonly_fields = viewer_fields[1:]
 
     @admin.display(description="Policies")
     def policy_names(self, group: S3Group) -> str:

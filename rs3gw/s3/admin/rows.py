@@ -1,9 +1,6 @@
-"""What the pages of buckets and objects show, as values."""
+"""Rows and breadcrumbs of the pages about buckets and objects."""
 
-from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime
-from typing import Any
 from urllib.parse import quote
 
 from django.utils.http import urlencode
@@ -24,10 +21,10 @@ _MARKS = {
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """Replication state of an object in one region, with the style of its badge."""
+    """Replication state of an object in one region, with the tone of its badge."""
 
     region: str
-    word: str
+    text: str
     tone: str
 
 
@@ -50,40 +47,37 @@ class Folder:
 class Item:
     """An object, or one version of it; `code` is its key as forms send it."""
 
+    entry: Entry
     name: str
     code: str
-    version_id: str
     url: str
     download_url: str
     delete_url: str
-    size_bytes: int
-    last_modified: datetime
-    is_latest: bool
-    is_delete_marker: bool
-    origin: str
     marks: tuple[Mark, ...]
 
 
 def marks_of(bucket: Bucket, entry: Entry) -> tuple[Mark, ...]:
     """Return the replication state of a version for each region."""
-    known = replication_status.of_version(bucket.name, entry)
-    if known is None or entry.is_delete_marker:
+    arrival = replication_status.of_version(bucket.name, entry)
+    if arrival is None or entry.is_delete_marker:
         return ()
-    if known.status == ArrivalStatus.REPLICA:
+    if arrival.status == ArrivalStatus.REPLICA:
         return (Mark(entry.origin_region or "another region", "wrote it", "info"),)
-    return tuple(Mark(region, *_MARKS[status]) for region, status in known.regions.items())
+    return tuple(Mark(region, *_MARKS[status]) for region, status in arrival.regions.items())
+
+
+def folders_to(prefix: str) -> list[str]:
+    """Return the prefixes that lead to a folder: "", "a/" and "a/b/" for "a/b/"."""
+    return ["", *(prefix[: end + 1] for end, char in enumerate(prefix) if char == DELIMITER)]
 
 
 def crumbs_of(bucket: Bucket, prefix: str) -> list[Crumb]:
     """Return the bucket and the folders that lead to a prefix."""
-    crumbs = [Crumb(bucket.name, address("browse", bucket=bucket.name))]
-    end = prefix.find(DELIMITER)
-    start = 0
-    while end >= 0:
-        url = address("browse", bucket=bucket.name, prefix=prefix[: end + 1])
-        crumbs.append(Crumb(prefix[start:end], url))
-        start, end = end + 1, prefix.find(DELIMITER, end + 1)
-    return crumbs
+    names = [bucket.name, *prefix.split(DELIMITER)[:-1]]
+    return [
+        Crumb(name, address("browse", bucket=bucket.name, prefix=folder))
+        for name, folder in zip(names, folders_to(prefix), strict=True)
+    ]
 
 
 def folder_of(bucket: Bucket, prefix: str, group: str) -> Folder:
@@ -93,19 +87,14 @@ def folder_of(bucket: Bucket, prefix: str, group: str) -> Folder:
 
 def item_of(bucket: Bucket, entry: Entry, *, prefix: str = "", is_version: bool = False) -> Item:
     version_id = entry.version_id if is_version else None
-    named = {"bucket": bucket.name, "key": entry.key, "version_id": version_id}
+    query = {"bucket": bucket.name, "key": entry.key, "version_id": version_id}
     return Item(
+        entry=entry,
         name=entry.key[len(prefix) :],
         code=code_of(entry.key),
-        version_id=entry.version_id,
-        url=address("object", **named),
+        url=address("object", **query),
         download_url=download_url(bucket, entry.key, version_id),
-        delete_url=address("delete-objects", **named),
-        size_bytes=entry.size_bytes,
-        last_modified=entry.last_modified,
-        is_latest=entry.is_latest,
-        is_delete_marker=entry.is_delete_marker,
-        origin=entry.origin_node,
+        delete_url=address("delete-objects", **query),
         marks=marks_of(bucket, entry),
     )
 
@@ -116,8 +105,7 @@ def code_of(key: str) -> str:
 
 
 def download_url(bucket: Bucket, key: str, version_id: str | None) -> str:
-    """Return the URL that downloads an object."""
-    query: Mapping[str, Any] = {"key": key} | ({"version_id": version_id} if version_id else {})
+    query = {"key": key} | ({"version_id": version_id} if version_id else {})
     return f"/api/buckets/{bucket.name}/object/content/?{urlencode(query)}"
 
 

@@ -42,9 +42,9 @@ def objects(text: str) -> Iterator[Hit]:
 @finder("Users and access keys", icon="key", right="s3.view_s3user", rank=60)
 def users(text: str) -> Iterator[Hit]:
     """Find users by name, id, e-mail address or access key."""
-    found, _ = list_users(find=text, limit=HITS_MAX)
+    summaries, _ = list_users(find=text, limit=HITS_MAX)
     is_key = find_key(text) is not None
-    for summary in found:
+    for summary in summaries:
         user = summary.user
         yield Hit(
             title=user.display_name or user.user_id,

@@ -1,4 +1,4 @@
-"""A form for each setting of a bucket. It says the setting in words, and writes S3's document."""
+"""A form for each setting of a bucket. It turns its values into S3's document of the setting."""
 
 import json
 import secrets
@@ -13,7 +13,7 @@ from rs3gw.common.form_fields import CountField
 from rs3gw.notifications import targets
 from rs3gw.notifications.core import rules as notifications
 from rs3gw.s3 import bucket_settings, setting_documents, traffic
-from rs3gw.s3.admin import setting_words as words
+from rs3gw.s3.admin import setting_summaries as summaries
 from rs3gw.s3.core import cors_rules, object_lock, xml
 from rs3gw.s3.core.policies import ownership
 from rs3gw.s3.core.policies.documents import parse_bucket_policy
@@ -52,20 +52,20 @@ class SettingForm(forms.Form):
         super().__init__(data)
         self.bucket, self.name, self.index = bucket, name, index
         self.settings = bucket_settings.of(bucket)
-        self.initial = self.current()
+        self.initial = self.current_values()
         self.document = ""
 
-    def current(self) -> Values:
+    def current_values(self) -> Values:
         """Return the values of the fields as the setting is now."""
         raise NotImplementedError
 
-    def written(self, given: Values) -> bytes:
+    def to_document(self, values: Values) -> bytes:
         """Return the S3 document of the values; nothing to remove the setting."""
         raise NotImplementedError
 
     def clean(self) -> None:
         if not self.errors:
-            self.document = self.written(self.cleaned_data).decode()
+            self.document = self.to_document(self.cleaned_data).decode()
 
     def save(self, author: str) -> None:
         setting_documents.write(self.bucket, self.name, self.document, author=author)
@@ -79,7 +79,7 @@ class SettingForm(forms.Form):
                 bucket_settings.check_policy(self.bucket, self.document)
                 policy = parse_bucket_policy(self.document, bucket=self.bucket.name)
                 return {
-                    "lines": words.policy(self.document, self.bucket),
+                    "lines": summaries.policy_lines(self.document, self.bucket),
                     "is_public": is_public(policy),
                 }
             if self.document and self.name == "lifecycle":
@@ -88,7 +88,7 @@ class SettingForm(forms.Form):
                     new_id=secrets.token_hex,
                     classes=known_classes(self.bucket),
                 )
-                lines = [words.lifecycle_rule(rule) for rule in rules]
+                lines = [summaries.lifecycle_rule(rule) for rule in rules]
                 return {"lines": lines, "due": preview(self.bucket, rules)}
         except Rs3gwError as error:
             return {"problems": [error.message]}
@@ -98,29 +98,29 @@ class SettingForm(forms.Form):
 class DocumentForm(SettingForm):
     text = _text("Document", "As S3 clients send it. Empty removes the setting.", rows=18)
 
-    def current(self) -> Values:
-        return {"text": words.indented(setting_documents.read(self.bucket, self.name))}
+    def current_values(self) -> Values:
+        return {"text": summaries.indented(setting_documents.read(self.bucket, self.name))}
 
-    def written(self, given: Values) -> bytes:
-        if "::ACCOUNT-ID:" in given["text"]:
+    def to_document(self, values: Values) -> bytes:
+        if "::ACCOUNT-ID:" in values["text"]:
             raise forms.ValidationError("Replace ACCOUNT-ID with the ID of the other account.")
-        if self.name == "policy" and given["text"]:
+        if self.name == "policy" and values["text"]:
             try:
-                json.loads(given["text"])
+                json.loads(values["text"])
             except (ValueError, RecursionError) as error:
                 # S3's own message does not say where the mistake is.
                 raise forms.ValidationError({"text": f"This is not JSON. {error}"}) from None
-        return str(given["text"]).replace("\r\n", "\n").encode()
+        return str(values["text"]).replace("\r\n", "\n").encode()
 
 
 class VersioningForm(SettingForm):
     is_on = _flag("Keep older versions of overwritten and deleted objects")
 
-    def current(self) -> Values:
+    def current_values(self) -> Values:
         return {"is_on": self.bucket.versioning == "Enabled"}
 
-    def written(self, given: Values) -> bytes:
-        status = "Enabled" if given["is_on"] else "Suspended"
+    def to_document(self, values: Values) -> bytes:
+        status = "Enabled" if values["is_on"] else "Suspended"
         return xml.document("VersioningConfiguration", xml.tag("Status", status))
 
     def save(self, author: str) -> None:
@@ -133,22 +133,22 @@ class LockForm(SettingForm):
         label="Lock new versions",
         required=False,
         widget=forms.RadioSelect,
-        choices=[("", "Only when a client asks for it"), *words.LOCK_MODES.items()],
+        choices=[("", "Only when a client asks for it"), *summaries.LOCK_MODES.items()],
     )
     days = _days("For how many days")
     is_understood = forms.BooleanField(
         label="I understand that Object Lock and versioning stay on for good"
     )
 
-    def current(self) -> Values:
+    def current_values(self) -> Values:
         default = self.settings.lock and self.settings.lock.default
         if not default:
             return {"mode": ""}
         days = default.days or (default.years or 0) * object_lock.DAYS_PER_YEAR
         return {"mode": default.mode, "days": days}
 
-    def written(self, given: Values) -> bytes:
-        mode, days = given["mode"], given["days"]
+    def to_document(self, values: Values) -> bytes:
+        mode, days = values["mode"], values["days"]
         if bool(mode) != bool(days):
             raise forms.ValidationError("Choose both a mode and a number of days, or neither.")
         default = object_lock.DefaultRetention(mode, days) if mode else None
@@ -165,7 +165,7 @@ class HistoryForm(SettingForm):
     days = _days("Keep history for how many days", "Empty turns history off.")
     delete_older = _flag("Delete older versions for good, also those that are there already")
 
-    def current(self) -> Values:
+    def current_values(self) -> Values:
         kept = History.from_text(self.bucket.history)
         return {"days": kept.days or None, "delete_older": kept.delete_older}
 
@@ -181,7 +181,7 @@ class QuotaForm(SettingForm):
     quota_size = quota_fields.QuotaForm.base_fields["quota_size"]
     quota_objects = quota_fields.QuotaForm.base_fields["quota_objects"]
 
-    def current(self) -> Values:
+    def current_values(self) -> Values:
         return {"quota_size": self.bucket.quota_bytes, "quota_objects": self.bucket.quota_objects}
 
     def clean(self) -> None:
@@ -195,55 +195,55 @@ class QuotaForm(SettingForm):
 class EncryptionForm(SettingForm):
     is_on = _flag("Encrypt new objects on disk")
 
-    def current(self) -> Values:
+    def current_values(self) -> Values:
         return {"is_on": self.name in self.settings.texts}
 
-    def written(self, given: Values) -> bytes:
+    def to_document(self, values: Values) -> bytes:
         how = xml.element("ApplyServerSideEncryptionByDefault", xml.tag("SSEAlgorithm", "AES256"))
         document = xml.document("ServerSideEncryptionConfiguration", xml.element("Rule", how))
-        return document if given["is_on"] else b""
+        return document if values["is_on"] else b""
 
 
 class PublicAccessForm(SettingForm):
-    def current(self) -> Values:
-        self.fields = {name: _flag(label) for name, label in words.BLOCKS.items()}
+    def current_values(self) -> Values:
+        self.fields = {name: _flag(label) for name, label in summaries.BLOCKS.items()}
         return asdict(self.settings.public_access_block)
 
-    def written(self, given: Values) -> bytes:
-        return ownership.public_access_block_xml(ownership.PublicAccessBlock(**given))
+    def to_document(self, values: Values) -> bytes:
+        return ownership.public_access_block_xml(ownership.PublicAccessBlock(**values))
 
 
 class OwnershipForm(SettingForm):
     owner = forms.ChoiceField(
-        label="Objects belong to", choices=words.OWNERS.items(), widget=forms.RadioSelect
+        label="Objects belong to", choices=summaries.OWNERS.items(), widget=forms.RadioSelect
     )
 
-    def current(self) -> Values:
+    def current_values(self) -> Values:
         return {"owner": self.settings.ownership}
 
-    def written(self, given: Values) -> bytes:
-        return ownership.ownership_controls_xml(given["owner"])
+    def to_document(self, values: Values) -> bytes:
+        return ownership.ownership_controls_xml(values["owner"])
 
 
 class TagsForm(SettingForm):
     tags = _text("Tags", "One on each line, such as team=finance.", rows=6)
 
-    def current(self) -> Values:
+    def current_values(self) -> Values:
         tags = json.loads(self.settings.texts.get(self.name, "{}"))
         # Lines that are not edited keep their meaning, also where a name contains "=".
-        self.known = {" ".join(f"{k}={v}".split()): (k, v) for k, v in tags.items()}
-        return {"tags": "\n".join(self.known)}
+        self.tag_of_line = {" ".join(f"{k}={v}".split()): (k, v) for k, v in tags.items()}
+        return {"tags": "\n".join(self.tag_of_line)}
 
-    def written(self, given: Values) -> bytes:
+    def to_document(self, values: Values) -> bytes:
         tags = []
-        for line in filter(str.strip, given["tags"].splitlines()):
+        for line in filter(str.strip, values["tags"].splitlines()):
             name, _, value = line.partition("=")
-            tags.append(self.known.get(line, (name.strip(), value.strip())))
+            tags.append(self.tag_of_line.get(line, (name.strip(), value.strip())))
         return xml.tag_set(tags) if tags else b""
 
 
 class LoggingForm(SettingForm):
-    def current(self) -> Values:
+    def current_values(self) -> Values:
         names = [(one.name, one.name) for one in selectors.list_buckets(self.bucket.owner)]
         self.fields = {
             "bucket": forms.ChoiceField(
@@ -253,8 +253,8 @@ class LoggingForm(SettingForm):
         }
         return traffic.target_of(self.bucket) or {"prefix": f"logs/{self.bucket.name}/"}
 
-    def written(self, given: Values) -> bytes:
-        return traffic.logging_xml(given) if given["bucket"] else b""
+    def to_document(self, values: Values) -> bytes:
+        return traffic.logging_xml(values) if values["bucket"] else b""
 
 
 class RuleForm(SettingForm):
@@ -263,7 +263,8 @@ class RuleForm(SettingForm):
     to_xml: Any
     rules: list[Any]
 
-    def chosen(self, rules: Any, new: Any) -> Any:
+    def select_rule(self, rules: Any, new: Any) -> Any:
+        """Return the rule at `index`; `new` if there is none."""
         self.rules = list(rules)
         if self.index is None or self.index >= len(rules):
             self.index = None
@@ -271,7 +272,7 @@ class RuleForm(SettingForm):
         return rules[self.index]
 
     def with_rule(self, *rule: Any) -> bytes:
-        """Return the document with this rule in place of the chosen one, or without that."""
+        """Return the document with this rule in place of the selected one, or without that."""
         at = len(self.rules) if self.index is None else self.index
         rules = [*self.rules[:at], *rule, *self.rules[at + 1 :]]
         return bytes(self.to_xml(rules)) if rules else b""
@@ -290,17 +291,19 @@ class LifecycleForm(RuleForm):
     abort_days = _days("Delete unfinished uploads after … days")
     is_enabled = _flag("This rule is on")
 
-    def current(self) -> Values:
+    def current_values(self) -> Values:
         # A document cannot mix rules with a filter and rules with the older prefix.
-        rules = [replace(r, prefix=None, filter=r.chosen_by()) for r in rules_of(self.bucket)]
+        rules = [
+            replace(r, prefix=None, filter=r.effective_filter()) for r in rules_of(self.bucket)
+        ]
         names = (f"rule-{number + 1}" for number in range(len(rules) + 1))
         free = next(name for name in names if all(rule.rule_id != name for rule in rules))
-        rule = self.rule = self.chosen(rules, lifecycle.LifecycleRule(rule_id=free))
+        rule = self.rule = self.select_rule(rules, lifecycle.LifecycleRule(rule_id=free))
         older = rule.noncurrent_expiration
         return {
-            **self._moves(),
+            **self._transition_values(),
             "rule_id": rule.rule_id,
-            "start": rule.chosen_by().prefix,
+            "start": rule.effective_filter().prefix,
             "days": rule.expiration and rule.expiration.days,
             "older_days": older and older.days,
             "kept": older and older.newer_versions,
@@ -308,7 +311,7 @@ class LifecycleForm(RuleForm):
             "is_enabled": rule.is_enabled,
         }
 
-    def _moves(self) -> Values:
+    def _transition_values(self) -> Values:
         """Return the values of the transitions, or remove the fields if they cannot show them."""
         current, older = self.rule.transitions, self.rule.noncurrent_transitions
         known, named = sorted(known_classes(self.bucket)), named_classes([self.rule])
@@ -322,30 +325,30 @@ class LifecycleForm(RuleForm):
             "move_older_days": older[0].days if older else None,
         }
 
-    def written(self, given: Values) -> bytes:
-        chosen, expiration = self.rule.chosen_by(), self.rule.expiration
+    def to_document(self, values: Values) -> bytes:
+        chosen, expiration = self.rule.effective_filter(), self.rule.expiration
         if "start" in self.changed_data:
-            chosen = replace(chosen, prefix=given["start"], is_and=chosen.is_about_content())
+            chosen = replace(chosen, prefix=values["start"], is_and=chosen.has_tags_or_sizes())
         if "days" in self.changed_data:
-            expiration = given["days"] and lifecycle.Expiration(days=given["days"])
-        days, kept = given["older_days"], given["kept"] or None
+            expiration = values["days"] and lifecycle.Expiration(days=values["days"])
+        days, kept = values["older_days"], values["kept"] or None
         if kept and not days:
             raise forms.ValidationError("Enter after how many days older versions are deleted.")
         older = days and lifecycle.NoncurrentExpiration(days=days, newer_versions=kept)
-        same = {name: given[name] for name in ("rule_id", "is_enabled", "abort_days")}
+        same = {name: values[name] for name in ("rule_id", "is_enabled", "abort_days")}
         rule = replace(
             self.rule, filter=chosen, expiration=expiration, noncurrent_expiration=older, **same
         )
-        if "move_to" in self.data and "move_to" in given:
-            name = given["move_to"]
+        if "move_to" in self.data and "move_to" in values:
+            name = values["move_to"]
             current, noncurrent = (
                 () if age is None else (lifecycle.Transition(storage_class=name, days=age),)
-                for age in (given["move_days"], given["move_older_days"])
+                for age in (values["move_days"], values["move_older_days"])
             )
             if bool(name) != bool(current or noncurrent):
                 raise forms.ValidationError("To move objects, enter a storage class and the days.")
             rule = replace(rule, transitions=current, noncurrent_transitions=noncurrent)
-        if not words.lifecycle_actions(rule):
+        if not summaries.lifecycle_actions(rule):
             raise forms.ValidationError("Enter at least one number of days.")
         return self.with_rule(rule)
 
@@ -364,19 +367,19 @@ class CorsForm(RuleForm):
     exposed = _text("And read these response headers", "Uploads in parts need ETag.")
     LISTS = ("origins", "headers", "exposed")
 
-    def current(self) -> Values:
+    def current_values(self) -> Values:
         new = cors_rules.CorsRule(origins=(), methods=("GET", "HEAD"), headers=("*",))
-        self.rule = self.chosen(self.settings.cors, new)
+        self.rule = self.select_rule(self.settings.cors, new)
         lists = {name: ", ".join(getattr(self.rule, name)) for name in self.LISTS}
         return {**lists, "methods": self.rule.methods}
 
-    def written(self, given: Values) -> bytes:
-        lists = {name: given[name].replace(",", " ").split() for name in self.LISTS}
+    def to_document(self, values: Values) -> bytes:
+        lists = {name: values[name].replace(",", " ").split() for name in self.LISTS}
         for origin in lists["origins"]:
             if "*" not in origin and origin.count("/") != 2 and origin not in self.rule.origins:
                 problem = "Write a site like https://app.example.com, without a slash or path."
                 raise forms.ValidationError({"origins": problem})
-        return self.with_rule(replace(self.rule, **lists, methods=given["methods"]))
+        return self.with_rule(replace(self.rule, **lists, methods=values["methods"]))
 
 
 class NotificationForm(RuleForm):
@@ -398,9 +401,9 @@ class NotificationForm(RuleForm):
         "s3:ObjectAccessed:*": "is read",
     }
 
-    def current(self) -> Values:
+    def current_values(self) -> Values:
         new = notifications.Rule(rule_id="", arn="", events=["s3:ObjectCreated:*"], filters={})
-        rule = self.rule = self.chosen(notifications.rules_in(self.bucket.notification), new)
+        rule = self.rule = self.select_rule(notifications.rules_in(self.bucket.notification), new)
         self.targets = targets.of_account(self.bucket.owner)
         fields: Any = self.fields
         fields["target"].choices = {name: name for name in self.targets} or {"": "No target yet"}
@@ -408,10 +411,10 @@ class NotificationForm(RuleForm):
         start, end = rule.ends
         return {"target": rule.target, "events": rule.events, "start": start, "end": end}
 
-    def written(self, given: Values) -> bytes:
-        ends = {"prefix": given["start"], "suffix": given["end"]}
+    def to_document(self, values: Values) -> bytes:
+        ends = {"prefix": values["start"], "suffix": values["end"]}
         filters = {name: value for name, value in ends.items() if value}
-        rule = replace(self.rule, events=given["events"], filters=filters)
-        if given["target"] != rule.target:
-            rule = replace(rule, element="Queue", arn=self.targets[given["target"]].arn)
+        rule = replace(self.rule, events=values["events"], filters=filters)
+        if values["target"] != rule.target:
+            rule = replace(rule, element="Queue", arn=self.targets[values["target"]].arn)
         return self.with_rule(rule)

@@ -1,4 +1,4 @@
-"""The settings of a bucket in plain words."""
+"""Describes each setting of a bucket in a few sentences."""
 
 import json
 from contextlib import suppress
@@ -9,6 +9,7 @@ from rs3gw.common.units import format_bytes
 from rs3gw.notifications import targets
 from rs3gw.notifications.core.rules import rules_in
 from rs3gw.s3 import bucket_settings, traffic
+from rs3gw.s3.buckets.permissions import heeds_public_acls
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import is_public_acl
 from rs3gw.s3.core.policies.documents import parse_bucket_policy
@@ -49,9 +50,9 @@ def of(bucket: Bucket) -> dict[str, list[str]]:
         span = _count(default.days, "day") if default.days else _count(default.years, "year")
         lock = [f"New versions are locked for {span}.", f"{LOCK_MODES[default.mode]}."]
     blocks = [f"{v}." for name, v in BLOCKS.items() if getattr(config.public_access_block, name)]
-    public = (
-        "Private. Clients can make single objects public." if _has_lists(bucket) else "Private."
-    )
+    private = "Private."
+    if heeds_public_acls(config):
+        private += " Clients can make single objects public."
     return {
         "versioning": [VERSIONING[bucket.versioning]],
         "lifecycle": [lifecycle_rule(rule) for rule in rules_of(bucket)],
@@ -59,10 +60,10 @@ def of(bucket: Bucket) -> dict[str, list[str]]:
         "object_lock": lock,
         "encryption": ["New objects are encrypted."] * ("encryption" in texts),
         "public_access_block": [
-            "Public: anybody has access." if is_open_to_all(bucket) else public,
+            "Public: anybody has access." if is_open_to_all(bucket) else private,
             *blocks,
         ],
-        "policy": policy(texts["policy"], bucket) if "policy" in texts else [],
+        "policy": policy_lines(texts["policy"], bucket) if "policy" in texts else [],
         "acl": [
             f"{grant.grantee.rpartition('/')[2]}: {grant.permission.lower().replace('_', ' ')}"
             for grant in config.acl_of(bucket).grants
@@ -76,11 +77,11 @@ def of(bucket: Bucket) -> dict[str, list[str]]:
 
 
 def _history(bucket: Bucket) -> list[str]:
-    kept = History.from_text(bucket.history)
+    history = History.from_text(bucket.history)
     return [
-        f"Kept for {_count(kept.days, 'day')}: no access key or lifecycle rule can delete it.",
+        f"Kept for {_count(history.days, 'day')}: no access key or lifecycle rule can delete it.",
         f"Complete since {complete_since(bucket):%F %T} UTC. Older versions "
-        + ("are deleted." if kept.delete_older else "stay until something deletes them."),
+        + ("are deleted." if history.delete_older else "stay until something deletes them."),
     ]
 
 
@@ -99,14 +100,7 @@ def is_open_to_all(bucket: Bucket) -> bool:
     block = config.public_access_block
     if config.policy and is_public(config.policy) and not block.restrict_public_buckets:
         return True
-    return _has_lists(bucket) and is_public_acl(config.acl_of(bucket))
-
-
-def _has_lists(bucket: Bucket) -> bool:
-    """Return whether public access control lists have an effect."""
-    config = bucket_settings.of(bucket)
-    is_ignored = config.public_access_block.ignore_public_acls
-    return config.ownership != "BucketOwnerEnforced" and not is_ignored
+    return heeds_public_acls(config) and is_public_acl(config.acl_of(bucket))
 
 
 def _count(number: int | None, unit: str) -> str:
@@ -121,34 +115,35 @@ def _when(step: Any) -> str:
 
 
 def lifecycle_actions(rule: LifecycleRule) -> list[str]:
-    found = []
+    actions = []
     for what, steps in (("", rule.transitions), (" older versions", rule.noncurrent_transitions)):
         for step in steps:
             verb = f"move{what} to" if has_endpoint(step.storage_class) else f"label{what} as"
-            found.append(f"{verb} {step.storage_class} {_when(step)}")
+            actions.append(f"{verb} {step.storage_class} {_when(step)}")
     if (current := rule.expiration) and current.expired_delete_marker is None:
-        found.append(f"delete objects {_when(current)}")
+        actions.append(f"delete objects {_when(current)}")
     elif current:
-        found.append(f"{'remove' if current.expired_delete_marker else 'keep'} lone delete markers")
+        verb = "remove" if current.expired_delete_marker else "keep"
+        actions.append(f"{verb} lone delete markers")
     if older := rule.noncurrent_expiration:
         kept = f" but keep {older.newer_versions}" if older.newer_versions else ""
-        found.append(f"delete older versions {_when(older)}{kept}")
+        actions.append(f"delete older versions {_when(older)}{kept}")
     if rule.abort_days:
-        found.append(f"delete unfinished uploads after {_count(rule.abort_days, 'day')}")
-    return found
+        actions.append(f"delete unfinished uploads after {_count(rule.abort_days, 'day')}")
+    return actions
 
 
 def lifecycle_rule(rule: LifecycleRule) -> str:
-    chosen = rule.chosen_by()
-    which = [f"keys that start with “{chosen.prefix}”" if chosen.prefix else "all objects"]
-    which += [f"tagged {name}={value}" for name, value in chosen.tags]
-    bounds = {"over": chosen.larger_than_bytes, "under": chosen.smaller_than_bytes}
+    prefix, rule_filter = rule.key_prefix(), rule.effective_filter()
+    which = [f"keys that start with “{prefix}”" if prefix else "all objects"]
+    which += [f"tagged {name}={value}" for name, value in rule_filter.tags]
+    bounds = {"over": rule_filter.larger_than_bytes, "under": rule_filter.smaller_than_bytes}
     which += [f"{word} {format_bytes(size)}" for word, size in bounds.items() if size is not None]
     name = rule.rule_id if rule.is_enabled else f"{rule.rule_id} (off)"
     return f"{name}: for {', '.join(which)}, {'; '.join(lifecycle_actions(rule))}."
 
 
-def policy(text: str, bucket: Bucket) -> list[str]:
+def policy_lines(text: str, bucket: Bucket) -> list[str]:
     """Return a line for each statement of a policy."""
     try:
         parse_bucket_policy(text, bucket=bucket.name)

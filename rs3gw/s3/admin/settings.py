@@ -17,8 +17,8 @@ from rs3gw.common.pages import page, respond
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import quotas, setting_documents
 from rs3gw.s3.admin import setting_forms as forms
-from rs3gw.s3.admin import setting_words
-from rs3gw.s3.admin.addresses import address, asked_bucket, demand
+from rs3gw.s3.admin import setting_summaries
+from rs3gw.s3.admin.addresses import address, asked_bucket, require_permission
 from rs3gw.s3.admin.rows import crumbs_of
 from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES, bucket_policy_text
 from rs3gw.s3.lifecycle.preview import preview
@@ -102,9 +102,9 @@ SETTINGS = DATA | ACCESS
 @page("buckets/settings/", "bucket-settings")
 @require_safe
 def show(request: HttpRequest) -> HttpResponse:
-    demand(request, "storage.view_bucket")
+    require_permission(request, "storage.view_bucket")
     bucket = asked_bucket(request)
-    lines = setting_words.of(bucket)
+    lines = setting_summaries.of(bucket)
 
     def row(name: str) -> dict[str, Any]:
         return SETTINGS[name]._asdict() | {
@@ -120,7 +120,7 @@ def show(request: HttpRequest) -> HttpResponse:
         "crumbs": crumbs_of(bucket, ""),
         "groups": {"Data": list(map(row, DATA)), "Access": list(map(row, ACCESS))},
         "quotas": quotas.usage_of(bucket),
-        "is_public": setting_words.is_open_to_all(bucket),
+        "is_public": setting_summaries.is_open_to_all(bucket),
         "due": preview(bucket, rules_of(bucket)) if "due" in request.GET else None,
         "rules": BucketReplicationConfig.objects.filter(bucket=bucket.name),
         "write_mode": str(consistency.write_mode(bucket)),
@@ -129,7 +129,7 @@ def show(request: HttpRequest) -> HttpResponse:
 
 
 def _form(request: HttpRequest, data: QueryDict | None) -> forms.SettingForm:
-    demand(request, "storage.view_bucket")
+    require_permission(request, "storage.view_bucket")
     name = request.GET.get("name", "")
     if name not in SETTINGS:
         raise Http404("A bucket has no such setting.")
@@ -155,7 +155,7 @@ def change(request: HttpRequest) -> HttpResponse:
         **SETTINGS[name]._asdict(),
         "form": form,
         "crumbs": crumbs_of(bucket, ""),
-        # Rules go by their position, which may be that of another rule by now.
+        # The URL names a rule by its position, where another rule may stand by now.
         "seen": seen if form.index is None else request.POST.get("seen", seen),
         "templates": list(templates),
         "has_text": name in setting_documents.PARAMETERS and "text" not in form.fields,
@@ -165,10 +165,10 @@ def change(request: HttpRequest) -> HttpResponse:
 
 
 def _save(request: HttpRequest, form: forms.SettingForm, *, is_stale: bool) -> bool:
-    demand(request, "storage.change_bucket")
+    require_permission(request, "storage.change_bucket")
     is_valid = form.is_valid()
     if is_stale:
-        now = " ".join(setting_words.of(form.bucket).get(form.name, []))
+        now = " ".join(setting_summaries.of(form.bucket).get(form.name, []))
         step = "Save again to go ahead." if form.index is None else "Open the rule again."
         form.add_error(None, f"Not saved: somebody changed this setting meanwhile. {step} {now}")
         return False

@@ -17,13 +17,13 @@ COST = ("stored", "moved", "read_back", "freed")
 
 
 def _cost(tier: Any) -> Any:
-    """Ask the other nodes once for a row."""
+    """Return the cost of a class; the other nodes are asked only once for all columns."""
     if not hasattr(tier, "cost"):
         tier.cost = classes.cost(tier)
     return tier.cost
 
 
-def _bytes(field: str, title: str) -> Any:
+def _bytes_column(field: str, title: str) -> Any:
     @admin.display(description=title)
     def column(_: object, tier: StorageClass) -> str:
         return format_bytes(getattr(_cost(tier), field))
@@ -54,10 +54,10 @@ class StorageClassForm(forms.ModelForm):  # type: ignore[type-arg]
 class StorageClassAdmin(ServiceModelAdmin):
     form = StorageClassForm
     list_display = ["name", "state", *COST, "endpoint"]
-    stored = _bytes("stored_bytes", "Stored there")
-    moved = _bytes("moved_bytes", "Moved")
-    read_back = _bytes("read_bytes", "Read back")
-    freed = _bytes("freed_bytes", "Freed on nodes")
+    stored = _bytes_column("stored_bytes", "Stored there")
+    moved = _bytes_column("moved_bytes", "Moved")
+    read_back = _bytes_column("read_bytes", "Read back")
+    freed = _bytes_column("freed_bytes", "Freed on nodes")
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
         return ["state", "endpoint", "bucket", "folder", *COST] if obj else []
@@ -65,8 +65,9 @@ class StorageClassAdmin(ServiceModelAdmin):
     def get_fields(self, request: HttpRequest, obj: Any = None) -> list[Any]:
         if obj is None:
             return list(classes.PLACE)
-        asks = obj.problem == job.RESTORED and self.has_change_permission(request)
-        return [*self.get_readonly_fields(request, obj), "is_confirmed" if asks else "brings_back"]
+        is_restored = obj.problem == job.RESTORED and self.has_change_permission(request)
+        editable = "is_confirmed" if is_restored else "brings_back"
+        return [*self.get_readonly_fields(request, obj), editable]
 
     def state(self, tier: StorageClass) -> str:
         if problems := " ".join(_cost(tier).problems):

@@ -1,4 +1,4 @@
-"""Accounts and users in the admin: made, changed, disabled and deleted by services."""
+"""Accounts and users in the admin. Services create, change, disable and delete them."""
 
 from typing import Any
 
@@ -6,14 +6,12 @@ from django.contrib import admin, messages
 from django.db.models import Count, OuterRef, QuerySet, Subquery
 from django.db.models.functions import Coalesce
 from django.http import HttpRequest, HttpResponseRedirect
-from django.urls import reverse
 from django.utils.html import format_html
-from django.utils.http import urlencode
 from django.utils.safestring import SafeString
 
 from rs3gw.common.admin import ServiceModelAdmin, badge, table
-from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3.accounts import users as accounts_users
+from rs3gw.common.pages import errors_as_messages
+from rs3gw.s3.accounts import users
 from rs3gw.s3.admin.addresses import address
 from rs3gw.s3.admin.forms import NEW_NAME, NEW_TEXT, POLICY_PREFIX, NewUserForm, form_for
 from rs3gw.s3.models import AccessKey, S3User
@@ -29,13 +27,13 @@ class S3UserAdmin(ServiceModelAdmin):
     search_fields = ["user_id", "account_id", "display_name", "email"]
     search_help_text = "Search by id, account, name or e-mail"
     actions = ["disable", "enable"]
-    shown = ["user_id", "account", "status", "keys", "created_at"]
+    fixed_fields = ["user_id", "account", "status", "keys", "created_at"]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[S3User]:
-        found = AccessKey.objects.filter(owner=OuterRef("user_id")).order_by().values("owner")
-        counts = found.annotate(count=Count("pk")).values("count")
-        users: QuerySet[S3User] = super().get_queryset(request)
-        return users.annotate(key_count=Coalesce(Subquery(counts), 0))
+        keys = AccessKey.objects.filter(owner=OuterRef("user_id")).order_by().values("owner")
+        counts = keys.annotate(count=Count("pk")).values("count")
+        rows: QuerySet[S3User] = super().get_queryset(request)
+        return rows.annotate(key_count=Coalesce(Subquery(counts), 0))
 
     @admin.display(description="Account", ordering="account_id")
     def account(self, user: S3User) -> str:
@@ -45,12 +43,10 @@ class S3UserAdmin(ServiceModelAdmin):
     def keys(self, user: S3User) -> SafeString:
         count = user.key_count  # type: ignore[attr-defined]
         return format_html(
-            '<a href="{}?{}">{}</a> <a href="{}?{}">New key</a>',
-            reverse("admin:s3_accesskey_changelist"),
-            urlencode({"owner__exact": user.user_id}),
+            '<a href="{}">{}</a> <a href="{}">New key</a>',
+            address("s3_accesskey_changelist", owner__exact=user.user_id),
             "1 key" if count == 1 else f"{count} keys",
-            reverse("admin:s3_accesskey_add"),
-            urlencode({"user": user.user_id}),
+            address("s3_accesskey_add", user=user.user_id),
         )
 
     @admin.display(description="State", ordering="is_enabled")
@@ -76,48 +72,48 @@ class S3UserAdmin(ServiceModelAdmin):
         if obj is None:
             return ["user_id", "account", "display_name", "email"]
         if not self.has_change_permission(request, obj):
-            return [*self.shown, "display_name", "email", "policy_texts"]
+            return [*self.fixed_fields, "display_name", "email", "policy_texts"]
         areas = [f"{POLICY_PREFIX}{name}" for name in sorted(obj.policies)]
-        own = QUOTA_FIELDS if obj.is_account() else ["groups", "attached_policies"]
-        return [*self.shown, "display_name", "email", *own, *areas, NEW_NAME, NEW_TEXT]
+        by_kind = QUOTA_FIELDS if obj.is_account() else ["groups", "attached_policies"]
+        return [*self.fixed_fields, "display_name", "email", *by_kind, *areas, NEW_NAME, NEW_TEXT]
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
         if obj is None:
             return []
         if not self.has_change_permission(request, obj):
             return self.get_fields(request, obj)
-        return self.shown
+        return self.fixed_fields
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         author = request.user.get_username()
-        given = form.cleaned_data
+        values = form.cleaned_data
         if not change:
-            account = given["account"]
-            saved = accounts_users.create_user(
-                user_id=given["user_id"] or None,
-                display_name=given["display_name"],
-                email=given["email"],
+            account = values["account"]
+            saved = users.create_user(
+                user_id=values["user_id"] or None,
+                display_name=values["display_name"],
+                email=values["email"],
                 account_id=account.user_id if account else "",
                 author=author,
             )
             self.adopt(obj, saved)
             return
         plain = ("display_name", "email", "groups", "attached_policies")
-        fields = {name: given[name] for name in plain if name in form.changed_data}
+        fields = {name: values[name] for name in plain if name in form.changed_data}
         quota = form.changed_quota() if obj.is_account() else None
         if fields or quota:
-            accounts_users.update_user(obj, **fields, quota=quota, author=author)
+            users.update_user(obj, **fields, quota=quota, author=author)
         for name, text in form.changed_policies().items():
             if text:
-                accounts_users.put_user_policy(obj, name, text, author=author)
+                users.put_user_policy(obj, name, text, author=author)
             else:
-                accounts_users.delete_user_policy(obj, name, author=author)
+                users.delete_user_policy(obj, name, author=author)
 
     def response_post_save_change(self, request: HttpRequest, obj: Any) -> HttpResponseRedirect:
         return HttpResponseRedirect(address("access-user", user=obj.user_id))
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
-        accounts_users.delete_user(obj, author=request.user.get_username())
+        users.delete_user(obj, author=request.user.get_username())
         self.log_deleted(request, obj)
 
     def has_operate_permission(self, request: HttpRequest) -> bool:
@@ -138,11 +134,7 @@ class S3UserAdmin(ServiceModelAdmin):
     ) -> int:
         count = 0
         for user in queryset:
-            try:
-                accounts_users.update_user(
-                    user, is_enabled=is_enabled, author=request.user.get_username()
-                )
+            with errors_as_messages(request):
+                users.update_user(user, is_enabled=is_enabled, author=request.user.get_username())
                 count += 1
-            except Rs3gwError as error:
-                messages.error(request, error.message)
         return count

@@ -1,1 +1,1 @@
-"""REST API of users and access keys."""
+"""REST API of users, access keys, objects and bucket settings."""

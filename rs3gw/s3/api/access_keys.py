@@ -1,14 +1,14 @@
 """Access keys by REST. The secret is in the answer to a create and nowhere else."""
 
-from rest_framework import mixins, serializers, status, viewsets
+from rest_framework import mixins, serializers, viewsets
 from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rs3gw.common.api_operations import Data, operation
+from rs3gw.common.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts.access_keys import OVERLAP_SECONDS_MAX
-from rs3gw.s3.api.serializers import OptionalBooleanField, Serializer, author_of
+from rs3gw.s3.api.serializers import OptionalBooleanField, author_of
 from rs3gw.s3.models import AccessKey
 
 _POLICY_HELP = "JSON that limits the key to a part of what its user may do; blank for no limit."
@@ -36,7 +36,7 @@ class AccessKeySerializer(serializers.ModelSerializer[AccessKey]):
 
 
 class NewAccessKeySerializer(Serializer):
-    """What a new access key can be given."""
+    """The fields of a new access key."""
 
     name = serializers.CharField(max_length=100, default="", allow_blank=True)
     owner = serializers.CharField(default="root", help_text="Id of the user it belongs to.")
@@ -50,14 +50,14 @@ class NewAccessKeySerializer(Serializer):
 class CreatedAccessKeySerializer(AccessKeySerializer):
     """A key that was just made, with its secret."""
 
-    secret_key = serializers.CharField(help_text="Shown once. It is kept sealed.")
+    secret_key = serializers.CharField(help_text="Shown once. It is stored encrypted.")
 
     class Meta(AccessKeySerializer.Meta):
         fields = [*AccessKeySerializer.Meta.fields, "secret_key"]
 
 
 class ChangeAccessKeySerializer(Serializer):
-    """What can be changed of a key."""
+    """The fields of a key that can be changed."""
 
     is_enabled = OptionalBooleanField(required=False)
     policy = serializers.CharField(required=False, allow_blank=True, help_text=_POLICY_HELP)
@@ -77,12 +77,7 @@ class RotationSerializer(Serializer):
     )
 
 
-class AccessKeyViewSet(
-    mixins.ListModelMixin,
-    mixins.RetrieveModelMixin,
-    mixins.DestroyModelMixin,
-    viewsets.GenericViewSet[AccessKey],
-):
+class AccessKeyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[AccessKey]):
     """S3 credentials, valid on every node of the region."""
 
     queryset = AccessKey.objects.all()
@@ -93,37 +88,34 @@ class AccessKeyViewSet(
 
     @operation(body=NewAccessKeySerializer, answer=CreatedAccessKeySerializer, status=201)
     def create(self, request: Request, data: Data) -> Response:
-        """Make a key, with a random id and secret unless they are given."""
-        key, secret = access_keys.create_access_key(**data, author=author_of(self.request))
-        answer = {**AccessKeySerializer(key).data, "secret_key": secret}
-        return Response(answer, status=status.HTTP_201_CREATED)
+        """Create a key, with a random id and secret unless they are given."""
+        return _with_secret(*access_keys.create_access_key(**data, author=author_of(request)))
 
     @operation(body=ChangeAccessKeySerializer, answer=AccessKeySerializer)
     def partial_update(self, request: Request, data: Data, access_key_id: str) -> object:
         """Disable a key, enable it again, limit it, or say when it ends."""
-        key, wanted = self.get_object(), data
-        if "policy" in wanted:
-            access_keys.limit_access_key(key, wanted["policy"], author=author_of(self.request))
-        if "ends_at" in wanted:
-            access_keys.end_access_key(key, wanted["ends_at"], author=author_of(self.request))
-        if "is_enabled" in wanted:
-            is_on = wanted["is_enabled"]
-            change = access_keys.enable_access_key if is_on else access_keys.disable_access_key
-            change(key, author=author_of(self.request))
+        key, author = self.get_object(), author_of(request)
+        if "policy" in data:
+            access_keys.limit_access_key(key, data["policy"], author=author)
+        if "ends_at" in data:
+            access_keys.end_access_key(key, data["ends_at"], author=author)
+        if data.get("is_enabled"):
+            access_keys.enable_access_key(key, author=author)
+        elif "is_enabled" in data:
+            access_keys.disable_access_key(key, author=author)
         key.refresh_from_db()
         return key
 
     @operation(body=RotationSerializer, answer=CreatedAccessKeySerializer, status=201)
     @action(detail=True, methods=["post"])
     def rotate(self, request: Request, data: Data, access_key_id: str) -> Response:
-        """Make a new key for the same user; the old one ends after a time for both."""
-        overlap_seconds = data["overlap_seconds"]
-        key, secret = access_keys.rotate_access_key(
-            self.get_object(), overlap_seconds=overlap_seconds, author=author_of(self.request)
-        )
-        answer = {**AccessKeySerializer(key).data, "secret_key": secret}
-        return Response(answer, status=status.HTTP_201_CREATED)
+        """Create a new key for the same user; the old one ends after the overlap."""
+        old, author = self.get_object(), author_of(request)
+        return _with_secret(*access_keys.rotate_access_key(old, **data, author=author))
 
     def perform_destroy(self, instance: AccessKey) -> None:
-        """Remove a key on every node."""
         access_keys.delete_access_key(instance, author=author_of(self.request))
+
+
+def _with_secret(key: AccessKey, secret: str) -> Response:
+    return Response({**AccessKeySerializer(key).data, "secret_key": secret}, status=201)

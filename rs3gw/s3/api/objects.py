@@ -1,4 +1,4 @@
-"""Objects by REST, as a browser in the admin needs them: versions, bytes, tags, links."""
+"""Objects by REST, also for the admin's browser: versions, content, tags, links and jobs."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -27,7 +27,7 @@ from rs3gw.s3.core.ranges import parse_range
 from rs3gw.s3.core.storage_classes import listed_class
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.objects import admin_actions, emptying, moving, previews, restoring
-from rs3gw.s3.objects.links import Wish, make_link
+from rs3gw.s3.objects.links import Link, Wish, make_link
 from rs3gw.s3.objects.selection import Selection, zip_response
 from rs3gw.storage import listing, selectors, usage
 from rs3gw.storage.core.objects import Entry
@@ -35,10 +35,10 @@ from rs3gw.storage.models import Bucket
 
 READ_BYTES = 256 * 1024
 HOLDERS_OF_PARTS_MAX = 100
-KEY = OpenApiParameter("key", OpenApiTypes.STR, required=True, description="Key of the object.")
-VERSION = OpenApiParameter("version_id", OpenApiTypes.STR, description="The newest, left out.")
-PREVIEW = OpenApiParameter("preview", OpenApiTypes.BOOL, description="Show media in the browser.")
-_PARAMETERS = {
+KEY = OpenApiParameter("key", str, required=True, description="Key of the object.")
+VERSION = OpenApiParameter("version_id", str, description="Default: the newest.")
+PREVIEW = OpenApiParameter("preview", bool, description="Show media in the browser.")
+_S3_PARAMETERS = {
     "version_id": "versionId",
     "upload_id": "uploadId",
     "part_number": "partNumber",
@@ -46,23 +46,22 @@ _PARAMETERS = {
 }
 
 
-class _AsItCame(BaseParser):  # type: ignore[misc, unused-ignore]
+class _UnreadBody(BaseParser):  # type: ignore[misc, unused-ignore]
     """Leaves the body on the connection: it may be larger than memory."""
 
     media_type = "*/*"
 
     def parse(self, stream: Any, media_type: Any = None, parser_context: Any = None) -> Any:
-        """Return the body, unread."""
         return stream
 
 
-def _address(request: Request, name: str) -> tuple[Bucket, str, str | None]:
+def _asked_version(request: Request, name: str) -> tuple[Bucket, str, str | None]:
     """Return bucket, key and version id of a request."""
-    wanted = _valid(serializers.VersionAddressSerializer, request.query_params)
-    return selectors.get_bucket(name), wanted["key"], wanted.get("version_id")
+    data = _validated(serializers.VersionAddressSerializer, request.query_params)
+    return selectors.get_bucket(name), data["key"], data.get("version_id")
 
 
-def _listed(entry: Entry, bucket: Bucket) -> dict[str, object]:
+def _version_fields(entry: Entry, bucket: Bucket) -> dict[str, object]:
     return {
         "key": entry.key,
         "version_id": entry.version_id,
@@ -77,13 +76,13 @@ def _listed(entry: Entry, bucket: Bucket) -> dict[str, object]:
     }
 
 
-def _detail(entry: Entry, bucket: Bucket) -> dict[str, object]:
+def _all_fields(entry: Entry, bucket: Bucket) -> dict[str, object]:
     headers = entry.headers
-    shown = {k: v for k, v in headers.to_json().items() if isinstance(v, str)}
+    texts = {k: v for k, v in headers.to_json().items() if isinstance(v, str)}
     bodies = () if headers.tier else entry.bodies()[:HOLDERS_OF_PARTS_MAX]
-    return _listed(entry, bucket) | {
+    return _version_fields(entry, bucket) | {
         "content_type": headers.content_type,
-        "headers": {k: v for k, v in shown.items() if k not in ("owner", "storage_class", "tier")},
+        "headers": {k: v for k, v in texts.items() if k not in ("owner", "storage_class", "tier")},
         "metadata": dict(headers.metadata),
         "tags": dict(headers.tags),
         "checksums": dict(entry.checksums),
@@ -99,25 +98,22 @@ def _detail(entry: Entry, bucket: Bucket) -> dict[str, object]:
 class VersionsView(APIView):
     """All versions and delete markers of a bucket."""
 
-    @extend_schema(
-        operation_id="buckets_versions_list",
-        parameters=[serializers.VersionsQuerySerializer],
-        responses=serializers.VersionPageSerializer,
+    @operation(
+        "buckets_versions_list",
+        query=serializers.VersionsQuerySerializer,
+        answer=serializers.VersionPageSerializer,
     )
-    def get(self, request: Request, name: str) -> Response:
+    def get(self, request: Request, data: Data, name: str) -> Data:
         """List versions, newest first within a key."""
-        wanted = _valid(serializers.VersionsQuerySerializer, request.query_params)
         bucket = selectors.get_bucket(name)
-        page = listing.list_versions(bucket=bucket, max_keys=wanted.pop("limit"), **wanted)
-        return Response(
-            {
-                "versions": [_listed(entry, bucket) for entry in page.entries],
-                "common_prefixes": page.common_prefixes,
-                "is_truncated": page.is_truncated,
-                "next_key_marker": page.next_key_marker if page.is_truncated else "",
-                "next_version_marker": page.next_version_marker if page.is_truncated else "",
-            }
-        )
+        page = listing.list_versions(bucket=bucket, max_keys=data.pop("limit"), **data)
+        return {
+            "versions": [_version_fields(entry, bucket) for entry in page.entries],
+            "common_prefixes": page.common_prefixes,
+            "is_truncated": page.is_truncated,
+            "next_key_marker": page.next_key_marker if page.is_truncated else "",
+            "next_version_marker": page.next_version_marker if page.is_truncated else "",
+        }
 
 
 class ObjectView(APIView):
@@ -129,16 +125,16 @@ class ObjectView(APIView):
         responses=serializers.ObjectDetailSerializer,
     )
     def get(self, request: Request, name: str) -> Response:
-        """Return everything that is known of a version but its bytes."""
-        bucket, key, version_id = _address(request, name)
-        return Response(_detail(admin_actions.get_version(bucket, key, version_id), bucket))
+        """Return all metadata of a version."""
+        bucket, key, version_id = _asked_version(request, name)
+        return Response(_all_fields(admin_actions.get_version(bucket, key, version_id), bucket))
 
     @extend_schema(
         operation_id="buckets_object_destroy", parameters=[KEY, VERSION], responses={204: None}
     )
     def delete(self, request: Request, name: str) -> Response:
         """Delete a version, or the key as S3 does: by a marker where the bucket has versions."""
-        bucket, key, version_id = _address(request, name)
+        bucket, key, version_id = _asked_version(request, name)
         admin_actions.remove_object(bucket=bucket, key=key, version_id=version_id)
         return Response(status=status.HTTP_204_NO_CONTENT)
 
@@ -146,7 +142,7 @@ class ObjectView(APIView):
 class ContentView(APIView):
     """The bytes of an object."""
 
-    parser_classes = (_AsItCame,)
+    parser_classes = (_UnreadBody,)
 
     @extend_schema(
         operation_id="buckets_object_content_retrieve",
@@ -155,7 +151,7 @@ class ContentView(APIView):
     )
     def get(self, request: Request, name: str) -> HttpResponseBase:
         """Download an object, whole or a range of it."""
-        bucket, key, version_id = _address(request, name)
+        bucket, key, version_id = _asked_version(request, name)
         entry = admin_actions.get_version(bucket, key, version_id)
         if entry.is_delete_marker:
             raise S3Error("MethodNotAllowed", "A delete marker has no bytes.")
@@ -199,7 +195,7 @@ class ContentView(APIView):
     )
     def put(self, request: Request, name: str) -> Response:
         """Upload an object: the request's body as it is."""
-        bucket, key, _ = _address(request, name)
+        bucket, key, _ = _asked_version(request, name)
         length = parse_count(request.headers.get("Content-Length", ""))
         if length is None:
             raise S3Error("MissingContentLength", "Send the body with its Content-Length.")
@@ -213,7 +209,7 @@ class ContentView(APIView):
             content_type=request.headers.get("Content-Type", ""),
             is_new=request.headers.get("If-None-Match") == "*",
         )
-        return Response(_detail(entry, bucket), status=status.HTTP_201_CREATED)
+        return Response(_all_fields(entry, bucket), status=status.HTTP_201_CREATED)
 
 
 def _chunks(request: Request, length: int) -> Iterator[bytes]:
@@ -226,7 +222,7 @@ def _chunks(request: Request, length: int) -> Iterator[bytes]:
         raise S3Error("IncompleteBody", "The body is shorter than its Content-Length.")
 
 
-def _valid(serializer: type[Any], data: Any) -> dict[str, Any]:
+def _validated(serializer: type[Any], data: Any) -> dict[str, Any]:
     form = serializer(data=data)
     form.is_valid(raise_exception=True)
     return dict(form.validated_data)
@@ -242,8 +238,8 @@ class ZipView(APIView):
     )
     def get(self, request: Request, name: str) -> HttpResponseBase:
         """Download a folder or several objects as a ZIP file."""
-        wanted = _valid(serializers.SelectionSerializer, request.query_params)
-        return zip_response(Selection(selectors.get_bucket(name), **wanted))
+        data = _validated(serializers.SelectionSerializer, request.query_params)
+        return zip_response(Selection(selectors.get_bucket(name), **data))
 
 
 class EmptyView(APIView):
@@ -254,18 +250,18 @@ class EmptyView(APIView):
         query=serializers.PrefixSerializer,
         answer=serializers.VersionCountSerializer,
     )
-    def get(self, request: Request, wanted: Data, name: str) -> Data:
+    def get(self, request: Request, data: Data, name: str) -> Data:
         """Count what emptying would delete."""
-        count, size_bytes = usage.count_below(selectors.get_bucket(name), **wanted)
+        count, size_bytes = usage.count_below(selectors.get_bucket(name), **data)
         return {"version_count": count, "size_bytes": size_bytes}
 
     @operation(
         "buckets_empty", body=serializers.EmptySerializer, answer=CopyJobSerializer, status=201
     )
-    def post(self, request: Request, wanted: Data, name: str) -> CopyJob:
+    def post(self, request: Request, data: Data, name: str) -> CopyJob:
         """Start a job that deletes all objects of a bucket with their versions, but locked ones."""
         bucket, author = selectors.get_bucket(name), request.user.get_username()
-        return emptying.start(bucket=bucket, **wanted, author=author)
+        return emptying.start(bucket=bucket, **data, author=author)
 
 
 class MoveView(APIView):
@@ -274,10 +270,10 @@ class MoveView(APIView):
     @operation(
         "buckets_move", body=serializers.MoveObjectsSerializer, answer=CopyJobSerializer, status=201
     )
-    def post(self, request: Request, wanted: Data, name: str) -> CopyJob:
+    def post(self, request: Request, data: Data, name: str) -> CopyJob:
         """Start a job that moves or renames objects. It overwrites nothing."""
-        to = selectors.get_bucket(wanted.pop("to_bucket", name)), wanted.pop("to_prefix")
-        chosen = Selection(selectors.get_bucket(name), **wanted)
+        to = selectors.get_bucket(data.pop("to_bucket", name)), data.pop("to_prefix")
+        chosen = Selection(selectors.get_bucket(name), **data)
         return moving.start_move(chosen, *to, author=request.user.get_username())
 
 
@@ -290,11 +286,11 @@ class DeleteView(APIView):
         answer=CopyJobSerializer,
         status=201,
     )
-    def post(self, request: Request, wanted: Data, name: str) -> CopyJob:
+    def post(self, request: Request, data: Data, name: str) -> CopyJob:
         """Start a job that deletes objects. With versioning, they can be restored."""
-        if not any(wanted.values()):
+        if not any(data.values()):
             raise S3Error("InvalidRequest", "Give a prefix or names, or empty the bucket.")
-        chosen = Selection(selectors.get_bucket(name), **wanted)
+        chosen = Selection(selectors.get_bucket(name), **data)
         return moving.start_delete(chosen, author=request.user.get_username())
 
 
@@ -307,27 +303,26 @@ class RestoreBucketView(APIView):
         answer=CopyJobSerializer,
         status=201,
     )
-    def post(self, request: Request, wanted: Data, name: str) -> CopyJob:
+    def post(self, request: Request, data: Data, name: str) -> CopyJob:
         """Start a job that brings back what was deleted, or objects as they were at some moment."""
-        how = {"since": wanted.pop("since", None), "delete_newer": wanted.pop("delete_newer")}
-        chosen = Selection(selectors.get_bucket(name), **wanted)
+        how = {"since": data.pop("since", None), "delete_newer": data.pop("delete_newer")}
+        chosen = Selection(selectors.get_bucket(name), **data)
         return restoring.start(chosen, **how, author=request.user.get_username())
 
 
 class RestoreView(APIView):
-    """Older versions that are brought back."""
+    """Restoring one older version."""
 
-    @extend_schema(
-        operation_id="buckets_object_restore",
-        request=serializers.VersionNameSerializer,
-        responses={201: serializers.ObjectDetailSerializer},
+    @operation(
+        "buckets_object_restore",
+        body=serializers.VersionNameSerializer,
+        answer=serializers.ObjectDetailSerializer,
+        status=201,
     )
-    def post(self, request: Request, name: str) -> Response:
-        """Make an older version what readers see, by a new version with the same bytes."""
-        wanted = _valid(serializers.VersionNameSerializer, request.data)
+    def post(self, request: Request, data: Data, name: str) -> Data:
+        """Make an older version the current one, by writing a new version with its bytes."""
         bucket = selectors.get_bucket(name)
-        entry = admin_actions.restore_version(bucket=bucket, **wanted)
-        return Response(_detail(entry, bucket), status=status.HTTP_201_CREATED)
+        return _all_fields(admin_actions.restore_version(bucket=bucket, **data), bucket)
 
 
 class TagsView(APIView):
@@ -340,10 +335,8 @@ class TagsView(APIView):
     )
     def get(self, request: Request, name: str) -> Response:
         """Return the tags of a version."""
-        bucket, key, version_id = _address(request, name)
-        return Response(
-            {"tags": dict(admin_actions.get_version(bucket, key, version_id).headers.tags)}
-        )
+        entry = admin_actions.get_version(*_asked_version(request, name))
+        return Response({"tags": dict(entry.headers.tags)})
 
     @extend_schema(
         operation_id="buckets_object_tags_update",
@@ -353,40 +346,38 @@ class TagsView(APIView):
     )
     def put(self, request: Request, name: str) -> Response:
         """Replace the tags of a version."""
-        bucket, key, version_id = _address(request, name)
-        wanted = _valid(serializers.TagsSerializer, request.data)
-        tags = admin_actions.set_tags(bucket=bucket, key=key, version_id=version_id, **wanted)
+        bucket, key, version_id = _asked_version(request, name)
+        data = _validated(serializers.TagsSerializer, request.data)
+        tags = admin_actions.set_tags(bucket=bucket, key=key, version_id=version_id, **data)
         return Response({"tags": tags})
 
 
 class PresignView(APIView):
     """Links that carry their own signature."""
 
-    @extend_schema(
-        operation_id="buckets_presign",
-        request=serializers.PresignSerializer,
-        responses=serializers.PresignedSerializer,
+    @operation(
+        "buckets_presign",
+        body=serializers.PresignSerializer,
+        answer=serializers.PresignedSerializer,
     )
-    def post(self, request: Request, name: str) -> Response:
+    def post(self, request: Request, data: Data, name: str) -> Link:
         """Make a link to download, upload or delete an object on the S3 port.
 
         Without `upload_id`, a link for POST begins an upload in parts; with it, it completes one,
         and a link for DELETE aborts it.
         """
-        wanted = _valid(serializers.PresignSerializer, request.data)
-        method = wanted["method"]
-        query = {_PARAMETERS[name]: str(wanted[name]) for name in _PARAMETERS if name in wanted}
-        if method == "POST" and "upload_id" not in wanted:
+        method = data["method"]
+        query = {_S3_PARAMETERS[name]: str(data[name]) for name in _S3_PARAMETERS if name in data}
+        if method == "POST" and "upload_id" not in data:
             query["uploads"] = ""
         wish = Wish(
-            key=wanted["key"],
+            key=data["key"],
             method=method,
-            expires_seconds=wanted["expires_seconds"],
+            expires_seconds=data["expires_seconds"],
             query=query,
-            access_key_id=wanted.get("access_key_id"),
+            access_key_id=data.get("access_key_id"),
         )
         here = request.build_absolute_uri("/")[:-1]
         public = settings.RS3GW_PUBLIC_URL.rstrip("/")
-        endpoint = here if wanted["is_for_this_address"] else public or here
-        link = make_link(selectors.get_bucket(name), wish, endpoint=endpoint)
-        return Response({"url": link.url, "expires_at": link.expires_at})
+        endpoint = here if data["is_for_this_address"] else public or here
+        return make_link(selectors.get_bucket(name), wish, endpoint=endpoint)

@@ -1,19 +1,15 @@
-"""What the API of objects takes and gives."""
+"""Requests and answers of the API of objects, and what the other S3 views share."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from rest_framework import serializers
 from rest_framework.request import Request
 
+from rs3gw.common.api_operations import Serializer
+from rs3gw.s3.core.names import KEY_BYTES_MAX
 from rs3gw.s3.core.signature_v4 import EXPIRES_SECONDS_MAX
 
-if TYPE_CHECKING:
-    Serializer = serializers.Serializer[Any]
-else:
-    Serializer = serializers.Serializer
-
 PAGE_MAX = 1000
-KEY_BYTES_MAX = 1024
 
 
 class OptionalBooleanField(serializers.BooleanField):
@@ -23,9 +19,8 @@ class OptionalBooleanField(serializers.BooleanField):
 
 
 def author_of(request: Request) -> str:
-    """Return the name of who asks, for the audit log."""
-    user: Any = request.user
-    return str(user.get_username())
+    """Return the name of the user, for the audit log."""
+    return request.user.get_username()
 
 
 class KeyField(serializers.CharField):
@@ -35,7 +30,7 @@ class KeyField(serializers.CharField):
         super().__init__(trim_whitespace=False, max_length=KEY_BYTES_MAX, **options)
 
     def to_internal_value(self, data: Any) -> str:
-        """Refuse what has more bytes than a key may have."""
+        """Refuse a key with too many bytes; `max_length` counts characters."""
         key = str(super().to_internal_value(data))
         if len(key.encode("utf-8", "replace")) > KEY_BYTES_MAX:
             raise serializers.ValidationError(f"A key has at most {KEY_BYTES_MAX} bytes of UTF-8.")
@@ -165,7 +160,7 @@ class PartSerializer(Serializer):
 
 
 class ObjectDetailSerializer(VersionSerializer):
-    """Everything that is known of one version but its bytes."""
+    """All metadata of one version."""
 
     content_type = serializers.CharField()
     headers = serializers.DictField(child=serializers.CharField())
@@ -188,7 +183,7 @@ class TagsSerializer(Serializer):
 
 
 class PresignSerializer(Serializer):
-    """What a link is to allow, and for how long."""
+    """What a link allows, and for how long."""
 
     key = KeyField()
     method = serializers.ChoiceField(

@@ -4,9 +4,9 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from rs3gw.common.api_operations import Data, operation, serializer_of
+from rs3gw.common.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.s3.accounts import sessions
-from rs3gw.s3.api.serializers import Serializer, author_of
+from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.sts.history import SessionList, list_sessions
 
 

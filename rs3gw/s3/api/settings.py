@@ -1,7 +1,7 @@
-"""The S3 settings of a bucket by REST, without an access key of its owner."""
+"""The S3 settings and the history of a bucket by REST, without an access key of its owner."""
 
 import secrets
-from typing import Any
+from dataclasses import asdict
 
 from drf_spectacular.types import OpenApiTypes
 from drf_spectacular.utils import extend_schema
@@ -10,37 +10,41 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from rs3gw.common.api_operations import Data, operation
+from replication.log import bucket_history
+from rs3gw.common.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.s3 import setting_documents
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.documents import parse_lifecycle
-from rs3gw.s3.lifecycle.preview import preview
+from rs3gw.s3.lifecycle.preview import Preview, preview
 from rs3gw.s3.lifecycle.versions import known_classes
 from rs3gw.s3.setting_documents import PARAMETERS
-from rs3gw.storage import selectors
+from rs3gw.storage import history, selectors
+from rs3gw.storage.core.history import History
 
 
-class SettingDocumentSerializer(serializers.Serializer[Any]):
+class SettingDocumentSerializer(Serializer):
     """A setting as S3 has it: XML, or JSON for a policy. Empty if it is not set."""
 
     document = serializers.CharField(allow_blank=True)
 
 
-class LifecyclePreviewSerializer(serializers.Serializer[Any]):
-    """What lifecycle rules would delete now."""
+class BucketHistorySerializer(Serializer):
+    """How long overwritten and deleted versions are protected."""
 
-    objects = serializers.IntegerField()
-    older_versions = serializers.IntegerField(help_text="With delete markers.")
-    size_bytes = serializers.IntegerField()
-    keys = serializers.ListField(child=serializers.CharField(), help_text="The first ones.")
-    examined = serializers.IntegerField()
-    is_complete = serializers.BooleanField(help_text="Whether all versions were examined.")
+    days = serializers.IntegerField(help_text="0 turns history off.")
+    delete_older = serializers.BooleanField(default=False, help_text="Delete versions afterwards.")
+    complete_since = serializers.DateTimeField(
+        read_only=True, allow_null=True, help_text="From then on no version is missing."
+    )
 
 
-def _document(request: Request) -> str:
-    form = SettingDocumentSerializer(data=request.data)
-    form.is_valid(raise_exception=True)
-    return str(form.validated_data["document"])
+LifecyclePreviewSerializer = serializer_of(
+    Preview,
+    "LifecyclePreview",
+    older_versions="With delete markers.",
+    keys="The first ones.",
+    is_complete="Whether all versions were examined.",
+)
 
 
 class SettingsView(APIView):
@@ -59,25 +63,48 @@ class SettingView(APIView):
     @operation(
         "buckets_settings_update", body=SettingDocumentSerializer, answer=SettingDocumentSerializer
     )
-    def put(self, request: Request, data: Data, name: str, setting: str) -> Response:
+    def put(self, request: Request, data: Data, name: str, setting: str) -> Data:
         """Set a setting such as lifecycle or policy; an empty document removes it."""
         if setting not in PARAMETERS:
             raise S3Error("InvalidArgument", f"The settings are {', '.join(PARAMETERS)}.")
         bucket, author = selectors.get_bucket(name), request.user.get_username()
         setting_documents.write(bucket, setting, data["document"], author=author)
-        return Response({"document": setting_documents.read(selectors.get_bucket(name), setting)})
+        return {"document": setting_documents.read(selectors.get_bucket(name), setting)}
 
 
 class LifecyclePreviewView(APIView):
     """A dry run of lifecycle rules."""
 
-    @extend_schema(
-        operation_id="buckets_lifecycle_preview",
-        request=SettingDocumentSerializer,
-        responses=LifecyclePreviewSerializer,
+    @operation(
+        "buckets_lifecycle_preview",
+        body=SettingDocumentSerializer,
+        answer=LifecyclePreviewSerializer,
     )
-    def post(self, request: Request, name: str) -> Response:
+    def post(self, request: Request, data: Data, name: str) -> Preview:
         """Return what a LifecycleConfiguration would delete now. Nothing is changed."""
-        bucket, body = selectors.get_bucket(name), _document(request).encode()
+        bucket, body = selectors.get_bucket(name), data["document"].encode()
         rules = parse_lifecycle(body, new_id=secrets.token_hex, classes=known_classes(bucket))
-        return Response(LifecyclePreviewSerializer(preview(bucket, rules)).data)
+        return preview(bucket, rules)
+
+
+class BucketHistoryView(APIView):
+    """The history setting of a bucket."""
+
+    @operation("buckets_history_retrieve", answer=BucketHistorySerializer)
+    def get(self, request: Request, name: str) -> Data:
+        """Return how long the bucket keeps its history."""
+        return _history_of(name)
+
+    @operation(
+        "buckets_history_update", body=BucketHistorySerializer, answer=BucketHistorySerializer
+    )
+    def put(self, request: Request, data: Data, name: str) -> Data:
+        """Set how long the bucket keeps its history in this region. This turns versioning on."""
+        bucket_history.save(selectors.get_bucket(name), **data, author=request.user.get_username())
+        return _history_of(name)
+
+
+def _history_of(name: str) -> Data:
+    bucket = selectors.get_bucket(name)
+    setting = History.from_text(bucket.history)
+    return asdict(setting) | {"complete_since": history.complete_since(bucket)}

@@ -3,7 +3,7 @@
 from django.urls import re_path
 from rest_framework.routers import SimpleRouter
 
-from rs3gw.s3.api import history, objects, policies, sessions, settings
+from rs3gw.s3.api import objects, policies, sessions, settings
 from rs3gw.s3.api.access_keys import AccessKeyViewSet
 from rs3gw.s3.api.users import S3UserViewSet
 
@@ -19,7 +19,7 @@ urlpatterns = [
     re_path(r"^s3-sessions/?$", sessions.SessionsView.as_view()),
     re_path(r"^s3-sessions/end/?$", sessions.EndSessionsView.as_view()),
     re_path(rf"{_BUCKET}/empty/?$", objects.EmptyView.as_view()),
-    re_path(rf"{_BUCKET}/history/?$", history.BucketHistoryView.as_view()),
+    re_path(rf"{_BUCKET}/history/?$", settings.BucketHistoryView.as_view()),
     re_path(rf"{_BUCKET}/move/?$", objects.MoveView.as_view()),
     re_path(rf"{_BUCKET}/delete-objects/?$", objects.DeleteView.as_view()),
     re_path(rf"{_BUCKET}/restore/?$", objects.RestoreBucketView.as_view()),

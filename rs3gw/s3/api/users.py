@@ -6,9 +6,9 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rs3gw.common.api_operations import Data, operation
+from rs3gw.common.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import users
-from rs3gw.s3.api.serializers import OptionalBooleanField, Serializer, author_of
+from rs3gw.s3.api.serializers import OptionalBooleanField, author_of
 from rs3gw.s3.models import S3User
 from rs3gw.storage.quota_fields import QuotaSerializer, wanted_quota
 
@@ -44,12 +44,11 @@ class S3UserSerializer(QuotaSerializer, serializers.ModelSerializer[S3User]):
         read_only_fields = fields
 
     def get_policies(self, user: S3User) -> list[str]:
-        """Return the names of the inline policies."""
         return sorted(user.policies)
 
 
 class NewS3UserSerializer(Serializer):
-    """What a new user can be given."""
+    """The fields of a new user."""
 
     user_id = serializers.CharField(required=False, help_text="64 random digits when left out.")
     account_id = serializers.CharField(
@@ -60,7 +59,7 @@ class NewS3UserSerializer(Serializer):
 
 
 class ChangeS3UserSerializer(QuotaSerializer):
-    """What can be changed of a user. Only an account has a quota: it is for all its buckets."""
+    """The fields of a user that can be changed. Only an account has a quota, for all buckets."""
 
     display_name = serializers.CharField(required=False, allow_blank=True)
     email = serializers.CharField(required=False, allow_blank=True)
@@ -81,13 +80,8 @@ class UserPolicySerializer(PolicyTextSerializer):
     name = serializers.CharField()
 
 
-class S3UserViewSet(
-    mixins.ListModelMixin,
-    mixins.RetrieveModelMixin,
-    mixins.DestroyModelMixin,
-    viewsets.GenericViewSet[S3User],
-):
-    """Who access keys belong to, on every node of the region."""
+class S3UserViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3User]):
+    """Accounts and their users, on every node of the region."""
 
     queryset = S3User.objects.all()
     serializer_class = S3UserSerializer
@@ -98,25 +92,24 @@ class S3UserViewSet(
     @operation(body=NewS3UserSerializer, answer=S3UserSerializer, status=201)
     def create(self, request: Request, data: Data) -> object:
         """Make an account, or a user of one."""
-        return users.create_user(**data, author=author_of(self.request))
+        return users.create_user(**data, author=author_of(request))
 
     @operation(body=ChangeS3UserSerializer, answer=S3UserSerializer)
     def partial_update(self, request: Request, data: Data, user_id: str) -> object:
         """Change the display name, e-mail address, quota, groups or policies, disable or enable."""
-        user, fields = self.get_object(), data
-        quota = wanted_quota(user, fields)
-        return users.update_user(user, **fields, quota=quota, author=author_of(self.request))
+        user = self.get_object()
+        quota = wanted_quota(user, data)
+        return users.update_user(user, **data, quota=quota, author=author_of(request))
 
     def perform_destroy(self, instance: S3User) -> None:
-        """Remove a user that owns nothing, on every node."""
         users.delete_user(instance, author=author_of(self.request))
 
     @extend_schema(responses=UserPolicySerializer(many=True), filters=False)
     @action(detail=True, pagination_class=None)
     def policies(self, request: Request, user_id: str) -> Response:
         """Return the inline policies of a user, by name."""
-        found = sorted(self.get_object().policies.items())
-        return Response([{"name": name, "policy": text} for name, text in found])
+        by_name = sorted(self.get_object().policies.items())
+        return Response([{"name": name, "policy": text} for name, text in by_name])
 
     @extend_schema(
         request=PolicyTextSerializer, responses=UserPolicySerializer, parameters=[_POLICY_NAME]
@@ -133,6 +126,6 @@ class S3UserViewSet(
     @extend_schema(request=None, responses={204: None}, parameters=[_POLICY_NAME])
     @policy.mapping.delete
     def delete_policy(self, request: Request, user_id: str, name: str) -> Response:
-        """Take an inline policy away from a user."""
+        """Delete an inline policy of a user."""
         users.delete_user_policy(self.get_object(), name, author=author_of(self.request))
         return Response(status=status.HTTP_204_NO_CONTENT)

@@ -37,7 +37,7 @@ def create(request: S3Request) -> HttpResponse:
             "InvalidLocationConstraint",
             f"This node is in region {settings.RS3GW_REGION}; it cannot create a bucket elsewhere.",
         )
-    wanted = first_settings(request)
+    wanted = _requested_settings(request)
     if tags:
         wanted["tagging"] = json.dumps(tags)
     try:
@@ -49,20 +49,20 @@ def create(request: S3Request) -> HttpResponse:
 
 def _create(request: S3Request, wanted: Mapping[str, str]) -> None:
     """Create a bucket with all its settings, even when other nodes confirm late."""
-    name, late = request.target.bucket, None
+    name, unconfirmed = request.target.bucket, None
     try:
         bucket = bucket_writes.create_bucket(name=name, owner=request.caller.owner)
     except WriteIndeterminate as error:
-        late, bucket = error, selectors.get_bucket(name)
+        unconfirmed, bucket = error, selectors.get_bucket(name)
     for setting, text in wanted.items():
         try:
             bucket_writes.put_bucket_setting(
                 bucket=bucket, name=setting, value=text, author=request.caller.access_key_id
             )
         except WriteIndeterminate as error:
-            late = error
-    if late is not None:
-        raise late
+            unconfirmed = error
+    if unconfirmed is not None:
+        raise unconfirmed
 
 
 def _check_repeated(bucket: Bucket, wanted: Mapping[str, str]) -> None:
@@ -71,7 +71,7 @@ def _check_repeated(bucket: Bucket, wanted: Mapping[str, str]) -> None:
     Raises:
         BucketAlreadyOwnedByYou
     """
-    differing = [name for name, text in wanted.items() if not _has(bucket, name, text)]
+    differing = [name for name, text in wanted.items() if not _has_setting(bucket, name, text)]
     if differing:
         raise BucketAlreadyOwnedByYou(
             f"The bucket {bucket.name} is yours already, but with other settings than this request "
@@ -81,7 +81,7 @@ def _check_repeated(bucket: Bucket, wanted: Mapping[str, str]) -> None:
         raise BucketAlreadyOwnedByYou
 
 
-def _has(bucket: Bucket, name: str, text: str) -> bool:
+def _has_setting(bucket: Bucket, name: str, text: str) -> bool:
     """Return whether an existing bucket has a setting that its creation would give it."""
     config = bucket_settings.of(bucket)
     if name == "acl":
@@ -96,25 +96,25 @@ def _has(bucket: Bucket, name: str, text: str) -> bool:
     return config.texts.get(name) == text
 
 
-def first_settings(request: S3Request) -> dict[str, str]:
+def _requested_settings(request: S3Request) -> dict[str, str]:
     """Return the settings that a request gives to its new bucket."""
     headers, owner = request.headers, request.caller.owner
-    found: dict[str, str] = {}
+    texts: dict[str, str] = {}
     acl = acl_from_headers(headers, owner=owner, bucket_owner=owner, directory=cache.DIRECTORY)
     if "x-amz-object-ownership" in headers:
         ownership = parse_ownership(headers["x-amz-object-ownership"])
-        found["ownership"] = ownership
+        texts["ownership"] = ownership
         if acl is not None:
             check_enforceable(acl, ownership)
     if acl is not None:
-        found["acl"] = json.dumps(acl_to_json(acl))
+        texts["acl"] = json.dumps(acl_to_json(acl))
     has_lock = headers.get("x-amz-bucket-object-lock-enabled", "false").lower()
     if has_lock not in ("true", "false"):
         raise S3Error("InvalidArgument", "x-amz-bucket-object-lock-enabled is true or false.")
     if has_lock == "true":
         lock = object_lock.configuration_xml(object_lock.LockConfiguration())
-        found |= {"versioning": "Enabled", "object_lock": lock.decode()}
-    return found
+        texts |= {"versioning": "Enabled", "object_lock": lock.decode()}
+    return texts
 
 
 def head(request: S3Request) -> HttpResponse:
@@ -185,13 +185,13 @@ def put_object_lock(request: S3Request) -> HttpResponse:
 # --- features that do not exist here: answered as S3 does where they are off ---------------------
 
 
-def _always(name: str, content: str = "") -> Callable[[S3Request], HttpResponse]:
+def _fixed_answer(name: str, content: str = "") -> Callable[[S3Request], HttpResponse]:
     """Return an operation that always answers with the same document."""
     return lambda _: xml_answer(xml.document(name, content))
 
 
-get_accelerate = _always("AccelerateConfiguration")
-get_request_payment = _always("RequestPaymentConfiguration", "<Payer>BucketOwner</Payer>")
+get_accelerate = _fixed_answer("AccelerateConfiguration")
+get_request_payment = _fixed_answer("RequestPaymentConfiguration", "<Payer>BucketOwner</Payer>")
 
 
 def put_request_payment(request: S3Request) -> HttpResponse:

@@ -11,7 +11,7 @@ from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.settings import put_json_setting, put_setting
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies import acl as lists
+from rs3gw.s3.core.policies import acl as acls
 from rs3gw.s3.core.policies.acl import Acl, is_public_acl
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers, parse_acl
 from rs3gw.s3.core.policies.model import is_public
@@ -23,17 +23,23 @@ from rs3gw.s3.core.policies.ownership import (
     parse_public_access_block,
     public_access_block_xml,
 )
-from rs3gw.s3.core.policies.ownership import new_object_acl as own_acl
+from rs3gw.s3.core.policies.ownership import new_object_acl as acl_by_ownership
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import xml_answer
 from rs3gw.storage.models import Bucket
+
+
+def heeds_public_acls(config: bucket_settings.BucketSettings) -> bool:
+    """Return whether public access control lists have an effect in a bucket."""
+    is_ignored = config.public_access_block.ignore_public_acls
+    return config.ownership != "BucketOwnerEnforced" and not is_ignored
 
 
 def _check_accepted(acl: Acl, canned: str | None, bucket: Bucket) -> None:
     """Refuse a list that the settings of the bucket do not allow."""
     config = bucket_settings.of(bucket)
     check_acl_accepted(acl, canned=canned, ownership=config.ownership, bucket_owner=bucket.owner)
-    if config.public_access_block.block_public_acls and lists.is_public_acl(acl):
+    if config.public_access_block.block_public_acls and is_public_acl(acl):
         raise S3Error("AccessDenied", "Public access control lists are blocked on this bucket.")
 
 
@@ -47,9 +53,9 @@ def new_object_acl(
     if asked is not None:
         _check_accepted(asked, headers.get("x-amz-acl"), bucket)
     ownership = bucket_settings.of(bucket).ownership
-    acl = own_acl(asked, writer=writer, bucket_owner=bucket.owner, ownership=ownership)
-    private = lists.canned_acl("private", owner=acl.owner, bucket_owner=bucket.owner)
-    return acl.owner, {} if acl == private else lists.to_json(acl)
+    acl = acl_by_ownership(asked, writer=writer, bucket_owner=bucket.owner, ownership=ownership)
+    private = acls.canned_acl("private", owner=acl.owner, bucket_owner=bucket.owner)
+    return acl.owner, {} if acl == private else acls.to_json(acl)
 
 
 def _given(request: S3Request, owner: str, bucket: Bucket) -> Acl:
@@ -64,32 +70,28 @@ def _given(request: S3Request, owner: str, bucket: Bucket) -> Acl:
         raise S3Error(
             "MissingSecurityHeader", "Your request was missing a required header: x-amz-acl."
         )
-    found = asked or parse_acl(body, cache.DIRECTORY)
-    if found.owner != owner:
+    acl = asked or parse_acl(body, cache.DIRECTORY)
+    if acl.owner != owner:
         raise S3Error("AccessDenied", "The owner of a bucket or object cannot be changed.")
-    _check_accepted(found, request.headers.get("x-amz-acl"), bucket)
-    return found
+    _check_accepted(acl, request.headers.get("x-amz-acl"), bucket)
+    return acl
 
 
 def get_bucket_acl(request: S3Request) -> HttpResponse:
-    bucket = request.bucket
-    found = bucket_settings.of(bucket).acl_of(bucket)
-    return xml_answer(lists.acl_xml(found, cache.display_name))
+    return xml_answer(acls.acl_xml(request.settings.acl_of(request.bucket), cache.display_name))
 
 
 def put_bucket_acl(request: S3Request) -> HttpResponse:
-    bucket = request.bucket
-    found = _given(request, bucket.owner, bucket)
-    return put_json_setting(request, "acl", lists.to_json(found))
+    acl = _given(request, request.bucket.owner, request.bucket)
+    return put_json_setting(request, "acl", acls.to_json(acl))
 
 
 def get_ownership(request: S3Request) -> HttpResponse:
-    bucket = request.bucket
-    if request.settings.texts.get("ownership") is None:
+    if "ownership" not in request.settings.texts:
         raise S3Error(
             "OwnershipControlsNotFoundError", "The bucket ownership controls were not found"
         )
-    return xml_answer(ownership_controls_xml(bucket_settings.of(bucket).ownership))
+    return xml_answer(ownership_controls_xml(request.settings.ownership))
 
 
 def put_ownership(request: S3Request) -> HttpResponse:
@@ -100,13 +102,12 @@ def put_ownership(request: S3Request) -> HttpResponse:
 
 
 def get_public_access_block(request: S3Request) -> HttpResponse:
-    bucket = request.bucket
-    if request.settings.texts.get("public_access_block") is None:
+    if "public_access_block" not in request.settings.texts:
         raise S3Error(
             "NoSuchPublicAccessBlockConfiguration",
             "The public access block configuration was not found",
         )
-    return xml_answer(public_access_block_xml(bucket_settings.of(bucket).public_access_block))
+    return xml_answer(public_access_block_xml(request.settings.public_access_block))
 
 
 def put_public_access_block(request: S3Request) -> HttpResponse:
@@ -134,13 +135,8 @@ def put_policy(request: S3Request) -> HttpResponse:
 
 def get_policy_status(request: S3Request) -> HttpResponse:
     """Return whether the policy or the access control list makes the bucket public."""
-    bucket = request.bucket
-    config = bucket_settings.of(bucket)
+    config = request.settings
     by_policy = config.policy is not None and is_public(config.policy)
-    heeds_lists = (
-        config.ownership != "BucketOwnerEnforced"
-        and not config.public_access_block.ignore_public_acls
-    )
-    by_list = heeds_lists and is_public_acl(config.acl_of(bucket))
+    by_list = heeds_public_acls(config) and is_public_acl(config.acl_of(request.bucket))
     answer = str(by_policy or by_list).lower()
     return xml_answer(xml.document("PolicyStatus", xml.tag("IsPublic", answer)))

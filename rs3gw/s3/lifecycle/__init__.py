@@ -1,1 +1,1 @@
-"""Lifecycle rules: read, decided and carried out."""
+"""Lifecycle rules: their S3 documents, what they delete, and the task that deletes it."""

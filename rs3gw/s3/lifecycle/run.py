@@ -8,7 +8,6 @@ of those that are reachable. Each node aborts its own uploads, which the others 
 import contextlib
 import json
 import logging
-import os
 import threading
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
@@ -25,9 +24,9 @@ from replication.regions.importing.imports import is_exact_import_open
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.core import object_lock
-from rs3gw.s3.lifecycle.core.rules import Act, ActKind, LifecycleRule, decide_key, decide_upload
-from rs3gw.s3.lifecycle.versions import PAGE_ROWS, history_rules, parts_of, rules_of
-from rs3gw.storage import listing, selectors
+from rs3gw.s3.lifecycle.core.rules import Deletion, DeletionKind, LifecycleRule, decide_upload
+from rs3gw.s3.lifecycle.versions import PAGE_ROWS, history_rules, rules_of, versions_for
+from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchUpload
 from rs3gw.storage.models import Bucket
@@ -74,9 +73,9 @@ def is_acting() -> bool:
     """Return whether this node deletes objects for its region now."""
     if not cluster_conf.is_enabled():
         return True
-    own = cluster_selectors.self_info().node_id
+    this_node = cluster_selectors.self_info().node_id
     names = [node.node_id for node in cluster_selectors.routable()]
-    return own in names and own == min(names)
+    return this_node in names and this_node == min(names)
 
 
 def _position_path() -> Path:
@@ -118,7 +117,7 @@ class Walk:
         self._is_late = is_late
 
     def run(self, *, is_acting: bool) -> None:
-        """Do the next part of the work, unless another thread does."""
+        """Abort this node's old uploads, and delete expired versions if it `is_acting`."""
         for bucket in sorted(selectors.list_buckets(), key=lambda bucket: bucket.name):
             rules = rules_of(bucket) + history_rules(bucket)
             if bucket.name < self.position.bucket or not any(rule.is_enabled for rule in rules):
@@ -130,11 +129,8 @@ class Walk:
                 self.position = Position(bucket.name)
             try:
                 self._abort_uploads(bucket, rules)
-                if (
-                    is_acting
-                    and not bucket.writes_held_for
-                    and not self._walk_bucket(bucket, rules)
-                ):
+                may_delete = is_acting and not bucket.writes_held_for
+                if may_delete and not self._walk_bucket(bucket, rules):
                     return
             except WriteRefused as refusal:
                 logger.warning("lifecycle rules stop until the next run: %s", refusal)
@@ -146,31 +142,19 @@ class Walk:
         deleting = [rule for rule in rules if rule.is_enabled and _deletes(rule)]
         if not deleting:
             return True
-        prefix = os.path.commonprefix([rule.chosen_by().prefix or "" for rule in deleting])
-        entries = listing.all_versions(bucket, prefix, after=self.position.key)
-        for part in parts_of(entries, now=self._now):
-            if part.is_first and (self._keys_left <= 0 or self._is_late()):
+        for group in versions_for(bucket, deleting, self._now, after=self.position.key):
+            if group.is_first and (self._keys_left <= 0 or self._is_late()):
                 return False
-            self._keys_left -= part.is_first
-            key = part.entries[0].key
-            acts = decide_key(
-                deleting,
-                key,
-                part.facts,
-                now=self._now,
-                day_seconds=self._day_seconds,
-                newer_noncurrent=part.newer_noncurrent,
-                is_whole=part.is_first and part.is_last,
-            )
-            by_id = {entry.version_id: entry for entry in part.entries}
-            for act in acts:
-                self._carry_out(bucket, by_id[act.version_id], act)
-            if part.is_last:
-                self.position = Position(bucket.name, key)
+            self._keys_left -= group.is_first
+            by_id = {entry.version_id: entry for entry in group.entries}
+            for deletion in group.deletions(deleting, self._now, self._day_seconds):
+                self._delete(bucket, by_id[deletion.version_id], deletion)
+            if group.is_last:
+                self.position = Position(bucket.name, group.key)
         return True
 
-    def _carry_out(self, bucket: Bucket, entry: Entry, act: Act) -> None:
-        is_current = act.kind == ActKind.EXPIRE_CURRENT
+    def _delete(self, bucket: Bucket, entry: Entry, deletion: Deletion) -> None:
+        is_current = deletion.kind == DeletionKind.EXPIRE_CURRENT
         consistency.preflight(bucket)
         try:
             object_writes.delete_object(
@@ -182,14 +166,14 @@ class Walk:
         except WriteRefused:
             raise
         except Rs3gwError as error:
-            logger.info("rule %r could not delete %r: %s", act.rule_id, entry.key, error)
+            logger.info("rule %r could not delete %r: %s", deletion.rule_id, entry.key, error)
 
     def _unless_changed(self, entry: Entry, *, is_current: bool) -> Callable[[Entry | None], None]:
-        def condition(found: Entry | None) -> None:
-            if found is None or (found.actor, found.seq) != (entry.actor, entry.seq):
+        def condition(current: Entry | None) -> None:
+            if current is None or (current.actor, current.seq) != (entry.actor, entry.seq):
                 raise _Changed("It was written or deleted meanwhile.")
             if not is_current:
-                object_lock.check_delete(found.headers.lock, self._now, bypasses=False)
+                object_lock.check_delete(current.headers.lock, self._now, bypasses=False)
 
         return condition
 

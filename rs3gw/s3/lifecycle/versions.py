@@ -1,8 +1,9 @@
-"""The versions of each key as lifecycle rules need them, and what the rules mean for readers."""
+"""Groups the versions of each key for lifecycle rules, and adds the rules' effects to answers."""
 
 import json
+import os
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from django.conf import settings
@@ -15,14 +16,17 @@ from rs3gw.s3.core import object_lock
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.documents import from_json, named_classes
 from rs3gw.s3.lifecycle.core.rules import (
+    Deletion,
     Expiration,
     LifecycleRule,
     NoncurrentExpiration,
     VersionFacts,
+    decide_key,
     expiration_header,
     storage_class,
 )
 from rs3gw.s3.response import Described
+from rs3gw.storage import listing
 from rs3gw.storage.core.history import History
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -43,7 +47,7 @@ def known_classes(bucket: Bucket) -> set[str]:
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class VersionGroup:
     """Some versions of one key, newest first.
 
     Attributes:
@@ -52,37 +56,62 @@ class Part:
         is_last: Whether these are the oldest ones.
     """
 
-    entries: list[Entry]
-    facts: list[VersionFacts]
-    newer_noncurrent: int
-    is_first: bool
-    is_last: bool
+    entries: list[Entry] = field(default_factory=list)
+    facts: list[VersionFacts] = field(default_factory=list)
+    newer_noncurrent: int = 0
+    is_first: bool = True
+    is_last: bool = False
+
+    @property
+    def key(self) -> str:
+        return self.entries[0].key
+
+    def deletions(
+        self, rules: Sequence[LifecycleRule], now: datetime, day_seconds: float
+    ) -> list[Deletion]:
+        return decide_key(
+            rules,
+            self.key,
+            self.facts,
+            now=now,
+            day_seconds=day_seconds,
+            newer_noncurrent=self.newer_noncurrent,
+            is_whole=self.is_first and self.is_last,
+        )
 
 
-def parts_of(
+def versions_for(
+    bucket: Bucket, rules: Sequence[LifecycleRule], now: datetime, after: str = ""
+) -> Iterator[VersionGroup]:
+    """Yield the versions below the common prefix of some rules, beginning after a key."""
+    prefix = os.path.commonprefix([rule.key_prefix() for rule in rules])
+    return group_by_key(listing.all_versions(bucket, prefix, after=after), now=now)
+
+
+def group_by_key(
     entries: Iterator[Entry], *, now: datetime, versions_max: int = PAGE_ROWS
-) -> Iterator[Part]:
-    """Yield the versions of each key, in several parts when there are more than `versions_max`.
+) -> Iterator[VersionGroup]:
+    """Yield the versions of each key, in several groups if there are more than `versions_max`.
 
-    A part is yielded after the entry behind it was read. So the next page was read before these
-    versions are deleted, while its marker still existed.
+    A group is yielded after the entry that follows it was read. So the next page was read before
+    these versions are deleted, while its marker still existed.
     """
-    part = Part([], [], 0, is_first=True, is_last=False)
+    group = VersionGroup()
     newer: Entry | None = None
     for entry in entries:
         is_same_key = newer is not None and newer.key == entry.key
         if newer is not None and not is_same_key:
-            yield replace(part, is_last=True)
-            part = Part([], [], 0, is_first=True, is_last=False)
-        elif len(part.entries) >= versions_max:
-            yield part
-            noncurrent = sum(not facts.is_latest for facts in part.facts)
-            part = Part([], [], part.newer_noncurrent + noncurrent, is_first=False, is_last=False)
-        part.entries.append(entry)
-        part.facts.append(_facts(entry, newer if is_same_key else None, now))
+            yield replace(group, is_last=True)
+            group = VersionGroup()
+        elif len(group.entries) >= versions_max:
+            yield group
+            noncurrent = group.newer_noncurrent + sum(not one.is_latest for one in group.facts)
+            group = VersionGroup(newer_noncurrent=noncurrent, is_first=False)
+        group.entries.append(entry)
+        group.facts.append(_facts(entry, newer if is_same_key else None, now))
         newer = entry
-    if part.entries:
-        yield replace(part, is_last=True)
+    if group.entries:
+        yield replace(group, is_last=True)
 
 
 def _facts(entry: Entry, newer: Entry | None, now: datetime) -> VersionFacts:
@@ -124,13 +153,13 @@ def labelled(bucket: Bucket, entries: Sequence[Entry]) -> Sequence[Entry]:
         return entries
     rules = rules_of(bucket)
     now = clock.utcnow()
-    found = []
-    for part in parts_of(iter(entries), now=now):
-        for entry, name in classes_of(rules, part, now):
+    labelled_entries = []
+    for group in group_by_key(iter(entries), now=now):
+        for entry, name in classes_of(rules, group, now):
             is_label = name and (is_inline(entry.size_bytes) or not has_endpoint(name))
             headers = replace(entry.headers, storage_class=name) if is_label else entry.headers
-            found.append(replace(entry, headers=headers))
-    return found
+            labelled_entries.append(replace(entry, headers=headers))
+    return labelled_entries
 
 
 @cache.cached
@@ -139,11 +168,11 @@ def has_endpoint(name: str) -> bool:
 
 
 def classes_of(
-    rules: Sequence[LifecycleRule], part: Part, now: datetime
+    rules: Sequence[LifecycleRule], group: VersionGroup, now: datetime
 ) -> Iterator[tuple[Entry, str]]:
     """Yield each version with the class that transitions give it now; "" for none."""
-    newer_noncurrent = part.newer_noncurrent
-    for entry, facts in zip(part.entries, part.facts, strict=True):
+    newer_noncurrent = group.newer_noncurrent
+    for entry, facts in zip(group.entries, group.facts, strict=True):
         name = storage_class(
             rules,
             entry.key,
@@ -175,10 +204,10 @@ def describe_expiration(response: Described, bucket: Bucket, entry: Entry) -> No
 
 def history_rules(bucket: Bucket) -> tuple[LifecycleRule, ...]:
     """Return the rule that deletes versions older than a bucket's history, if it wants that."""
-    kept = History.from_text(bucket.history)
+    history = History.from_text(bucket.history)
     rule = LifecycleRule(
         rule_id="history",
         expiration=Expiration(expired_delete_marker=True),
-        noncurrent_expiration=NoncurrentExpiration(days=kept.days),
+        noncurrent_expiration=NoncurrentExpiration(days=history.days),
     )
-    return (rule,) if kept.delete_older else ()
+    return (rule,) if history.delete_older else ()

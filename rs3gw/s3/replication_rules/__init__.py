@@ -1,1 +1,1 @@
-"""Replication rules as S3's API has them."""
+"""Replication rules in S3's API: Get, Put and DeleteBucketReplication."""

@@ -22,8 +22,8 @@ from rs3gw.s3 import bucket_settings
 from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.settings import delete_setting, put_setting
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.replication_rules.core.command_line import put_command, unsaid
-from rs3gw.s3.replication_rules.core.conversion import shown
+from rs3gw.s3.replication_rules.core.command_line import options_missing_in_s3, put_command
+from rs3gw.s3.replication_rules.core.conversion import documents_of
 from rs3gw.s3.replication_rules.core.documents import (
     DocumentRule,
     from_json,
@@ -37,7 +37,7 @@ from rs3gw.s3.response import Answer, xml_answer
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.models import Bucket
 
-# The Role, and what clients put of each rule.
+# It stores the Role, and the document that a client last put for each rule.
 SETTING = "replication"
 # Clients expect a Role, which has no effect here.
 DEFAULT_ROLE = "arn:aws:iam::000000000000:role/rs3gw"
@@ -45,22 +45,22 @@ ID_BYTES = 16
 WARNING_HEADER = "x-rs3gw-warning"
 
 
-def words_of(bucket: Bucket) -> tuple[str, Mapping[str, DocumentRule]]:
+def _stored_documents(bucket: Bucket) -> tuple[str, Mapping[str, DocumentRule]]:
     """Return the Role that a client put for a bucket, and its documents by rule name."""
     text = bucket_settings.of(bucket).texts.get(SETTING)
     if text is None:
         return DEFAULT_ROLE, {}
-    kept = json.loads(text)
-    return str(kept["role"]), from_json(kept["rules"])
+    setting = json.loads(text)
+    return str(setting["role"]), from_json(setting["rules"])
 
 
 def call_of(rule: Rule) -> S3Call:
     """Return the AWS command that adds this rule to those of its bucket."""
     bucket = storage.find_bucket(rule.bucket)
-    role, words = (DEFAULT_ROLE, {}) if bucket is None else words_of(bucket)
+    role, stored = (DEFAULT_ROLE, {}) if bucket is None else _stored_documents(bucket)
     others = [other for other in selectors.rules_of(rule.bucket) if other.name != rule.name]
-    text = put_command(rule.bucket, role, shown(by_rank([*others, rule]), words), node=HERE)
-    return S3Call(text=text, unsaid=unsaid(rule))
+    text = put_command(rule.bucket, role, documents_of(by_rank([*others, rule]), stored), node=HERE)
+    return S3Call(text=text, unsaid=options_missing_in_s3(rule))
 
 
 def get_replication(request: S3Request) -> HttpResponse:
@@ -71,8 +71,8 @@ def get_replication(request: S3Request) -> HttpResponse:
         raise S3Error(
             "ReplicationConfigurationNotFoundError", "The replication configuration was not found"
         )
-    role, words = words_of(bucket)
-    return xml_answer(replication_xml(role, shown(rules, words)))
+    role, stored = _stored_documents(bucket)
+    return xml_answer(replication_xml(role, documents_of(rules, stored)))
 
 
 def put_replication(request: S3Request) -> HttpResponse:
@@ -88,17 +88,17 @@ def put_replication(request: S3Request) -> HttpResponse:
         )
     # The connection to an imported MinIO has its root key, which clients must not write with.
     regions = {one.name: one for one in ReplicationRegion.objects.exclude(name__in=exact_sources())}
-    _, words = words_of(bucket)
+    _, stored = _stored_documents(bucket)
     plan = plan_put(
         bucket.name,
         documents,
         rules=selectors.rules_of(bucket.name),
-        words=words,
+        stored=stored,
         regions=regions.keys(),
     )
     unchecked = _check_destinations(plan)
-    _carry_out(plan, bucket, regions, author=request.caller.access_key_id)
-    text = json.dumps({"role": role, "rules": to_json(plan.words)})
+    _apply(plan, bucket, regions, author=request.caller.access_key_id)
+    text = json.dumps({"role": role, "rules": to_json(plan.documents)})
     response = put_setting(request, SETTING, text)
     if unchecked:
         response[WARNING_HEADER] = (
@@ -115,16 +115,15 @@ def _check_destinations(plan: Plan) -> list[str]:
         if StorageClass.objects.filter(endpoint=rule.region, bucket=rule.target_bucket).exists():
             message = f"{rule.target_bucket} belongs to a storage class. Choose another bucket."
             raise S3Error("InvalidRequest", message)
-    without, silent = without_versions([rule for rule in plan.saves if rule.is_enabled])
-    if without:
-        raise S3Error(
-            "InvalidRequest",
-            f"Destination bucket must have versioning enabled. It has not in {', '.join(without)}.",
-        )
-    return silent
+    unversioned, unreachable = without_versions([rule for rule in plan.saves if rule.is_enabled])
+    if unversioned:
+        names = ", ".join(unversioned)
+        message = f"Destination bucket must have versioning enabled. It has not in {names}."
+        raise S3Error("InvalidRequest", message)
+    return unreachable
 
 
-def _carry_out(
+def _apply(
     plan: Plan, bucket: Bucket, regions: Mapping[str, ReplicationRegion], *, author: str
 ) -> None:
     """Save and delete rules on every node."""

@@ -1,4 +1,4 @@
-"""Answers STS requests: checks who asks, and issues a session."""
+"""Answers STS requests: authenticates the caller, and issues a session."""
 
 import hashlib
 from collections.abc import Mapping
@@ -54,9 +54,10 @@ def answer(request: S3Request) -> tuple[str, Answer]:
         with unauthenticated_slot():
             body = read_document(request, bytes_max=BODY_BYTES_MAX)
         request.declared_sha256 = hashlib.sha256(body).hexdigest()
-        given = dict(request.query_pairs + signature_v4.parse_query(body.decode(errors="replace")))
-        action = protocol.action_of(given)
-        content = protocol.answer_xml(action, _run(request, action, given), request.request_id)
+        form_pairs = signature_v4.parse_query(body.decode(errors="replace"))
+        parameters = dict(request.query_pairs + form_pairs)
+        action = protocol.action_of(parameters)
+        content = protocol.answer_xml(action, _run(request, action, parameters), request.request_id)
     except Rs3gwError as cause:
         error = protocol.as_sts_error(cause)
         request.error_code = error.code
@@ -64,24 +65,24 @@ def answer(request: S3Request) -> tuple[str, Answer]:
     return action, Answer(content, headers=headers)
 
 
-def _run(request: S3Request, action: str, given: Mapping[str, str]) -> str:
+def _run(request: S3Request, action: str, parameters: Mapping[str, str]) -> str:
     if action == "AssumeRoleWithWebIdentity":
-        source, about = _web_identity(given)
+        source, result = _web_identity(parameters)
     else:
-        source, about = _signer(request), ""
+        source, result = _signer(request), ""
     if action == "GetCallerIdentity":
-        arn, user_id = _names(source)
+        arn, user_id = _arn_and_user_id(source)
         return xml.tags(Arn=arn, UserId=user_id, Account=source.account_id)
     if older := cluster.nodes_without("sts"):
         message = f"Upgrade {', '.join(older)} first: its release refuses temporary credentials."
         raise StsError("ServiceUnavailable", message, 503)
     seconds_max = int(settings.RS3GW_STS_DURATION_MAX_SECONDS)
-    asked = protocol.session_request(given, seconds_max=seconds_max)
-    wanted = source if action == "GetSessionToken" else _with_role(source, asked)
-    role_arn = f"arn:aws:iam::{wanted.account_id}:role/{wanted.role}"
+    asked = protocol.session_request(parameters, seconds_max=seconds_max)
+    draft = source if action == "GetSessionToken" else _with_role(source, asked)
+    role_arn = f"arn:aws:iam::{draft.account_id}:role/{draft.role}"
     if authorization.is_denied(request, f"sts:{action}", role_arn):
         raise _denied(f"A policy of {source.user_id} denies sts:{action}.")
-    session, secret, token = sessions.issue(wanted, duration_seconds=asked.duration_seconds)
+    session, secret, token = sessions.issue(draft, duration_seconds=asked.duration_seconds)
     if len(token) > TOKEN_CHARS_MAX:
         raise StsError("PackedPolicyTooLarge", "Use shorter session policies, or fewer claims.")
     history.record(session)
@@ -92,10 +93,10 @@ def _run(request: S3Request, action: str, given: Mapping[str, str]) -> str:
         Expiration=f"{clock.from_ms(session.expires_at_ms):%Y-%m-%dT%H:%M:%SZ}",
     )
     if action != "GetSessionToken":
-        arn, user_id = _names(session)
-        about += xml.element("AssumedRoleUser", xml.tags(Arn=arn, AssumedRoleId=user_id))
-        about += xml.tag("PackedPolicySize", 100 * len(token) // TOKEN_CHARS_MAX)
-    return xml.element("Credentials", credentials) + about
+        arn, user_id = _arn_and_user_id(session)
+        result += xml.element("AssumedRoleUser", xml.tags(Arn=arn, AssumedRoleId=user_id))
+        result += xml.tag("PackedPolicySize", 100 * len(token) // TOKEN_CHARS_MAX)
+    return xml.element("Credentials", credentials) + result
 
 
 def _signer(request: S3Request) -> Session:
@@ -111,17 +112,17 @@ def _signer(request: S3Request) -> Session:
     )
 
 
-def _web_identity(given: Mapping[str, str]) -> tuple[Session, str]:
-    """Return the draft of a session for a token of the provider, and what the answer says of it."""
+def _web_identity(parameters: Mapping[str, str]) -> tuple[Session, str]:
+    """Return the draft of a session for a token of the provider, and XML about the token."""
     # Nodes without web identities do not load its libraries.
     from rs3gw.s3.sts import provider
 
-    if not (token := given.get("WebIdentityToken", "").strip()):
+    if not (token := parameters.get("WebIdentityToken", "").strip()):
         raise StsError("ValidationError", "WebIdentityToken is required.")
     if not settings.RS3GW_STS_ACCOUNT:
         message = "Web identities are switched off. Set RS3GW_OIDC_ISSUER and RS3GW_STS_ACCOUNT."
         raise StsError("InvalidIdentityToken", message)
-    claims, audience = provider.verify(token, given.get("WebIdentityAccessToken", "").strip())
+    claims, audience = provider.verify(token, parameters.get("WebIdentityAccessToken", "").strip())
     user_id = sessions.WEB_PREFIX + claims["sub"]
     if not sessions.WEB_USER_ID.fullmatch(user_id):
         raise StsError("InvalidIdentityToken", "The subject must be 1 to 240 ASCII characters.")
@@ -168,7 +169,7 @@ def _with_role(source: Session, asked: protocol.SessionRequest) -> Session:
     return replace(source, limits=limits, role=role, name=asked.name or "session")
 
 
-def _names(session: Session) -> tuple[str, str]:
+def _arn_and_user_id(session: Session) -> tuple[str, str]:
     """Return the ARN and the user id that STS reports."""
     if not session.role:
         return Principal(session.account_id, session.user_id).arn, session.user_id

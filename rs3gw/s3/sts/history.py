@@ -59,8 +59,8 @@ class SessionList:
 
 
 def record(session: Session) -> None:
-    known = {"access_key": session.access_key_id, "user": session.user_id, "role": session.role}
-    logger.info("issued temporary credentials", extra=log_lines.fields(**known))
+    fields = {"access_key": session.access_key_id, "user": session.user_id, "role": session.role}
+    logger.info("issued temporary credentials", extra=log_lines.fields(**fields))
     names = session.claims.get("jwt:preferred_username") or session.claims.get("jwt:email") or [""]
 
     def store() -> None:
@@ -89,8 +89,8 @@ def list_sessions(find: str = "") -> SessionList:
         answers = list(pool.map(partial(_ask, find=find), peers))
     rows = _stored(find) + [row for answer in answers for row in answer or ()]
     rows.sort(key=lambda row: -row["content"]["created_at_ms"])
-    silent = [peer.node_id for peer, answer in zip(peers, answers, strict=True) if answer is None]
-    return SessionList([_listed(row) for row in rows[:SHOWN_MAX]], len(rows) > SHOWN_MAX, silent)
+    down = [peer.node_id for peer, answer in zip(peers, answers, strict=True) if answer is None]
+    return SessionList([_listed(row) for row in rows[:SHOWN_MAX]], len(rows) > SHOWN_MAX, down)
 
 
 def _stored(find: str) -> list[Any]:

@@ -81,12 +81,12 @@ class _Provider:
         self._tried_at = clock.monotonic()
 
     def get(self, url: str, bearer: str = "") -> dict[str, Any]:
-        own, asked = urlsplit(self.url), urlsplit(url)
-        if asked.scheme not in ("https", own.scheme):
+        issuer, target = urlsplit(self.url), urlsplit(url)
+        if target.scheme not in ("https", issuer.scheme):
             raise ValueError(f"{url} is no https address")
         # The node's operator chose the issuer's host; the provider chose any other.
-        if asked.hostname != own.hostname:
-            addresses.allowed(asked.hostname or "", 0, called=url)
+        if target.hostname != issuer.hostname:
+            addresses.allowed(target.hostname or "", 0, called=url)
         headers = {"Authorization": f"Bearer {bearer}"} if bearer else {}
         deadline, body = clock.monotonic() + TIMEOUT_SECONDS, b""
         with requests.get(  # noqa: TID251  (the provider is no node)

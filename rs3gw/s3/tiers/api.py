@@ -42,7 +42,7 @@ class StorageClassesSerializer(Serializer):
 
 
 class StorageClassChangeSerializer(Serializer):
-    """What can be changed of a storage class."""
+    """The field of a storage class that can be changed."""
 
     brings_back = serializers.BooleanField(help_text="Whether all objects return to the nodes.")
 

@@ -31,8 +31,8 @@ def apply_register(name: str, value: registers.Value) -> None:
         marks.forget_class(uid)
     else:
         fields = {field: value[field] for field in FIELDS}
-        first = {**fields, "actor": identity.load().actor}
-        StorageClass.objects.update_or_create(uid=uid, defaults=fields, create_defaults=first)
+        of_new_row = {**fields, "actor": identity.load().actor}
+        StorageClass.objects.update_or_create(uid=uid, defaults=fields, create_defaults=of_new_row)
     cache.invalidate()
 
 
@@ -44,10 +44,10 @@ def open_store(tier: StorageClass) -> "Store":
 
 
 def get(name: str) -> StorageClass:
-    found = StorageClass.objects.filter(name=name).first()
-    if found is None:
+    tier = StorageClass.objects.filter(name=name).first()
+    if tier is None:
         raise NoSuchStorageClass
-    return found
+    return tier
 
 
 def create(values: Mapping[str, Any], *, author: str) -> StorageClass:
@@ -116,13 +116,13 @@ class Cost:
 
 def cost(tier: StorageClass) -> Cost:
     answers = members.ask(tier.uid, seconds=polling.ASK_TIMEOUT_SECONDS)
-    known = [one for one in answers.by_node.values() if one]
-    counts = [(one["counted_ms"], one["stored_bytes"]) for one in known]
-    problems = sorted({one["problem"] for one in known} - {""})
+    reports = [one for one in answers.by_node.values() if one]
+    counts = [(one["counted_ms"], one["stored_bytes"]) for one in reports]
+    problems = sorted({one["problem"] for one in reports} - {""})
     if why := answers.why_incomplete():
         problems.append(f"The numbers are incomplete: {why}.")
     return Cost(
         stored_bytes=max(counts, default=(0, 0))[1],
         problems=problems,
-        **{name: sum(one[name] for one in known) for name in members.COUNTERS},
+        **{name: sum(one[name] for one in reports) for name in members.COUNTERS},
     )

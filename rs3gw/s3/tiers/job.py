@@ -6,7 +6,6 @@ prevents, the next job finds again.
 """
 
 import json
-import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from datetime import timedelta
@@ -26,13 +25,13 @@ from rs3gw.common import clock
 from rs3gw.s3.lifecycle.core.documents import is_warmer
 from rs3gw.s3.lifecycle.core.rules import moving_to
 from rs3gw.s3.lifecycle.run import is_acting
-from rs3gw.s3.lifecycle.versions import classes_of, parts_of, rules_of
+from rs3gw.s3.lifecycle.versions import classes_of, rules_of, versions_for
 from rs3gw.s3.tiers import marks, members
 from rs3gw.s3.tiers.classes import ENDPOINTS, open_store
 from rs3gw.s3.tiers.core.blocks import Damaged
 from rs3gw.s3.tiers.core.copies import Copy, Use, may_delete
 from rs3gw.s3.tiers.errors import EndpointFailed
-from rs3gw.storage import blobs, body_upkeep, collector, listing, selectors
+from rs3gw.storage import blobs, body_upkeep, collector, selectors
 from rs3gw.storage.core.attributes import Mark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import StorageError
@@ -61,7 +60,7 @@ def work(turn: Turn[HealingJob]) -> None:
         if not phase():
             return
         turn.job.phase += 1
-        run.reach(None)
+        run.set_position(None)
     StorageClass.objects.exclude(uid__in=run.problems).update(problem="")
     turn.finish(" ".join(run.problems.values()))
 
@@ -90,7 +89,7 @@ class _Run:
         self.failed: set[str] = set()
         self.checked: set[Copy] = set()
 
-    def reach(self, position: object) -> None:
+    def set_position(self, position: object) -> None:
         self.position = position
         self.job.cursor = json.dumps([position, self.problems])
 
@@ -100,7 +99,7 @@ class _Run:
         StorageClass.objects.filter(uid=tier.uid).update(problem=problem)
 
     @contextmanager
-    def _trying(self, tier: StorageClass, what: str) -> Iterator[None]:
+    def _report_errors(self, tier: StorageClass, what: str) -> Iterator[None]:
         try:
             yield
         except EndpointFailed as error:
@@ -111,26 +110,25 @@ class _Run:
 
     def move_all(self) -> bool:
         # Paused classes count too, or their objects would move back to an earlier step of the rule.
-        taking = {t.name: t for t in StorageClass.objects.filter(brings_back=False).reverse()}
+        targets = {t.name: t for t in StorageClass.objects.filter(brings_back=False).reverse()}
         at_bucket, at_key = self.position or ("", "")
         now = clock.utcnow()
         for bucket in sorted(selectors.list_buckets(), key=lambda bucket: bucket.name):
-            rules = moving_to(rules_of(bucket), taking)
+            rules = moving_to(rules_of(bucket), targets)
             if not self.is_acting or not rules or bucket.name < at_bucket:
                 continue
             if is_exact_import_open(bucket.name):
                 continue
-            prefix = os.path.commonprefix([rule.chosen_by().prefix or "" for rule in rules])
             after = at_key if bucket.name == at_bucket else ""
-            for part in parts_of(listing.all_versions(bucket, prefix, after=after), now=now):
-                for entry, name in classes_of(rules, part, now):
-                    if name and taking[name].uid in self.tiers and _is_due(entry, taking[name]):
-                        with self._trying(taking[name], f"{bucket}/{entry.key}"):
-                            self._move(entry, taking[name])
+            for group in versions_for(bucket, rules, now, after):
+                for entry, name in classes_of(rules, group, now):
+                    if name and targets[name].uid in self.tiers and _is_due(entry, targets[name]):
+                        with self._report_errors(targets[name], f"{bucket}/{entry.key}"):
+                            self._move(entry, targets[name])
                     self.job.done_bodies += len(entry.bodies())
                     self.job.done_bytes += entry.size_bytes
-                if part.is_last:
-                    self.reach([bucket.name, part.entries[0].key])
+                if group.is_last:
+                    self.set_position([bucket.name, group.key])
                     if not self.turn.goes_on():
                         return False
         return True
@@ -157,14 +155,14 @@ class _Run:
         for position, entry, mark, moved_at in marks.marked(self.position or 0):
             tier = self.tiers.get(mark.uid)
             if tier is not None and not tier.brings_back:
-                with self._trying(tier, entry.key):
+                with self._report_errors(tier, entry.key):
                     self._free(entry, mark, moved_at)
             elif not mark.uid or (
                 tier is not None and self.is_acting and marks.write(entry, Mark(mark.move + 1))
             ):
                 lacking = [one for one in entry.bodies() if walk.verdict_of(*one) == Verdict.FETCH]
                 transfers.note_missing(lacking, is_urgent=False)
-            self.reach(position)
+            self.set_position(position)
             if not self.turn.goes_on():
                 return False
         return True
@@ -180,7 +178,7 @@ class _Run:
             if arrived_at >= cutoff or moved_bodies.belongs_on_disks(sha256):
                 continue
             # A file that came after the move, from healing or a backup, may be the only good copy.
-            self._ensure(tier, copy, size, reads=arrived_at > moved_at)
+            self._repair_copy(tier, copy, size, reads=arrived_at > moved_at)
             with collector.unless_held() as may_drop:
                 is_spare = may_drop and not moved_bodies.belongs_on_disks(sha256)
                 if is_spare and body_upkeep.drop(sha256, older_than=cutoff):
@@ -195,7 +193,7 @@ class _Run:
             if not self.is_acting or uid < at_uid:
                 continue
             after, stored_bytes = (at_key, at_bytes) if uid == at_uid else ("", 0)
-            with self._trying(tier, tier.name):
+            with self._report_errors(tier, tier.name):
                 store = open_store(tier)
                 while True:
                     page, after = store.page(after=after)
@@ -210,7 +208,7 @@ class _Run:
                     stored_bytes += sum(page.values())
                     if not after:
                         break
-                    self.reach([uid, after, stored_bytes])
+                    self.set_position([uid, after, stored_bytes])
                     if not self.turn.goes_on():
                         return False
                 counted = {"stored_bytes": stored_bytes, "counted_ms": clock.now_ms()}
@@ -236,14 +234,14 @@ class _Run:
         ):
             return False
         if copy not in self.checked:
-            with self._trying(tier, entry.key):
+            with self._report_errors(tier, entry.key):
                 # The copy of a version that has moved on was checked when it was written.
                 reads = dot != (old.actor, old.seq)
-                self._ensure(tier, copy, dict(entry.bodies())[copy.sha256], reads=reads)
+                self._repair_copy(tier, copy, dict(entry.bodies())[copy.sha256], reads=reads)
                 self.checked.add(copy)
         return copy in self.checked
 
-    def _ensure(self, tier: StorageClass, copy: Copy, size: int, *, reads: bool) -> None:
+    def _repair_copy(self, tier: StorageClass, copy: Copy, size: int, *, reads: bool) -> None:
         """Upload a copy again if it is missing, or if it `reads` the copy and finds damage."""
         store = open_store(tier)
         if not (store.is_intact(copy, size, self.paced) if reads else store.has(copy, size)):
@@ -277,8 +275,8 @@ class _Run:
 
 
 def _is_due(entry: Entry, tier: StorageClass) -> bool:
-    now_in = entry.headers.tier
+    current_class = entry.headers.tier
     # If the endpoint is this region itself, its copies must not move again.
     if bodies.is_inline(entry.size_bytes) or entry.key.startswith(tier.folder):
         return False
-    return now_in != tier.name and not is_warmer(tier.name, than=now_in)
+    return current_class != tier.name and not is_warmer(tier.name, than=current_class)

@@ -32,8 +32,8 @@ def is_live(actor: int, seq: int) -> bool:
 
 
 def version(actor: int, seq: int) -> Entry | None:
-    found = _LIVE.filter(actor=actor, seq=seq).values_list("pk", flat=True)
-    return next(iter(rows.intact_entries(rows.read_rows(list(found)))), None)
+    pks = _LIVE.filter(actor=actor, seq=seq).values_list("pk", flat=True)
+    return next(iter(rows.intact_entries(rows.read_rows(list(pks)))), None)
 
 
 def has_objects(tier: StorageClass) -> bool:
@@ -52,8 +52,8 @@ def copies_of(entry: Entry, move: int) -> dict[Copy, int]:
 
 def marked(after: int = 0) -> Iterator[tuple[int, Entry, Mark, float]]:
     """Yield every version that was ever moved: its position, entry, mark, and time of the move."""
-    found = _MARKS.annotate(row=_ITS_VERSION.values("pk")).order_by("pk")
-    while page := list(found.filter(pk__gt=after)[:PAGE_ROWS]):
+    query = _MARKS.annotate(row=_ITS_VERSION.values("pk")).order_by("pk")
+    while page := list(query.filter(pk__gt=after)[:PAGE_ROWS]):
         for one in page:
             for entry in rows.intact_entries(rows.read_rows([one.row])):
                 if (entry.actor, entry.seq) == (one.actor, one.seq):
@@ -73,12 +73,12 @@ def write(entry: Entry, mark: Mark) -> bool:
     engine.require_open()
     bucket = Bucket.objects.get(pk=entry.bucket_id)
     shard = clock_shards.shard_of(bucket.name, entry.key)
-    taking = StorageClass.objects.select_for_update().filter(uid=mark.uid, brings_back=False)
+    target = StorageClass.objects.select_for_update().filter(uid=mark.uid, brings_back=False)
 
     def change() -> bool:
         rows.observe_clock(shard, 0)
         is_next = mark_of(entry.actor, entry.seq).move == mark.move - 1
-        if not is_next or not is_live(entry.actor, entry.seq) or (mark.uid and not taking.exists()):
+        if not is_next or not is_live(entry.actor, entry.seq) or (mark.uid and not target.exists()):
             return False
         stamp, position = rows.take_stamp(shard, clock.now_ms())
         attribute = Attribute(TIER, mark.to_json(), stamp)

@@ -28,17 +28,17 @@ COUNTERS = ("moved_bytes", "read_bytes", "freed_bytes")
 
 @dataclass(frozen=True, slots=True)
 class Answers:
-    """What the nodes said, this one included; `old` ones run a release without storage classes."""
+    """The answers of all nodes, this one included; `old` nodes do not know storage classes."""
 
     by_node: Mapping[str, Mapping[str, Any]]
-    silent: list[str]
+    unreachable: list[str]
     old: list[str]
 
     def why_incomplete(self) -> str:
         if self.old:
             return f"{', '.join(self.old)} must be upgraded first"
-        if self.silent or not bodies.is_known_to_all(set(self.by_node)):
-            return f"{', '.join(self.silent) or 'a seed node'} does not answer"
+        if self.unreachable or not bodies.is_known_to_all(set(self.by_node)):
+            return f"{', '.join(self.unreachable) or 'a seed node'} does not answer"
         return ""
 
 
@@ -56,18 +56,18 @@ def ask(uid: str, *, seconds: float = ASK_SECONDS, **more: object) -> Answers:
             return b""
 
     peers = cluster.registered_peers()
-    heard = polling.ask(
+    bodies_by_node = polling.ask(
         peers,
         send,
-        is_enough=lambda found: len(found) == len(peers),
+        is_enough=lambda so_far: len(so_far) == len(peers),
         timeout_seconds=seconds,
         skips_failed=False,
     )
-    by_node = {node: json.loads(text) for node, text in heard.items() if text}
+    by_node = {node: json.loads(text) for node, text in bodies_by_node.items() if text}
     return Answers(
         by_node={**by_node, identity.load().node_id: _answer(question)},
-        silent=[node.node_id for node in peers if node.node_id not in heard],
-        old=sorted(heard.keys() - by_node.keys()),
+        unreachable=[node.node_id for node in peers if node.node_id not in bodies_by_node],
+        old=sorted(bodies_by_node.keys() - by_node.keys()),
     )
 
 
@@ -95,17 +95,17 @@ def _answer(question: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def uses(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, Use]:
-    """Return what this node says about copies. Those of versions that it never saw are needed."""
+    """Return this node's use of copies. Those of versions that it never saw count as needed."""
     seen = selectors.highest_applied()
     # The numbers of another region have gaps here.
     remote = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
-    found = {}
+    by_copy = {}
     for copy in asked:
         is_seen = copy.actor in remote or copy.seq <= seen.get(copy.actor, 0)
-        found[copy] = _use(tier, copy) if is_seen else Use.NEEDED
+        by_copy[copy] = _use(tier, copy) if is_seen else Use.NEEDED
     # A loss of power must not bring back an object whose copy was deleted meanwhile.
     database.wait_for_sync()
-    return found
+    return by_copy
 
 
 def _use(tier: StorageClass, copy: Copy) -> Use:

@@ -65,7 +65,7 @@ def _copies(store: "Store", sha256: str, known: list[Copy]) -> Iterator[Copy]:
 
 def scrub(turn: Turn[HealingJob]) -> bool:
     """Check that this node's share of the copies exists; return whether all were checked."""
-    tiers, own = StorageClass.objects.in_bulk(), identity.load().node_id
+    tiers, this_node = StorageClass.objects.in_bulk(), identity.load().node_id
     for position, entry, mark, _ in marks.marked(int(turn.job.cursor.removeprefix(MOVED))):
         if not turn.goes_on():
             return False
@@ -73,7 +73,7 @@ def scrub(turn: Turn[HealingJob]) -> bool:
             for copy, size_bytes in marks.copies_of(entry, mark.move).items():
                 if mark.uid not in tiers:
                     break
-                is_ours = holder_ids(copy.sha256)[:1] == [own]
+                is_ours = holder_ids(copy.sha256)[:1] == [this_node]
                 is_gone = is_ours and not open_store(tiers[mark.uid]).has(copy, size_bytes)
                 turn.job.damaged_bodies += is_gone
                 if is_gone or HealingItem.objects.filter(sha256=copy.sha256).exists():
@@ -89,10 +89,10 @@ def scrub(turn: Turn[HealingJob]) -> bool:
 
 def for_backup() -> Iterator[tuple[str, Iterator[bytes]]]:
     """Yield the moved bodies that this node would have on its disk, with their bytes."""
-    own, seen = identity.load().node_id, set()
+    node_id, seen = identity.load().node_id, set()
     for _, entry, _, _ in marks.marked():
         for sha256, size_bytes in entry.bodies():
-            if sha256 not in seen and own in holder_ids(sha256) and not bodies.has_body(sha256):
+            if sha256 not in seen and node_id in holder_ids(sha256) and not bodies.has_body(sha256):
                 seen.add(sha256)
                 yield sha256, _unless_lost(sha256, size_bytes)
 

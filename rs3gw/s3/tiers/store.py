@@ -35,15 +35,15 @@ class Store:
         if region is None:
             raise EndpointFailed(f"The endpoint {tier.endpoint} is not connected. Connect it.")
         with self._request():
-            self._place = buckets.connect(region, tier.bucket)
-        self._client = self._place.client
+            self._connection = buckets.connect(region, tier.bucket)
+        self._client = self._connection.client
 
     def prepare(self) -> None:
         """Create the bucket if need be, and try to write, read, list and delete."""
         name, data = self.tier.bucket, secrets.token_bytes(64)
         with self._request():
-            if self._place.creates_buckets and not buckets.is_there(self._place, name):
-                buckets.make(self._place, name)
+            if self._connection.creates_buckets and not buckets.is_there(self._connection, name):
+                buckets.make(self._connection, name)
             try:
                 versioning = self._client.get_bucket_versioning(Bucket=name).get("Status")
             except ClientError as error:
@@ -73,7 +73,7 @@ class Store:
         with self._request():
             if stored_bytes <= part_bytes:
                 content, etag = _content(b"".join(parts))
-                self._client.put_object(**self._named(copy), **content)
+                self._client.put_object(**self._object(copy), **content)
             else:
                 etag = self._put_parts(copy, parts)
         # Entity tags are not MD5 everywhere.
@@ -84,7 +84,7 @@ class Store:
 
     def _put_parts(self, copy: Copy, parts: Iterable[bytes]) -> str:
         """Return the entity tag that the object should have."""
-        upload = self._named(copy)
+        upload = self._object(copy)
         upload["UploadId"] = self._client.create_multipart_upload(**upload)["UploadId"]
         sent, md5s = [], []
         try:
@@ -103,12 +103,12 @@ class Store:
     def _head(self, copy: Copy) -> tuple[int, str]:
         with self._request():
             try:
-                found = self._client.head_object(**self._named(copy))
+                answer = self._client.head_object(**self._object(copy))
             except ClientError as error:
                 if not is_absent(error):
                     raise
                 return 0, ""
-        return found["ContentLength"], found.get("ETag", "").strip('"').lower()
+        return answer["ContentLength"], answer.get("ETag", "").strip('"').lower()
 
     def has(self, copy: Copy, size_bytes: int) -> bool:
         """Return whether a copy is there with the right size."""
@@ -139,7 +139,9 @@ class Store:
         first, last = blocks.span(size_bytes, start, length)
         with self._request():
             try:
-                answer = self._client.get_object(**self._named(copy), Range=f"bytes={first}-{last}")
+                answer = self._client.get_object(
+                    **self._object(copy), Range=f"bytes={first}-{last}"
+                )
             except ClientError as error:
                 if is_absent(error) or code_of(error) == "InvalidRange":
                     raise blocks.Damaged("it is missing or too short") from None
@@ -163,29 +165,29 @@ class Store:
                 Bucket=self.tier.bucket, Prefix=f"{folder}{sha256}/" if sha256 else folder, **more
             )
         items = answer.get("Contents", [])
-        found = {
+        sizes = {
             copy: item["Size"]
             for item in items
             if (copy := copies.parse(item["Key"].removeprefix(folder)))
         }
-        return found, items[-1]["Key"] if items and answer.get("IsTruncated") else ""
+        return sizes, items[-1]["Key"] if items and answer.get("IsTruncated") else ""
 
     def delete(self, copy: Copy) -> None:
         with self._request():
-            self._client.delete_object(**self._named(copy))
+            self._client.delete_object(**self._object(copy))
 
     def abort_old_uploads(self) -> None:
         """Abort the uploads of nodes that were killed, because their parts take space."""
         bucket = self.tier.bucket
         with self._request():
-            found = self._client.list_multipart_uploads(Bucket=bucket, Prefix=self.tier.folder)
-            for upload in found.get("Uploads", []):
+            answer = self._client.list_multipart_uploads(Bucket=bucket, Prefix=self.tier.folder)
+            for upload in answer.get("Uploads", []):
                 if clock.now() - upload["Initiated"].timestamp() > UPLOAD_SECONDS_MAX:
                     self._client.abort_multipart_upload(
                         Bucket=bucket, Key=upload["Key"], UploadId=upload["UploadId"]
                     )
 
-    def _named(self, copy: Copy) -> dict[str, str]:
+    def _object(self, copy: Copy) -> dict[str, str]:
         return {"Bucket": self.tier.bucket, "Key": f"{self.tier.folder}{copy}"}
 
     @contextmanager

@@ -23,7 +23,7 @@ from rs3gw.s3.lifecycle.core.rules import (
     Transition,
 )
 from rs3gw.s3.lifecycle.run import Position, Walk
-from rs3gw.s3.lifecycle.versions import parts_of
+from rs3gw.s3.lifecycle.versions import group_by_key
 from rs3gw.storage import blobs, clock_shards, listing, selectors, uploads
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
 from rs3gw.storage.models import MultipartUpload
@@ -261,7 +261,7 @@ def test_versions_are_parted_by_key_and_by_number():
         *(entry("b", number, is_latest=number == 5) for number in (5, 4, 3, 2, 1)),
         entry("c", 8, is_latest=False),
     ]
-    parts = list(parts_of(iter(entries), now=START, versions_max=2))
+    parts = list(group_by_key(iter(entries), now=START, versions_max=2))
     assert [
         (
             "".join(found.version_id for found in part.facts),

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rs3gw.s3.lifecycle.core.rules import (
-    ActKind,
+    DeletionKind,
     Expiration,
     LifecycleFilter,
     LifecycleRule,
@@ -129,7 +129,9 @@ def test_the_newest_replaced_versions_are_kept(rules, history, kept):
     ]
     newest = {facts.version_id for facts in history[0][1 : kept + 1]}
     deleted = {
-        act.version_id for act in decide(keeping, history) if act.kind == ActKind.DELETE_NONCURRENT
+        act.version_id
+        for act in decide(keeping, history)
+        if act.kind == DeletionKind.DELETE_NONCURRENT
     }
     assert not newest & deleted
 
@@ -137,7 +139,7 @@ def test_the_newest_replaced_versions_are_kept(rules, history, kept):
 @given(RULES, histories())
 def test_locked_versions_are_never_deleted(rules, history):
     locked = {facts.version_id for facts in history[0] if facts.is_locked}
-    for_good = {ActKind.DELETE_NONCURRENT, ActKind.DELETE_MARKER}
+    for_good = {DeletionKind.DELETE_NONCURRENT, DeletionKind.DELETE_MARKER}
     assert not [
         act for act in decide(rules, history) if act.kind in for_good and act.version_id in locked
     ]
@@ -150,10 +152,10 @@ def test_every_act_fits_the_version_it_is_about_and_none_gets_two(rules, history
     assert len({act.version_id for act in found}) == len(found)
     for act in found:
         facts = by_id[act.version_id]
-        assert facts.is_latest == (act.kind != ActKind.DELETE_NONCURRENT)
+        assert facts.is_latest == (act.kind != DeletionKind.DELETE_NONCURRENT)
         if facts.is_latest:
-            assert facts.is_delete_marker == (act.kind == ActKind.DELETE_MARKER)
-        if act.kind == ActKind.DELETE_MARKER:
+            assert facts.is_delete_marker == (act.kind == DeletionKind.DELETE_MARKER)
+        if act.kind == DeletionKind.DELETE_MARKER:
             assert len(by_id) == 1
 
 

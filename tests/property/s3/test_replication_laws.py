@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, Rule
-from rs3gw.s3.replication_rules.core.conversion import shown
+from rs3gw.s3.replication_rules.core.conversion import documents_of
 from rs3gw.s3.replication_rules.core.documents import (
     DocumentFilter,
     DocumentRule,
@@ -102,21 +102,21 @@ def read(documents):
 
 
 def put(documents, rules=(), words=None):
-    return plan_put("photos", documents, rules=rules, words=words or {}, regions=REGIONS)
+    return plan_put("photos", documents, rules=rules, stored=words or {}, regions=REGIONS)
 
 
 @given(DOCUMENTS)
 def test_a_document_that_is_put_comes_back(documents):
     """Finds a word that is not kept, or is kept in another form."""
     plan = put(read(documents))
-    words = from_json(to_json(plan.words))
-    assert read(shown(plan.saves, words)) == tuple(documents)
+    words = from_json(to_json(plan.documents))
+    assert read(documents_of(plan.saves, words)) == tuple(documents)
 
 
 @given(st.lists(NATIVE, min_size=1, max_size=3, unique_by=lambda rule: rule.name))
 def test_rules_that_are_read_and_put_back_do_not_change(rules):
     """Finds a rule that a document says less of and that is weakened by it."""
-    plan = put(read(shown(rules, {})), rules)
+    plan = put(read(documents_of(rules, {})), rules)
     assert (plan.saves, plan.removes) == ((), ())
 
 
@@ -126,5 +126,5 @@ def test_a_change_by_hand_is_read_and_can_be_put_back(documents, other, names):
     plan = put(documents)
     change = {name: getattr(other, name) for name in names}
     changed = [leading_on(replace(rule, **change)) for rule in plan.saves]
-    again = put(read(shown(changed, plan.words)), changed, plan.words)
+    again = put(read(documents_of(changed, plan.documents)), changed, plan.documents)
     assert (again.saves, again.removes) == ((), ())

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from rs3gw.s3.lifecycle.core.rules import (
-    ActKind,
+    DeletionKind,
     Expiration,
     LifecycleFilter,
     LifecycleRule,
@@ -44,7 +44,7 @@ def acts(rule, *versions, seconds=0.0, day_seconds=10, key="logs/a", **more):
     return [(act.kind, act.version_id) for act in found]
 
 
-EXPIRED = [(ActKind.EXPIRE_CURRENT, "v")]
+EXPIRED = [(DeletionKind.EXPIRE_CURRENT, "v")]
 
 
 def test_with_a_short_day_an_object_expires_at_its_very_age():
@@ -99,7 +99,7 @@ def test_the_newest_replaced_versions_are_kept_and_the_others_go_when_old():
         noncurrent_expiration=NoncurrentExpiration(days=1, newer_versions=1),
     )
     versions = [current(), old("3", 5), old("2", 4), old("1", 1)]
-    gone = [(ActKind.DELETE_NONCURRENT, "2"), (ActKind.DELETE_NONCURRENT, "1")]
+    gone = [(DeletionKind.DELETE_NONCURRENT, "2"), (DeletionKind.DELETE_NONCURRENT, "1")]
     assert acts(rule, *versions, seconds=13) == gone[1:]
     assert acts(rule, *versions, seconds=100) == gone
     # The same key in two parts.
@@ -111,7 +111,7 @@ def test_the_newest_replaced_versions_are_kept_and_the_others_go_when_old():
 MARKER_ONLY = LifecycleRule(
     rule_id="m", filter=LifecycleFilter(), expiration=Expiration(expired_delete_marker=True)
 )
-GONE = [(ActKind.DELETE_MARKER, "v")]
+GONE = [(DeletionKind.DELETE_MARKER, "v")]
 
 
 def test_a_delete_marker_goes_when_it_is_all_that_is_left():

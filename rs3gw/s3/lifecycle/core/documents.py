@@ -20,7 +20,7 @@ from rs3gw.s3.lifecycle.core.rules import (
 
 NEWER_VERSIONS_MAX = 100
 DAYS_MAX = 2**31 - 1
-COLDER = (
+WARM_TO_COLD = (
     "STANDARD_IA", "INTELLIGENT_TIERING", "ONEZONE_IA", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE",
 )  # fmt: skip
 _DATE = re.compile(r"\d{4}-\d{2}-\d{2}(T[0-9:.]{8,15}(Z|[+-]\d{2}:\d{2})?)?")
@@ -42,10 +42,10 @@ def parse_lifecycle(
     if root.tag != "LifecycleConfiguration" or len(elements) != len(root):
         raise xml.malformed()
     rules = tuple(_parse_rule(element, new_id) for element in elements)
-    if any(name not in COLDER and name not in classes for name in named_classes(rules)):
+    if any(name not in WARM_TO_COLD and name not in classes for name in named_classes(rules)):
         raise S3Error(
             "MalformedXML",
-            f"StorageClass must be one of {', '.join(COLDER)}, or a class of this region.",
+            f"StorageClass must be one of {', '.join(WARM_TO_COLD)}, or a class of this region.",
         )
     rule_elements.check_unique(rule.rule_id for rule in rules)
     if len({rule.filter is None for rule in rules}) > 1:
@@ -63,28 +63,28 @@ def named_classes(rules: Iterable[LifecycleRule]) -> set[str]:
 
 def is_warmer(name: str, *, than: str) -> bool:
     """Return whether S3 forbids this transition; other classes than its own have no order."""
-    return than in COLDER and name in COLDER[: COLDER.index(than)]
+    return than in WARM_TO_COLD and name in WARM_TO_COLD[: WARM_TO_COLD.index(than)]
 
 
 def _parse_rule(element: Element, new_id: Callable[[], str]) -> LifecycleRule:
-    found = _children(
+    children = _children(
         element,
         "ID Status Prefix Filter Expiration NoncurrentVersionExpiration "
         "AbortIncompleteMultipartUpload Transition NoncurrentVersionTransition",
     )
-    rule_id = rule_elements.rule_id(found.get("ID"), new_id)
-    is_enabled = rule_elements.is_enabled(found.get("Status"))
-    if ("Prefix" in found) == ("Filter" in found):
+    rule_id = rule_elements.rule_id(children.get("ID"), new_id)
+    is_enabled = rule_elements.is_enabled(children.get("Status"))
+    if ("Prefix" in children) == ("Filter" in children):
         raise xml.malformed()
     noncurrent, abort = "NoncurrentVersionExpiration", "AbortIncompleteMultipartUpload"
     rule = LifecycleRule(
         rule_id=rule_id,
         is_enabled=is_enabled,
-        prefix=rule_elements.prefix(found.get("Prefix")),
-        filter=_filter(found["Filter"]) if "Filter" in found else None,
-        expiration=_expiration(found["Expiration"]) if "Expiration" in found else None,
-        noncurrent_expiration=_noncurrent(found[noncurrent]) if noncurrent in found else None,
-        abort_days=_abort_days(found[abort]) if abort in found else None,
+        prefix=rule_elements.prefix(children.get("Prefix")),
+        filter=_filter(children["Filter"]) if "Filter" in children else None,
+        expiration=_expiration(children["Expiration"]) if "Expiration" in children else None,
+        noncurrent_expiration=_noncurrent(children[noncurrent]) if noncurrent in children else None,
+        abort_days=_abort_days(children[abort]) if abort in children else None,
         transitions=tuple(_transition(child) for child in element.findall("Transition")),
         noncurrent_transitions=tuple(
             _noncurrent_transition(child)
@@ -140,21 +140,21 @@ def _date(element: Element | None) -> datetime | None:
 
 
 def _filter(element: Element) -> LifecycleFilter:
-    found = _children(element, "Prefix Tag ObjectSizeGreaterThan ObjectSizeLessThan And")
-    if "And" in found:
+    children = _children(element, "Prefix Tag ObjectSizeGreaterThan ObjectSizeLessThan And")
+    if "And" in children:
         if len(element) > 1:
             raise xml.malformed()
-        return replace(_predicates(found["And"]), is_and=True)
-    chosen = _predicates(element)
+        return replace(_predicates(children["And"]), is_and=True)
+    rule_filter = _predicates(element)
     # Only one predicate is allowed outside an And; an empty prefix does not count.
-    if len(element) - (chosen.prefix == "") > 1:
+    if len(element) - (rule_filter.prefix == "") > 1:
         raise xml.malformed()
-    return chosen
+    return rule_filter
 
 
 def _predicates(element: Element) -> LifecycleFilter:
-    found = _children(element, "Prefix Tag ObjectSizeGreaterThan ObjectSizeLessThan")
-    larger, smaller = (_number(found.get(name)) for name in SIZES)
+    children = _children(element, "Prefix Tag ObjectSizeGreaterThan ObjectSizeLessThan")
+    larger, smaller = (_number(children.get(name)) for name in SIZES)
     if (larger or 0) < 0 or (smaller is not None and smaller < 1):
         raise S3Error("InvalidRequest", "An object size in a Filter must not be negative.")
     if larger is not None and smaller is not None and smaller <= larger:
@@ -163,7 +163,7 @@ def _predicates(element: Element) -> LifecycleFilter:
             "'ObjectSizeLessThan' has to be a value greater than 'ObjectSizeGreaterThan'.",
         )
     return LifecycleFilter(
-        prefix=rule_elements.prefix(found.get("Prefix")),
+        prefix=rule_elements.prefix(children.get("Prefix")),
         tags=_tags(element),
         larger_than_bytes=larger,
         smaller_than_bytes=smaller,
@@ -179,26 +179,26 @@ def _tags(element: Element) -> tuple[tuple[str, str], ...]:
 
 
 def _expiration(element: Element) -> Expiration:
-    found = _children(element, "Days Date ExpiredObjectDeleteMarker")
+    children = _children(element, "Days Date ExpiredObjectDeleteMarker")
     marker = (element.findtext("ExpiredObjectDeleteMarker") or "").strip().lower()
-    has_marker = "ExpiredObjectDeleteMarker" in found
-    if len(found) != 1 or (has_marker and marker not in ("true", "false")):
+    has_marker = "ExpiredObjectDeleteMarker" in children
+    if len(children) != 1 or (has_marker and marker not in ("true", "false")):
         raise xml.malformed()
     return Expiration(
-        days=_days(found.get("Days"), "'Days' for Expiration"),
-        date=_date(found.get("Date")),
+        days=_days(children.get("Days"), "'Days' for Expiration"),
+        date=_date(children.get("Date")),
         expired_delete_marker=marker == "true" if has_marker else None,
     )
 
 
 def _noncurrent(element: Element) -> NoncurrentExpiration:
-    found = _children(element, "NoncurrentDays NewerNoncurrentVersions")
-    if "NoncurrentDays" not in found:
+    children = _children(element, "NoncurrentDays NewerNoncurrentVersions")
+    if "NoncurrentDays" not in children:
         raise xml.malformed()
     action = "NoncurrentVersionExpiration"
     return NoncurrentExpiration(
-        days=_days(found.get("NoncurrentDays"), f"'NoncurrentDays' for {action}"),
-        newer_versions=_newer(found.get("NewerNoncurrentVersions"), action),
+        days=_days(children.get("NoncurrentDays"), f"'NoncurrentDays' for {action}"),
+        newer_versions=_newer(children.get("NewerNoncurrentVersions"), action),
     )
 
 
@@ -212,9 +212,9 @@ def _newer(element: Element | None, action: str) -> int | None:
 
 
 def _abort_days(element: Element) -> int:
-    found = _children(element, "DaysAfterInitiation")
+    children = _children(element, "DaysAfterInitiation")
     name = "'DaysAfterInitiation' for AbortIncompleteMultipartUpload"
-    days = _days(found.get("DaysAfterInitiation"), name)
+    days = _days(children.get("DaysAfterInitiation"), name)
     if days is None:
         raise xml.malformed()
     return days
@@ -228,21 +228,21 @@ def _class(element: Element) -> str:
 
 
 def _transition(element: Element) -> Transition:
-    found = _children(element, "Days Date StorageClass")
-    if len(found) != 2:
+    children = _children(element, "Days Date StorageClass")
+    if len(children) != 2:
         raise xml.malformed()
     return Transition(
         storage_class=_class(element),
-        days=_days(found.get("Days"), "'Days' in Transition", minimum=0),
-        date=_date(found.get("Date")),
+        days=_days(children.get("Days"), "'Days' in Transition", minimum=0),
+        date=_date(children.get("Date")),
     )
 
 
 def _noncurrent_transition(element: Element) -> Transition:
-    found = _children(element, "NoncurrentDays NewerNoncurrentVersions StorageClass")
+    children = _children(element, "NoncurrentDays NewerNoncurrentVersions StorageClass")
     action = "NoncurrentVersionTransition"
-    days = _days(found.get("NoncurrentDays"), f"'NoncurrentDays' in {action}", minimum=0)
-    newer = _newer(found.get("NewerNoncurrentVersions"), action)
+    days = _days(children.get("NoncurrentDays"), f"'NoncurrentDays' in {action}", minimum=0)
+    newer = _newer(children.get("NewerNoncurrentVersions"), action)
     if days is None:
         raise xml.malformed()
     return Transition(storage_class=_class(element), days=days, newer_versions=newer)
@@ -253,10 +253,10 @@ def _check(rule: LifecycleRule) -> None:
     steps = (*rule.transitions, *rule.noncurrent_transitions)
     if not (expiration or noncurrent or rule.abort_days or steps):
         raise S3Error("InvalidRequest", "At least one action needs to be specified in a rule")
-    has_tags = bool(rule.chosen_by().tags)
+    has_tags = bool(rule.effective_filter().tags)
     if has_tags and expiration is not None and expiration.expired_delete_marker is not None:
         raise S3Error("InvalidRequest", "ExpiredObjectDeleteMarker cannot be specified with Tags.")
-    if rule.abort_days is not None and rule.chosen_by().is_about_content():
+    if rule.abort_days is not None and rule.effective_filter().has_tags_or_sizes():
         what = "Tags" if has_tags else "Object Size"
         raise S3Error(
             "InvalidRequest", f"AbortIncompleteMultipartUpload cannot be specified with {what}."
@@ -310,14 +310,10 @@ def _too_early(element: str, later: str, earlier: str) -> S3Error:
 
 def _check_order(steps: tuple[Transition, ...]) -> None:
     """Refuse transitions to a warmer storage class."""
-    known = [step for step in steps if step.storage_class in COLDER]
-    ordered = sorted(known, key=lambda step: COLDER.index(step.storage_class))
+    known = [step for step in steps if step.storage_class in WARM_TO_COLD]
+    ordered = sorted(known, key=lambda step: WARM_TO_COLD.index(step.storage_class))
     for before, after in pairwise(ordered):
-        is_later = (after.date or _NEVER, after.days or 0) > (
-            before.date or _NEVER,
-            before.days or 0,
-        )
-        if not is_later:
+        if (after.date or _NEVER, after.days or 0) <= (before.date or _NEVER, before.days or 0):
             raise S3Error(
                 "InvalidArgument",
                 f"The Transition to {after.storage_class} must come later than that to "
@@ -357,11 +353,11 @@ def _iso(date: datetime | None) -> str | None:
     return None if date is None else f"{date.date().isoformat()}T00:00:00.000Z"
 
 
-def _filter_xml(chosen: LifecycleFilter) -> str:
-    tags = "".join(f"<Tag>{xml.tags(Key=name, Value=value)}</Tag>" for name, value in chosen.tags)
-    sizes = zip(SIZES, (chosen.larger_than_bytes, chosen.smaller_than_bytes), strict=True)
-    inner = xml.tags(Prefix=chosen.prefix) + tags + xml.tags(**dict(sizes))
-    return f"<Filter>{f'<And>{inner}</And>' if chosen.is_and else inner}</Filter>"
+def _filter_xml(rule_filter: LifecycleFilter) -> str:
+    tags = "".join(f"<Tag>{xml.tags(Key=k, Value=v)}</Tag>" for k, v in rule_filter.tags)
+    sizes = zip(SIZES, (rule_filter.larger_than_bytes, rule_filter.smaller_than_bytes), strict=True)
+    inner = xml.tags(Prefix=rule_filter.prefix) + tags + xml.tags(**dict(sizes))
+    return f"<Filter>{f'<And>{inner}</And>' if rule_filter.is_and else inner}</Filter>"
 
 
 def _transition_xml(name: str, days_name: str, step: Transition) -> str:
@@ -383,8 +379,8 @@ def _json_of(value: Any) -> Any:
     names = getattr(type(value), "__slots__", None)
     if names is None:
         return value
-    found = {name: getattr(value, name) for name in names}
-    return {name: _json_of(item) for name, item in found.items() if item not in (None, ())}
+    fields = {name: getattr(value, name) for name in names}
+    return {name: _json_of(item) for name, item in fields.items() if item not in (None, ())}
 
 
 def from_json(values: Iterable[Mapping[str, Any]]) -> tuple[LifecycleRule, ...]:
@@ -394,19 +390,18 @@ def from_json(values: Iterable[Mapping[str, Any]]) -> tuple[LifecycleRule, ...]:
 def _rule_from(value: Mapping[str, Any]) -> LifecycleRule:
     fields = dict(value)
     if "filter" in fields:
-        chosen = dict(fields["filter"])
-        chosen["tags"] = tuple((str(name), str(text)) for name, text in chosen.get("tags", ()))
-        fields["filter"] = LifecycleFilter(**chosen)
+        tags = tuple((str(name), str(text)) for name, text in fields["filter"].get("tags", ()))
+        fields["filter"] = LifecycleFilter(**{**fields["filter"], "tags": tags})
     if "expiration" in fields:
-        fields["expiration"] = Expiration(**_dated(fields["expiration"]))
+        fields["expiration"] = Expiration(**_with_parsed_date(fields["expiration"]))
     if "noncurrent_expiration" in fields:
         fields["noncurrent_expiration"] = NoncurrentExpiration(**fields["noncurrent_expiration"])
     for name in ("transitions", "noncurrent_transitions"):
-        fields[name] = tuple(Transition(**_dated(step)) for step in fields.get(name, ()))
+        fields[name] = tuple(Transition(**_with_parsed_date(step)) for step in fields.get(name, ()))
     return LifecycleRule(**fields)
 
 
-def _dated(value: Mapping[str, Any]) -> dict[str, Any]:
+def _with_parsed_date(value: Mapping[str, Any]) -> dict[str, Any]:
     fields = dict(value)
     if "date" in fields:
         fields["date"] = datetime.fromisoformat(fields["date"])

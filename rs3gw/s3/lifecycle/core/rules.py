@@ -20,8 +20,7 @@ HTTP_DATE_MAX_SECONDS = 253_402_300_799
 class LifecycleFilter:
     """Matches objects that fulfil everything that is set; the size bounds are exclusive.
 
-    Attributes:
-        is_and: Whether the client wrote it as an And.
+    `is_and` tells whether the client wrote it as an And.
     """
 
     prefix: str | None = None
@@ -30,8 +29,8 @@ class LifecycleFilter:
     smaller_than_bytes: int | None = None
     is_and: bool = False
 
-    def is_about_content(self) -> bool:
-        """Return whether the filter has tags or sizes, which delete markers and uploads lack."""
+    def has_tags_or_sizes(self) -> bool:
+        """Such a filter matches no delete marker and no upload, because they have neither."""
         bounds = (self.larger_than_bytes, self.smaller_than_bytes)
         return bool(self.tags) or bounds != (None, None)
 
@@ -77,11 +76,7 @@ class Transition:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LifecycleRule:
-    """One rule; it has either a filter or the older prefix.
-
-    Attributes:
-        abort_days: Age at which unfinished uploads are aborted.
-    """
+    """One rule; it has either a filter or the older prefix. `abort_days` is for uploads."""
 
     rule_id: str
     is_enabled: bool = True
@@ -93,9 +88,12 @@ class LifecycleRule:
     transitions: tuple[Transition, ...] = ()
     noncurrent_transitions: tuple[Transition, ...] = ()
 
-    def chosen_by(self) -> LifecycleFilter:
+    def effective_filter(self) -> LifecycleFilter:
         """Return the filter, also of a rule that has only the older Prefix."""
         return self.filter or LifecycleFilter(prefix=self.prefix)
+
+    def key_prefix(self) -> str:
+        return self.effective_filter().prefix or ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -117,21 +115,21 @@ class VersionFacts:
     is_locked: bool = False
 
 
-class ActKind(StrEnum):
+class DeletionKind(StrEnum):
     EXPIRE_CURRENT = "expire_current"
     DELETE_NONCURRENT = "delete_noncurrent"
     DELETE_MARKER = "delete_marker"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Act:
+class Deletion:
     """One deletion, and the rule that demands it.
 
     EXPIRE_CURRENT deletes the key as a client would, by a delete marker where the bucket has
     versions. The other kinds delete the version for good.
     """
 
-    kind: ActKind
+    kind: DeletionKind
     version_id: str
     rule_id: str
 
@@ -145,7 +143,7 @@ def decide_key(  # noqa: PLR0913  (the facts of one decision)
     day_seconds: float,
     newer_noncurrent: int = 0,
     is_whole: bool = True,
-) -> list[Act]:
+) -> list[Deletion]:
     """Return which versions of a key to delete.
 
     Args:
@@ -156,22 +154,22 @@ def decide_key(  # noqa: PLR0913  (the facts of one decision)
     """
     active = _active(rules, key)
     is_alone = is_whole and newer_noncurrent == 0 and len(versions) == 1
-    time = _Time(now.timestamp(), day_seconds)
-    acts = []
+    time = _Clock(now.timestamp(), day_seconds)
+    deletions = []
     for facts in versions if active else ():
-        act = _decide_version(active, facts, time, newer_noncurrent, is_alone=is_alone)
+        deletion = _decide_version(active, facts, time, newer_noncurrent, is_alone=is_alone)
         newer_noncurrent += not facts.is_latest
-        if act is not None:
-            acts.append(act)
-    return acts
+        if deletion is not None:
+            deletions.append(deletion)
+    return deletions
 
 
 @dataclass(frozen=True, slots=True)
-class _Time:
+class _Clock:
     now: float
     day_seconds: float
 
-    def is_past(self, since: datetime, days: int) -> bool:
+    def is_days_old(self, since: datetime, days: int) -> bool:
         return self.now >= _due(since, days, self.day_seconds)
 
 
@@ -182,69 +180,67 @@ def _due(since: datetime, days: int, day_seconds: float) -> float:
 
 
 def _active(rules: Iterable[LifecycleRule], key: str) -> list[LifecycleRule]:
-    return [
-        rule for rule in rules if rule.is_enabled and key.startswith(rule.chosen_by().prefix or "")
-    ]
+    return [rule for rule in rules if rule.is_enabled and key.startswith(rule.key_prefix())]
 
 
 def _decide_version(
     rules: Iterable[LifecycleRule],
     facts: VersionFacts,
-    time: _Time,
+    time: _Clock,
     newer_noncurrent: int,
     *,
     is_alone: bool,
-) -> Act | None:
-    for rule in _fitting(rules, facts):
+) -> Deletion | None:
+    for rule in _matching(rules, facts):
         kind = None
         if not facts.is_latest:
             if _is_noncurrent_due(rule, facts, time, newer_noncurrent):
-                kind = ActKind.DELETE_NONCURRENT
+                kind = DeletionKind.DELETE_NONCURRENT
         elif facts.is_delete_marker:
             if is_alone and _is_marker_due(rule, facts, time):
-                kind = ActKind.DELETE_MARKER
+                kind = DeletionKind.DELETE_MARKER
         elif _is_current_due(rule, facts, time):
-            kind = ActKind.EXPIRE_CURRENT
-        if kind == ActKind.EXPIRE_CURRENT or (kind is not None and not facts.is_locked):
-            return Act(kind=kind, version_id=facts.version_id, rule_id=rule.rule_id)
+            kind = DeletionKind.EXPIRE_CURRENT
+        if kind == DeletionKind.EXPIRE_CURRENT or (kind is not None and not facts.is_locked):
+            return Deletion(kind=kind, version_id=facts.version_id, rule_id=rule.rule_id)
     return None
 
 
-def _fitting(rules: Iterable[LifecycleRule], facts: VersionFacts) -> Iterator[LifecycleRule]:
+def _matching(rules: Iterable[LifecycleRule], facts: VersionFacts) -> Iterator[LifecycleRule]:
     """Yield the rules whose filter a version matches; their prefix was checked before."""
     for rule in rules:
-        chosen = rule.chosen_by()
+        rule_filter = rule.effective_filter()
         if facts.is_delete_marker:
-            if not chosen.is_about_content():
+            if not rule_filter.has_tags_or_sizes():
                 yield rule
-        elif chosen.fits_content(facts.tags, facts.size_bytes):
+        elif rule_filter.fits_content(facts.tags, facts.size_bytes):
             yield rule
 
 
-def _is_current_due(rule: LifecycleRule, facts: VersionFacts, time: _Time) -> bool:
+def _is_current_due(rule: LifecycleRule, facts: VersionFacts, time: _Clock) -> bool:
     expiration = rule.expiration
     if expiration is None:
         return False
     if expiration.date is not None:
         return time.now >= expiration.date.timestamp()
-    return expiration.days is not None and time.is_past(facts.last_modified, expiration.days)
+    return expiration.days is not None and time.is_days_old(facts.last_modified, expiration.days)
 
 
-def _is_marker_due(rule: LifecycleRule, facts: VersionFacts, time: _Time) -> bool:
+def _is_marker_due(rule: LifecycleRule, facts: VersionFacts, time: _Clock) -> bool:
     expiration = rule.expiration
     is_cleaned = expiration is not None and expiration.expired_delete_marker is True
     return is_cleaned or _is_current_due(rule, facts, time)
 
 
 def _is_noncurrent_due(
-    rule: LifecycleRule, facts: VersionFacts, time: _Time, newer_noncurrent: int
+    rule: LifecycleRule, facts: VersionFacts, time: _Clock, newer_noncurrent: int
 ) -> bool:
     expiration = rule.noncurrent_expiration
     if expiration is None or facts.became_noncurrent_at is None:
         return False
     if newer_noncurrent < (expiration.newer_versions or 0):
         return False
-    return time.is_past(facts.became_noncurrent_at, expiration.days or 0)
+    return time.is_days_old(facts.became_noncurrent_at, expiration.days or 0)
 
 
 def decide_upload(
@@ -256,11 +252,11 @@ def decide_upload(
     day_seconds: float,
 ) -> bool:
     """Return whether an unfinished multipart upload must be aborted."""
-    time = _Time(now.timestamp(), day_seconds)
+    time = _Clock(now.timestamp(), day_seconds)
     return any(
         rule.abort_days is not None
-        and not rule.chosen_by().is_about_content()
-        and time.is_past(initiated_at, rule.abort_days)
+        and not rule.effective_filter().has_tags_or_sizes()
+        and time.is_days_old(initiated_at, rule.abort_days)
         for rule in _active(rules, key)
     )
 
@@ -282,7 +278,7 @@ def expiration_header(
         size_bytes=size_bytes,
     )
     expiries = []
-    for rule in _fitting(_active(rules, key), facts):
+    for rule in _matching(_active(rules, key), facts):
         expiration = rule.expiration
         if expiration is not None and expiration.date is not None:
             expiries.append((expiration.date.timestamp(), rule.rule_id))
@@ -305,9 +301,9 @@ def storage_class(
     newer_noncurrent: int = 0,
 ) -> str:
     """Return the class that transitions have given to a version; "" for none."""
-    time = _Time(now.timestamp(), day_seconds)
+    time = _Clock(now.timestamp(), day_seconds)
     reached = []
-    for rule in _fitting(_active(rules, key), facts):
+    for rule in _matching(_active(rules, key), facts):
         since = facts.last_modified if facts.is_latest else facts.became_noncurrent_at
         for step in rule.transitions if facts.is_latest else rule.noncurrent_transitions:
             if since is None or newer_noncurrent < (step.newer_versions or 0):
@@ -323,10 +319,10 @@ def storage_class(
 
 def moving_to(rules: Iterable[LifecycleRule], names: Container[str]) -> list[LifecycleRule]:
     """Return the enabled rules with transitions to these classes, without their other ones."""
-    found = []
+    moving = []
     for rule in rules:
         current = tuple(step for step in rule.transitions if step.storage_class in names)
         older = tuple(step for step in rule.noncurrent_transitions if step.storage_class in names)
         if rule.is_enabled and (current or older):
-            found.append(replace(rule, transitions=current, noncurrent_transitions=older))
-    return found
+            moving.append(replace(rule, transitions=current, noncurrent_transitions=older))
+    return moving

@@ -61,18 +61,18 @@ def _rule(element: Element, region: str, new_id: Callable[[], str]) -> Rule:
 
 
 def _target_in(arn: str, kind: str, region: str) -> str:
-    found = _ARN.fullmatch(arn) if len(arn) <= ARN_CHARS_MAX else None
-    if found is None or found[2] != _SERVICES[kind]:
+    match = _ARN.fullmatch(arn) if len(arn) <= ARN_CHARS_MAX else None
+    if match is None or match[2] != _SERVICES[kind]:
         example = f"arn:aws:{_SERVICES[kind]}:{region}::TARGET"
         raise _invalid(f"Write the ARN like {example}.", kind, arn)
-    if found[3] not in ("", region):
+    if match[3] not in ("", region):
         raise _invalid(f"The destination must be in the bucket's region, {region}.", kind, arn)
     # MinIO writes arn:minio:sqs::NAME:webhook.
-    return found[4] if found[1] == "minio" else found[5]
+    return match[4] if match[1] == "minio" else match[5]
 
 
 def _filters(element: Element) -> dict[str, str]:
-    found: dict[str, str] = {}
+    filters: dict[str, str] = {}
     for key in xml.children(element, "S3Key").values():
         xml.children(key, "FilterRule", repeated=["FilterRule"])
         for rule in key:
@@ -82,13 +82,13 @@ def _filters(element: Element) -> dict[str, str]:
             name, value = rule_elements.text(parts["Name"]), parts["Value"].text or ""
             if name.lower() not in ("prefix", "suffix"):
                 raise _invalid("Filter by prefix or suffix.", "FilterRule.Name", name)
-            if name.lower() in map(str.lower, found):
+            if name.lower() in map(str.lower, filters):
                 problem = f"A filter has only one {name.lower()}. Add a rule for the other."
                 raise _invalid(problem, "FilterRule.Name", name)
             if len(value.encode()) > rule_elements.PREFIX_BYTES_MAX:
                 raise _invalid("A filter has at most 1024 bytes.", "FilterRule.Value", value)
-            found[name] = value
-    return found
+            filters[name] = value
+    return filters
 
 
 def _invalid(message: str, name: str, value: str) -> S3Error:

@@ -9,7 +9,7 @@ from xml.etree.ElementTree import Element
 from replication.core.rules import OPTION_NAMES, Rule
 from replication.regions.core.conditions import simplest
 from rs3gw.s3.core import xml
-from rs3gw.s3.replication_rules.core.conversion import options_of, said
+from rs3gw.s3.replication_rules.core.conversion import options_of, to_document
 from rs3gw.s3.replication_rules.core.documents import DocumentRule, replication_xml
 
 _NUMBERS = frozenset({"Priority", "Minutes"})
@@ -34,25 +34,25 @@ def _value(element: Element) -> Any:
     if not len(element):
         text = element.text or ""
         return {} if element.tag == "Filter" else int(text) if element.tag in _NUMBERS else text
-    found: dict[str, Any] = {}
+    fields: dict[str, Any] = {}
     for child in element:
         if child.tag == "Rule" or (child.tag == "Tag" and element.tag == "And"):
-            found.setdefault(f"{child.tag}s", []).append(_value(child))
+            fields.setdefault(f"{child.tag}s", []).append(_value(child))
         else:
-            found[child.tag] = _value(child)
-    return found
+            fields[child.tag] = _value(child)
+    return fields
 
 
-def unsaid(rule: Rule) -> tuple[str, ...]:
+def options_missing_in_s3(rule: Rule) -> tuple[str, ...]:
     """Return the options of a rule that S3's document cannot express."""
-    in_s3 = options_of(said(rule))
+    in_s3 = options_of(to_document(rule))
     # Like S3, a rule from a document does not replicate deletes of single versions.
-    made = Rule(name=rule.name, bucket=rule.bucket, region=rule.region, version_deletes=False)
-    found = []
+    default = Rule(name=rule.name, bucket=rule.bucket, region=rule.region, version_deletes=False)
+    missing = []
     for name in OPTION_NAMES:
-        value, there = getattr(rule, name), in_s3.get(name, getattr(made, name))
+        value, in_document = getattr(rule, name), in_s3.get(name, getattr(default, name))
         if name == "filter":
-            value, there = simplest(value), simplest(there)
-        if name != "destination_bucket" and value != there:
-            found.append(name)
-    return tuple(found)
+            value, in_document = simplest(value), simplest(in_document)
+        if name != "destination_bucket" and value != in_document:
+            missing.append(name)
+    return tuple(missing)

@@ -1,9 +1,8 @@
-"""Convert between the rules of S3's documents and those of rs3gw, which can say more.
+"""Converts between the rules of S3's documents and those of rs3gw, which have more options.
 
-- `said` is a rule of ours as S3 would write it; where S3 can only say less, the nearest to it.
-- `shown` is the same in the words of the client that last put the rule, as far as they still hold.
-- `merged` is a rule of ours after a client put a document. Options that the document repeats as
-  they were shown are left alone, so a client that puts back what it read changes nothing.
+The last document that a client put for a rule is stored. Clients read it back with only those
+elements replaced whose options have changed since. A client that puts back what it read changes
+nothing, not even options that S3's document cannot express.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -17,7 +16,7 @@ from rs3gw.s3.replication_rules.core.documents import DocumentFilter, DocumentRu
 MINUTE_SECONDS = 60
 _ALL = ReplicationFilter()
 # Which fields of a document correspond to an option of our rule.
-_WORDS: Mapping[str, tuple[str, ...]] = {
+_FIELDS_OF_OPTION: Mapping[str, tuple[str, ...]] = {
     "filter": ("prefix", "filter"),
     "priority": ("priority",),
     "is_enabled": ("is_enabled",),
@@ -43,15 +42,15 @@ def options_of(document: DocumentRule) -> dict[str, Any]:
 
 
 def _native_filter(document: DocumentRule) -> ReplicationFilter:
-    chosen = document.filter
-    if chosen is None:
+    rule_filter = document.filter
+    if rule_filter is None:
         return ReplicationFilter.prefix(document.prefix or "")
-    if not chosen.tags:
-        return ReplicationFilter.prefix(chosen.prefix or "")
-    tags = ReplicationFilter.tags(chosen.tags)
-    if not chosen.prefix:
+    if not rule_filter.tags:
+        return ReplicationFilter.prefix(rule_filter.prefix or "")
+    tags = ReplicationFilter.tags(rule_filter.tags)
+    if not rule_filter.prefix:
         return tags
-    return ReplicationFilter.and_([ReplicationFilter.prefix(chosen.prefix), tags])
+    return ReplicationFilter.and_([ReplicationFilter.prefix(rule_filter.prefix), tags])
 
 
 def _target_seconds(document: DocumentRule) -> int:
@@ -61,9 +60,9 @@ def _target_seconds(document: DocumentRule) -> int:
     return 0
 
 
-def said(rule: Rule, *, rule_id: str = "") -> DocumentRule:
-    """Return a rule as S3 would write it; its ID is its name unless another one is given."""
-    prefix, tags = _sayable(rule.filter)
+def to_document(rule: Rule, *, rule_id: str = "") -> DocumentRule:
+    """Return the nearest document for a rule; its ID is its name unless another is given."""
+    prefix, tags = _prefix_and_tags(rule.filter)
     minutes = -(-rule.rpo_seconds // MINUTE_SECONDS)
     target = Switch(is_enabled=True, minutes=minutes) if minutes else None
     return DocumentRule(
@@ -86,10 +85,10 @@ def said(rule: Rule, *, rule_id: str = "") -> DocumentRule:
     )
 
 
-def _sayable(chosen: ReplicationFilter) -> tuple[str, tuple[tuple[str, str], ...]]:
-    """Return prefix and tags; only the prefix of a filter that says more or contradicts itself."""
-    prefix = chosen.fixed_prefix()
-    leaves = list(_leaves(chosen))
+def _prefix_and_tags(rule_filter: ReplicationFilter) -> tuple[str, tuple[tuple[str, str], ...]]:
+    """Return prefix and tags; only the prefix if the filter has more, or contradicts itself."""
+    prefix = rule_filter.fixed_prefix()
+    leaves = list(_leaves(rule_filter))
     tags = {pair for leaf in leaves for pair in leaf.required_tags}
     is_possible = all(prefix.startswith(leaf.key_prefix) for leaf in leaves)
     is_possible &= len(dict(tags)) == len(tags)
@@ -99,48 +98,44 @@ def _sayable(chosen: ReplicationFilter) -> tuple[str, tuple[tuple[str, str], ...
     return prefix, tuple(sorted(tags)) if is_possible and is_all else ()
 
 
-def _leaves(chosen: ReplicationFilter) -> Iterator[ReplicationFilter]:
+def _leaves(rule_filter: ReplicationFilter) -> Iterator[ReplicationFilter]:
     """Yield a filter and all filters inside it; each of them must match."""
-    yield chosen
-    for part in chosen.parts:
+    yield rule_filter
+    for part in rule_filter.parts:
         yield from _leaves(part)
 
 
-def shown(rules: Iterable[Rule], words: Mapping[str, DocumentRule]) -> list[DocumentRule]:
-    """Return rules as a client reads them.
-
-    Args:
-        words: What clients last put, by rule name.
-    """
+def documents_of(rules: Iterable[Rule], stored: Mapping[str, DocumentRule]) -> list[DocumentRule]:
+    """Return rules as a client reads them; `stored` has the last put documents by rule name."""
     named = {rule.name: rule for rule in rules}
     # Ignore an ID that has become the name of another rule.
-    theirs = {n: w for n, w in words.items() if w.rule_id == n or w.rule_id not in named}
-    found = [_worded(rule, theirs.get(name)) for name, rule in named.items()]
-    if all(document.filter is None for document in found):
-        return found
-    return [_second_version(document) for document in found]
+    usable = {n: doc for n, doc in stored.items() if doc.rule_id == n or doc.rule_id not in named}
+    documents = [_updated_document(rule, usable.get(name)) for name, rule in named.items()]
+    if all(document.filter is None for document in documents):
+        return documents
+    return [_in_version_2(document) for document in documents]
 
 
-def _worded(rule: Rule, words: DocumentRule | None) -> DocumentRule:
-    plain = said(rule, rule_id="" if words is None else words.rule_id)
-    if words is None:
+def _updated_document(rule: Rule, stored: DocumentRule | None) -> DocumentRule:
+    plain = to_document(rule, rule_id="" if stored is None else stored.rule_id)
+    if stored is None:
         return plain
-    own, theirs = options_of(plain), options_of(words)
-    kept = {
+    current, former = options_of(plain), options_of(stored)
+    changed = {
         name: getattr(plain, name)
-        for option, names in _WORDS.items()
-        if own[option] != theirs[option]
+        for option, names in _FIELDS_OF_OPTION.items()
+        if current[option] != former[option]
         for name in names
     }
-    if (words.bucket, words.region or rule.region) != (plain.bucket, rule.region):
-        kept |= {"bucket": plain.bucket, "region": plain.region}
-    document = replace(words, **kept)
+    if (stored.bucket, stored.region or rule.region) != (plain.bucket, rule.region):
+        changed |= {"bucket": plain.bucket, "region": plain.region}
+    document = replace(stored, **changed)
     # A rule with one element of version 2 must have all of them.
     has_more = document.priority is not None or document.delete_markers is not None
-    return _second_version(document, plain) if document.filter or has_more else document
+    return _in_version_2(document, plain) if document.filter or has_more else document
 
 
-def _second_version(document: DocumentRule, plain: DocumentRule | None = None) -> DocumentRule:
+def _in_version_2(document: DocumentRule, plain: DocumentRule | None = None) -> DocumentRule:
     """Return a rule in version 2 of S3's schema, which has priorities and a Filter."""
     options = options_of(document)
     priority = options["priority"] if plain is None else plain.priority

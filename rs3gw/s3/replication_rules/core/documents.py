@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass, fields
+from itertools import pairwise
 from typing import Any
 from xml.etree.ElementTree import Element
 
@@ -72,8 +73,8 @@ def parse_replication(
     """Return Role and rules of a ReplicationConfiguration; `new_id` names rules without an ID."""
     root = xml.parse(body)
     xml.expect(root, "ReplicationConfiguration")
-    found = xml.children(root, "Role Rule", repeated=("Rule",))
-    role = found["Role"].text or "" if "Role" in found else None
+    children = xml.children(root, "Role Rule", repeated=("Rule",))
+    role = children["Role"].text or "" if "Role" in children else None
     if role is None or len(role) > ROLE_CHARS_MAX:
         raise xml.malformed()
     rules = tuple(_rule(element, new_id) for element in rule_elements.rules(root))
@@ -83,17 +84,17 @@ def parse_replication(
 
 def _check_together(rules: tuple[DocumentRule, ...]) -> None:
     rule_elements.check_unique(rule.rule_id for rule in rules)
-    first = [rule for rule in rules if rule.filter is None]
-    if not first:
+    version_1 = [rule for rule in rules if rule.filter is None]
+    if not version_1:
         return
-    if len(first) != len(rules):
+    if len(version_1) != len(rules):
         raise S3Error("InvalidRequest", "Rules with a Filter and rules with a Prefix cannot mix.")
-    if len({(rule.region, rule.bucket) for rule in first}) > 1:
+    if len({(rule.region, rule.bucket) for rule in version_1}) > 1:
         raise S3Error(
             "InvalidRequest", "Number of distinct destination bucket ARNs cannot exceed 1"
         )
-    prefixes = sorted(rule.prefix or "" for rule in first)
-    for shorter, longer in zip(prefixes, prefixes[1:], strict=False):
+    prefixes = sorted(rule.prefix or "" for rule in version_1)
+    for shorter, longer in pairwise(prefixes):
         # Sorted, the longer prefix comes right after the shorter one.
         if longer.startswith(shorter):
             raise S3Error(
@@ -102,40 +103,40 @@ def _check_together(rules: tuple[DocumentRule, ...]) -> None:
 
 
 def _rule(element: Element, new_id: Callable[[], str]) -> DocumentRule:
-    found = xml.children(
+    children = xml.children(
         element,
         "ID Priority Prefix Filter Status SourceSelectionCriteria ExistingObjectReplication "
         "Destination DeleteMarkerReplication",
     )
-    rule_id = rule_elements.rule_id(found.get("ID"), new_id)
-    if ("Prefix" in found) == ("Filter" in found) or "Destination" not in found:
+    rule_id = rule_elements.rule_id(children.get("ID"), new_id)
+    if ("Prefix" in children) == ("Filter" in children) or "Destination" not in children:
         raise xml.malformed()
-    chosen = _filter(found["Filter"]) if "Filter" in found else None
-    markers = _status_within(found.get("DeleteMarkerReplication"))
-    priority = _number(found.get("Priority"), PRIORITY_MAX)
-    _check_version(chosen, priority, markers)
-    criteria = _criteria(found.get("SourceSelectionCriteria"))
+    rule_filter = _filter(children["Filter"]) if "Filter" in children else None
+    markers = _status_within(children.get("DeleteMarkerReplication"))
+    priority = _number(children.get("Priority"), PRIORITY_MAX)
+    _check_version(rule_filter, priority, markers)
+    criteria = _criteria(children.get("SourceSelectionCriteria"))
     return DocumentRule(
         rule_id=rule_id,
-        is_enabled=rule_elements.is_enabled(found.get("Status")),
+        is_enabled=rule_elements.is_enabled(children.get("Status")),
         priority=priority,
-        prefix=rule_elements.prefix(found.get("Prefix")),
-        filter=chosen,
+        prefix=rule_elements.prefix(children.get("Prefix")),
+        filter=rule_filter,
         delete_markers=markers,
-        existing_objects=_status_within(found.get("ExistingObjectReplication")),
+        existing_objects=_status_within(children.get("ExistingObjectReplication")),
         kms_objects=criteria["SseKmsEncryptedObjects"],
         replica_changes=criteria["ReplicaModifications"],
-        **_destination(found["Destination"]),
+        **_destination(children["Destination"]),
     )
 
 
 def _check_version(
-    chosen: DocumentFilter | None,
+    rule_filter: DocumentFilter | None,
     priority: int | None,
     markers: bool | None,  # noqa: FBT001
 ) -> None:
     """Refuse elements of one version of the schema in a rule of the other."""
-    if chosen is None:
+    if rule_filter is None:
         for name, value in (("DeleteMarkerReplication", markers), ("Priority", priority)):
             if value is not None:
                 raise S3Error("InvalidRequest", _WRONG_VERSION.format(f"{name} cannot be used"))
@@ -143,7 +144,7 @@ def _check_version(
     for name, value in (("Priority", priority), ("DeleteMarkerReplication", markers)):
         if value is None:
             raise S3Error("InvalidRequest", _WRONG_VERSION.format(f"{name} must be specified"))
-    if markers and chosen.tags:
+    if markers and rule_filter.tags:
         raise S3Error(
             "InvalidRequest",
             "Delete marker replication is not supported if any Tag filter is specified. Please "
@@ -167,11 +168,11 @@ def _number(element: Element | None, maximum: int) -> int | None:
 
 
 def _filter(element: Element) -> DocumentFilter:
-    found = xml.children(element, "Prefix Tag And")
-    if len(found) > 1:
+    children = xml.children(element, "Prefix Tag And")
+    if len(children) > 1:
         raise xml.malformed()
-    is_and = "And" in found
-    inner = found.get("And", element)
+    is_and = "And" in children
+    inner = children.get("And", element)
     named = xml.children(inner, "Prefix Tag", repeated=("Tag",) if is_and else ())
     tags = rule_elements.tags(inner)
     return DocumentFilter(
@@ -183,8 +184,8 @@ def _filter(element: Element) -> DocumentFilter:
 
 def _criteria(element: Element | None) -> dict[str, bool | None]:
     names = "SseKmsEncryptedObjects ReplicaModifications"
-    found = {} if element is None else xml.children(element, names)
-    statuses = {name: _status_within(found.get(name)) for name in names.split()}
+    children = {} if element is None else xml.children(element, names)
+    statuses = {name: _status_within(children.get(name)) for name in names.split()}
     if statuses["SseKmsEncryptedObjects"]:
         raise S3Error(
             "NotImplemented", "SseKmsEncryptedObjects is not supported: there is no key service."
@@ -193,37 +194,37 @@ def _criteria(element: Element | None) -> dict[str, bool | None]:
 
 
 def _destination(element: Element) -> dict[str, Any]:
-    found = xml.children(
+    children = xml.children(
         element,
         "Bucket Account StorageClass AccessControlTranslation EncryptionConfiguration "
         "ReplicationTime Metrics",
     )
-    arn = _ARN.fullmatch(rule_elements.text(found.get("Bucket")))
+    arn = _ARN.fullmatch(rule_elements.text(children.get("Bucket")))
     if arn is None:
         raise S3Error("InvalidArgument", "Invalid bucket ARN.")
-    storage_class = rule_elements.text(found.get("StorageClass"))
-    if "StorageClass" in found and storage_class not in STORAGE_CLASSES:
+    storage_class = rule_elements.text(children.get("StorageClass"))
+    if "StorageClass" in children and storage_class not in STORAGE_CLASSES:
         raise xml.malformed()
-    if "EncryptionConfiguration" in found:
+    if "EncryptionConfiguration" in children:
         raise S3Error(
             "NotImplemented", "EncryptionConfiguration is not supported: there is no key service."
         )
-    time = _switch(found.get("ReplicationTime"), "Time")
-    metrics = _switch(found.get("Metrics"), "EventThreshold")
+    time = _switch(children.get("ReplicationTime"), "Time")
+    metrics = _switch(children.get("Metrics"), "EventThreshold")
     if time is not None and time.is_enabled and not (metrics and metrics.is_enabled):
         raise S3Error("InvalidRequest", "Metrics must be enabled where ReplicationTime is.")
     return {
         "region": arn[1],
         "bucket": arn[2],
-        "account": rule_elements.text(found.get("Account")),
-        "owns_replicas": _owns(found.get("AccessControlTranslation")),
+        "account": rule_elements.text(children.get("Account")),
+        "owns_replicas": _owns_replicas(children.get("AccessControlTranslation")),
         "storage_class": storage_class,
         "time": time,
         "metrics": metrics,
     }
 
 
-def _owns(element: Element | None) -> bool:
+def _owns_replicas(element: Element | None) -> bool:
     if element is None:
         return False
     if rule_elements.text(xml.children(element, "Owner").get("Owner")) != "Destination":
@@ -234,14 +235,14 @@ def _owns(element: Element | None) -> bool:
 def _switch(element: Element | None, limit_name: str) -> Switch | None:
     if element is None:
         return None
-    found = xml.children(element, f"Status {limit_name}")
+    children = xml.children(element, f"Status {limit_name}")
     minutes = None
-    if limit_name in found:
-        inner = xml.children(found[limit_name], "Minutes")
+    if limit_name in children:
+        inner = xml.children(children[limit_name], "Minutes")
         minutes = _number(inner.get("Minutes"), MINUTES_MAX)
         if not minutes:
             raise xml.malformed()
-    is_enabled = rule_elements.is_enabled(found.get("Status"))
+    is_enabled = rule_elements.is_enabled(children.get("Status"))
     if is_enabled and minutes is None and limit_name == "Time":
         raise xml.malformed()
     return Switch(is_enabled=is_enabled, minutes=minutes)
@@ -271,10 +272,10 @@ def _rule_xml(rule: DocumentRule) -> str:
     )
 
 
-def _filter_xml(chosen: DocumentFilter) -> str:
-    tags = (xml.element("Tag", xml.tags(Key=name, Value=value)) for name, value in chosen.tags)
-    inner = "".join([xml.tags(Prefix=chosen.prefix), *tags])
-    return f"<Filter>{xml.element('And', inner) if chosen.is_and else inner}</Filter>"
+def _filter_xml(rule_filter: DocumentFilter) -> str:
+    tags = (xml.element("Tag", xml.tags(Key=name, Value=value)) for name, value in rule_filter.tags)
+    inner = "".join([xml.tags(Prefix=rule_filter.prefix), *tags])
+    return f"<Filter>{xml.element('And', inner) if rule_filter.is_and else inner}</Filter>"
 
 
 def _destination_xml(rule: DocumentRule) -> str:
@@ -312,10 +313,10 @@ def from_json(values: Mapping[str, Mapping[str, Any]]) -> dict[str, DocumentRule
 def _rule_from(value: Mapping[str, Any]) -> DocumentRule:
     known = {name: content for name, content in value.items() if name in _FIELDS}
     if "filter" in known:
-        chosen = known["filter"]
-        tags = tuple((str(name), str(text)) for name, text in chosen["tags"])
+        rule_filter = known["filter"]
+        tags = tuple((str(name), str(text)) for name, text in rule_filter["tags"])
         known["filter"] = DocumentFilter(
-            prefix=chosen["prefix"], tags=tags, is_and=chosen["is_and"]
+            prefix=rule_filter["prefix"], tags=tags, is_and=rule_filter["is_and"]
         )
     for name in ("time", "metrics"):
         if name in known:

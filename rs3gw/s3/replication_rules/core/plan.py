@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from replication.core.rules import Rule
 from replication.regions.core.rewriting import check_rule
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.replication_rules.core.conversion import merged, options_of, shown
+from rs3gw.s3.replication_rules.core.conversion import documents_of, merged, options_of
 from rs3gw.s3.replication_rules.core.documents import DocumentRule
 
 RULE_NAME_CHARS_MAX = 63
@@ -23,12 +23,12 @@ class Plan:
 
     Attributes:
         removes: Names of rules to delete first; rules with a new destination are created again.
-        words: The document of each remaining rule, by rule name.
+        documents: The document of each remaining rule, by rule name.
     """
 
     saves: tuple[Rule, ...]
     removes: tuple[str, ...]
-    words: Mapping[str, DocumentRule]
+    documents: Mapping[str, DocumentRule]
 
 
 def plan_put(
@@ -36,42 +36,43 @@ def plan_put(
     documents: Sequence[DocumentRule],
     *,
     rules: Sequence[Rule],
-    words: Mapping[str, DocumentRule],
+    stored: Mapping[str, DocumentRule],
     regions: Collection[str],
 ) -> Plan:
     """Return how to make a bucket's rules those of a document.
 
     Args:
-        words: What clients last put, by rule name.
+        stored: The documents that clients last put, by rule name.
         regions: Names of the known remote regions.
 
     Raises:
         S3Error: InvalidRequest: a destination is ambiguous, or two rules contradict each other.
     """
     before = {
-        doc.rule_id: (rule, doc) for rule, doc in zip(rules, shown(rules, words), strict=True)
+        doc.rule_id: (rule, doc)
+        for rule, doc in zip(rules, documents_of(rules, stored), strict=True)
     }
     wanted: dict[str, Rule] = {}
-    said: dict[str, DocumentRule] = {}
+    put: dict[str, DocumentRule] = {}
     for document in documents:
         former = before.get(document.rule_id)
-        rule = _made(bucket, document, regions) if former is None else former[0]
+        rule = _new_rule(bucket, document, regions) if former is None else former[0]
         region = _region(document, None if former is None else rule, regions)
         if former is not None:
             rule = merged(rule, former[1], document)
         if document.bucket != rule.target_bucket:
             rule = replace(rule, destination_bucket=document.bucket)
         wanted[rule.name] = replace(rule, region=region)
-        said[rule.name] = document
-    _check_priorities(wanted, said, rules)
+        put[rule.name] = document
+    _check_priorities(wanted, put, rules)
     _check_rules(wanted.values())
     known = {rule.name: rule for rule in rules}
     saves = tuple(rule for name, rule in wanted.items() if known.get(name) != rule)
-    moved = {rule.name for rule in saves if _moves(rule, known.get(rule.name))}
+    moved = {rule.name for rule in saves if _changes_bucket(rule, known.get(rule.name))}
     return Plan(
         saves=saves,
         removes=tuple(sorted((known.keys() - wanted.keys()) | moved)),
-        words=said,
+        documents=put,
     )
 
 
@@ -87,7 +88,7 @@ def rule_name(bucket: str, rule_id: str) -> str:
     return f"{bucket[:_BUCKET_CHARS_KEPT]}:{digest[:_HASH_CHARS]}"
 
 
-def _made(bucket: str, document: DocumentRule, regions: Collection[str]) -> Rule:
+def _new_rule(bucket: str, document: DocumentRule, regions: Collection[str]) -> Rule:
     """Return a new rule; like S3, it does not replicate deletes of single versions."""
     return Rule(
         name=rule_name(bucket, document.rule_id),
@@ -118,7 +119,7 @@ def _region(document: DocumentRule, former: Rule | None, regions: Collection[str
     )
 
 
-def _moves(rule: Rule, former: Rule | None) -> bool:
+def _changes_bucket(rule: Rule, former: Rule | None) -> bool:
     """Return whether a rule gets another destination bucket.
 
     It must be deleted first: only one rule to a region may lead to a bucket.
@@ -127,9 +128,9 @@ def _moves(rule: Rule, former: Rule | None) -> bool:
 
 
 def _check_rules(rules: Collection[Rule]) -> None:
-    firsts: dict[str, Rule] = {}
+    first_by_region: dict[str, Rule] = {}
     for rule in rules:
-        first = firsts.setdefault(rule.region, rule)
+        first = first_by_region.setdefault(rule.region, rule)
         try:
             check_rule(rule, [first])
         except ValueError as error:
@@ -137,16 +138,16 @@ def _check_rules(rules: Collection[Rule]) -> None:
 
 
 def _check_priorities(
-    wanted: Mapping[str, Rule], said: Mapping[str, DocumentRule], rules: Sequence[Rule]
+    wanted: Mapping[str, Rule], put: Mapping[str, DocumentRule], rules: Sequence[Rule]
 ) -> None:
     """Refuse equal priorities for one destination, except those that were equal before."""
     former = {rule.name: rule.priority for rule in rules}
     taken: dict[tuple[str, str, int], bool] = {}
     for name, rule in wanted.items():
-        if said[name].filter is None:
+        if put[name].filter is None:
             continue
         place = (rule.region, rule.target_bucket, rule.priority)
-        was_so = former.get(name) == rule.priority
-        if place in taken and not (was_so and taken[place]):
+        is_unchanged = former.get(name) == rule.priority
+        if place in taken and not (is_unchanged and taken[place]):
             raise S3Error("InvalidRequest", f"Found duplicate priority {rule.priority}.")
-        taken[place] = was_so
+        taken[place] = is_unchanged

@@ -27,7 +27,7 @@ def group_names(claim: object) -> set[str]:
 
 
 def condition_keys(claims: Mapping[str, Any]) -> dict[str, list[str]]:
-    found = {f"jwt:{name}": values for name in _FOR_POLICIES if (values := texts(claims.get(name)))}
+    keys = {f"jwt:{name}": values for name in _FOR_POLICIES if (values := texts(claims.get(name)))}
     if claims.get("email_verified") in (False, "false"):
-        found.pop("jwt:email", None)
-    return found
+        keys.pop("jwt:email", None)
+    return keys

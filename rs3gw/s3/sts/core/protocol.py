@@ -91,10 +91,10 @@ def session_request(given: Mapping[str, str], *, seconds_max: int) -> SessionReq
 
 def _parse_arn(text: str, kind: str) -> tuple[str, str]:
     """Return the account and the name in the ARN of a role or policy."""
-    found = _ARN.fullmatch(text)
-    if found is None or found[2] != kind:
+    match = _ARN.fullmatch(text)
+    if match is None or match[2] != kind:
         raise _invalid(f"Write the ARN of a {kind} as arn:aws:iam::ACCOUNT:{kind}/NAME.")
-    return found[1], found[3]
+    return match[1], match[3]
 
 
 def _invalid(message: str) -> StsError:

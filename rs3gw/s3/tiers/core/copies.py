@@ -32,7 +32,7 @@ def parse(name: str) -> Copy | None:
 
 
 class Use(StrEnum):
-    """What one node says about a copy.
+    """Whether one node needs a copy.
 
     With `ON_MY_DISK` and `ON_OTHER_DISKS`, an object that was not moved has the same bytes. With
     `UNFINISHED`, the node knows no mark of the move that made the copy.
@@ -46,6 +46,6 @@ class Use(StrEnum):
 
 
 def may_delete(uses: Collection[str]) -> bool:
-    """Decide by what every node of the region says."""
+    """Return whether a copy may be deleted, given the `Use` that each node reports."""
     others = set(uses) - {Use.UNUSED}
     return others in (set(), {Use.ON_MY_DISK}, {Use.ON_MY_DISK, Use.ON_OTHER_DISKS})
