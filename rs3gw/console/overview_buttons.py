@@ -69,7 +69,7 @@ def change_limit(request: HttpRequest, action: str) -> HttpResponse:
 @require_POST
 @permission_required("replication.change_delivery", raise_exception=True)
 def retry_or_skip(request: HttpRequest, action: str) -> HttpResponse:
-    """Send refused changes again, or give them up."""
+    """Send refused changes again, or skip them."""
     parked = _parked(request.POST.get("delivery", ""))
     if action == "retry":
         count = operator_actions.retry_parked(parked)
@@ -77,7 +77,7 @@ def retry_or_skip(request: HttpRequest, action: str) -> HttpResponse:
     elif action == "skip":
         reason = f"Skipped by {request.user.get_username()} on the overview"
         count = operator_actions.skip_parked(parked, reason=reason)
-        messages.success(request, f"Given up: {count} changes.")
+        messages.success(request, f"Skipped: {count} changes.")
     else:
         messages.error(request, "There is no such action.")
     return back(request)

@@ -100,7 +100,7 @@ def facts_of(reported: ReportedLink) -> LinkFacts:
         parked=reported.parked,
         lanes_paused=int(reported.way is Way.PAUSED),
         lanes_held=int(reported.way is Way.HELD),
-        error=(reported.problem or "It fails. The admin of its region shows why.")
+        error=(reported.problem or "The link fails. The admin of its region shows why.")
         if is_stuck
         else "",
     )
@@ -115,7 +115,7 @@ def node_facts(members: Sequence[NodeInfo], *, evicted: Collection[str] = ()) ->
 def _node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:
     state, tone = node.state_in_words.capitalize(), NODE_TONES[node.shown_state]
     if node.liveness == Liveness.SUSPECT:
-        state, tone = f"{state}, not heard recently", "warn"
+        state, tone = f"{state}, not seen recently", "warn"
     if is_evicted:
         state, tone = f"{state}, evicted", "bad"
     return NodeFacts(

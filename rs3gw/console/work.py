@@ -34,7 +34,7 @@ OPEN_MAX = 200
 RESULTS = {
     "pause": ("Paused: {}.", "resume"),
     "resume": ("Resumed: {}.", "pause"),
-    "finish": ("The last differences are copied: {}.", ""),
+    "finish": ("Copying the last differences: {}.", ""),
     "cancel": ("Cancelled: {}. Work that is done stays.", ""),
 }
 

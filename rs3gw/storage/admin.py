@@ -113,7 +113,7 @@ class ObjectVersionAdmin(KeyPrefixSearch):
         rows = [(part.number, format_bytes(part.size_bytes), part.etag) for part in parts]
         return table(["Number", "Size", "ETag"], rows, "in one piece")
 
-    @admin.display(description="Writes it had seen")
+    @admin.display(description="Earlier writes that its writer had seen")
     def seen_writes(self, version: ObjectVersion) -> SafeString:
         return format_html("<code>{}</code>", json.dumps(version.context))
 

@@ -102,7 +102,7 @@ def get_user(user_id: str) -> S3User:
         ensure_account(checks.ROOT)
         user = find_user(user_id)
     if user is None:
-        raise NoSuchUser(f"There is no user {user_id}. Make it first.")
+        raise NoSuchUser(f"There is no user {user_id}. Create it first.")
     return user
 
 

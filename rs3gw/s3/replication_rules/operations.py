@@ -118,7 +118,7 @@ def _check_destinations(plan: Plan) -> list[str]:
     unversioned, unreachable = without_versions([rule for rule in plan.saves if rule.is_enabled])
     if unversioned:
         names = ", ".join(unversioned)
-        message = f"Destination bucket must have versioning enabled. It has not in {names}."
+        message = f"Destination bucket must have versioning enabled. It is off in {names}."
         raise S3Error("InvalidRequest", message)
     return unreachable
 
