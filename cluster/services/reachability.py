@@ -1,7 +1,7 @@
 """Connections between nodes: which peers each node hears and reaches.
 
-A view is stored when it changes, or else every few seconds, and sent by gossip. In a large region
-only problems are sent.
+A view is stored when it changes, or else once a minute, and sent by gossip. In a large region only
+problems are sent.
 """
 
 import logging
@@ -19,7 +19,10 @@ from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
 SECTION = "views"
-REFRESH = timedelta(seconds=10)
+REFRESH = timedelta(minutes=1)
+# A round trip that differs by more than RTT_JITTER_MS is stored sooner.
+RTT_REFRESH = timedelta(seconds=10)
+RTT_JITTER_MS = 5.0
 VIEWS_SENT_MAX = 50
 RTT_MS_MAX = 1e6
 _own_view = prepared(
@@ -27,29 +30,40 @@ _own_view = prepared(
 )
 
 
-def note(peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float]) -> None:
+def store_own(peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float]) -> None:
     """Store how this node sees its peers after a round of heartbeats.
 
     `round_trips_seconds` has the peers that answered, by address.
     """
-    own, now = identity.load().node_id, clock.utcnow()
-    known = {row.node_id: row for row in PeerView.objects.filter(observer=own)}
+    now = clock.utcnow()
+    stored = {row.node_id: row for row in _own_view()}
     for peer in peers:
-        seconds = round_trips_seconds.get(peer.address)
-        row = known.pop(peer.node_id, None) or PeerView(
-            observer=own, node_id=peer.node_id, since=now, told_at=now - 2 * REFRESH
+        old = stored.pop(peer.node_id, None)
+        new = PeerView(
+            observer=identity.load().node_id,
+            node_id=peer.node_id,
+            liveness=peer.liveness.value,
+            reaches=peer.address in round_trips_seconds,
+            rtt_ms=round(round_trips_seconds.get(peer.address, 0.0) * 1000, 1),
+            since=now,
+            told_at=now,
         )
-        is_new = (row.liveness, row.reaches) != (peer.liveness.value, seconds is not None)
-        if is_new:
-            row.since = now
-        elif now - row.told_at < REFRESH:
-            continue
-        row.liveness, row.reaches = peer.liveness.value, seconds is not None
-        row.rtt_ms = round((seconds or 0.0) * 1000, 1)
-        row.told_at = now
-        row.save()
-    if known:
+        if old is not None:
+            new.pk = old.pk
+            if (old.liveness, old.reaches) == (new.liveness, new.reaches):
+                new.since = old.since
+        if old is None or _is_outdated(old, new):
+            new.save()
+    if stored:
         forget_gone()
+
+
+def _is_outdated(old: PeerView, new: PeerView) -> bool:
+    """Return whether a new view is worth a write: each commit empties caches in all processes."""
+    if (old.liveness, old.reaches, old.since) != (new.liveness, new.reaches, new.since):
+        return True
+    refresh = RTT_REFRESH if abs(new.rtt_ms - old.rtt_ms) > RTT_JITTER_MS else REFRESH
+    return abs(new.told_at - old.told_at) >= refresh
 
 
 def produce() -> dict[str, list[object]]:
@@ -70,8 +84,13 @@ def consume(observer: str, section: object) -> None:
     except (ValueError, TypeError, LookupError, OverflowError):
         logger.warning("%s sent a malformed view of the other nodes", observer)
         return
+    rows = PeerView.objects.filter(observer=observer)
+    stored = {row.node_id: row for row in rows}
+    has_same_nodes = stored.keys() == {view.node_id for view in views}
+    if has_same_nodes and not any(_is_outdated(stored[view.node_id], view) for view in views):
+        return
     with transaction.atomic():
-        PeerView.objects.filter(observer=observer).delete()
+        rows.delete()
         PeerView.objects.bulk_create(views)
 
 
@@ -79,11 +98,11 @@ def _parse_views(observer: str, section: object) -> list[PeerView]:
     if not isinstance(section, dict) or observer == identity.load().node_id:
         raise ValueError
     now = clock.utcnow()
-    found = []
+    views = []
     for node_id, (liveness, reaches, rtt_ms, since_ms) in list(section.items())[:VIEWS_SENT_MAX]:
         if not 0 < len(node_id) <= TEXT_CHARS_MAX or not 0 <= float(rtt_ms) <= RTT_MS_MAX:
             raise ValueError
-        found.append(
+        views.append(
             PeerView(
                 observer=observer,
                 node_id=node_id[:63],
@@ -94,7 +113,7 @@ def _parse_views(observer: str, section: object) -> list[PeerView]:
                 told_at=now,
             )
         )
-    return found
+    return views
 
 
 def asymmetric(rows: Sequence[PeerView]) -> list[tuple[str, str]]:

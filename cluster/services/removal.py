@@ -61,7 +61,8 @@ def absorb(heard: Removals) -> None:
         _store(removal)
     if news:
         selectors.forget()
-    fence()
+    if selectors.own_removal() is not None:
+        fence()
 
 
 def _store(removal: Removal) -> None:

@@ -187,7 +187,7 @@ def consume(sender: str, section: object) -> None:
     except MalformedMessage as error:
         logger.warning("%s sent malformed secrets: %s", sender, error)
         return
-    if {each.name for each in heard} - set(Row.objects.values_list("name", flat=True)):
+    if heard and {each.name for each in heard} - set(Row.objects.values_list("name", flat=True)):
         absorb(heard)
 
 

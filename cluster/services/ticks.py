@@ -72,11 +72,10 @@ def heartbeat_tick(now: float) -> None:
         _gossip_with(memory, behind, now)
     _settle(before, answers, seen)
     _ask_about_silent(memory, peers, now)
-    after = selectors.read()
-    memory.judge(after.rows, now)
+    memory.judge(selectors.read().rows, now)
     round_trips = memory.heartbeats.round_trips_seconds
     heard = {peer.address: round_trips.get(peer.address, 0.0) for peer in seen}
-    reachability.note([node for node in selectors.read().members if not node.is_self], heard)
+    reachability.store_own(selectors.peers(), heard)
 
 
 def _ask_about_silent(memory: WorkerMemory, peers: list[NodeInfo], now: float) -> None:
@@ -163,7 +162,7 @@ def gossip_tick(now: float, rng: random.Random) -> None:
     peers = [node for node in before.members if not node.is_self]
     if peers and before.own.lifecycle != Lifecycle.STARTING:
         _gossip_with(memory, choose_peers(peers, other_seeds(before), rng), now)
-    memory.judge(selectors.read().rows, now)
+    memory.judge(selectors.snapshot().rows, now)
 
 
 def _come_back(now: Snapshot) -> None:

@@ -8,7 +8,6 @@ from pathlib import Path
 from cryptography import x509
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Q
 
 from cluster import certificates
 from cluster import selectors as cluster
@@ -31,6 +30,7 @@ from rs3gw.alerts.models import (
     Reading,
 )
 from rs3gw.common import clock
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import quota_usage
 
 FRESH = timedelta(minutes=3)
@@ -38,6 +38,9 @@ EVENTS_READ_MAX = 10_000
 CERTIFICATE_SECONDS = 14 * 86_400
 # Packages above this one add functions that yield their values.
 sources: list[Callable[[], Iterable[tuple[Key, float]]]] = []
+_failing_classes = prepared(StorageClass.objects.exclude(problem="").values_list("name"))
+_enabled_channels = prepared(AlertChannel.objects.filter(is_enabled=True))
+_current_readings = prepared(Reading.objects.filter(is_current=True))
 
 
 def take() -> dict[Key, float]:
@@ -52,7 +55,7 @@ def take() -> dict[Key, float]:
         **_of_links(down),
         **_of_node(),
         **{key: value for source in sources for key, value in source()},
-        **{("class_fails", one.name): 1.0 for one in StorageClass.objects.exclude(problem="")},
+        **{("class_fails", name): 1.0 for (name,) in _failing_classes()},
         **{("channel_fails", name): 1.0 for name in failing_channels()},
         **{
             ("quota_used", f"The {one.kind} {one.name}"): 100 * one.used_ratio
@@ -102,11 +105,16 @@ def _of_node() -> dict[Key, float]:
 
 def failing_channels() -> set[str]:
     """Return the channels that did not accept a message, or that lack a mail server."""
+    channels = _enabled_channels()
+    if not channels:
+        return set()
     failed = AlertMessage.objects.filter(state=MessageState.WAITING).exclude(last_error="")
-    fails = Q(name__in=failed.values("channel"))
-    if not mail.is_set_up():
-        fails |= Q(kind=ChannelKind.MAIL)
-    return set(AlertChannel.objects.filter(fails, is_enabled=True).values_list("name", flat=True))
+    failing = set(failed.values_list("channel", flat=True))
+    return {
+        channel.name
+        for channel in channels
+        if channel.name in failing or (channel.kind == ChannelKind.MAIL and not mail.is_set_up())
+    }
 
 
 def https_certificate_end() -> float:
@@ -122,42 +130,34 @@ WEEK_SECONDS = 7 * 86_400
 KEPT_SECONDS = 8 * 86_400
 
 
-def keep(found: Mapping[Key, float], now: float) -> None:
+def store(values: Mapping[Key, float], now: float) -> None:
     """Store the present values; one that was stored and is missing now has become 0."""
-    current = {(row.measure, row.about): row for row in Reading.objects.filter(is_current=True)}
-    found = {(measure, about[:ABOUT_CHARS_MAX]): value for (measure, about), value in found.items()}
-    same = {
-        key
-        for key, row in current.items()
-        if found.get(key) == row.value and now - row.until <= GAP_SECONDS
+    stored = {(row.measure, row.about): row for row in _current_readings()}
+    values = {(name, about[:ABOUT_CHARS_MAX]): value for (name, about), value in values.items()}
+    unchanged = {
+        key: row.pk
+        for key, row in stored.items()
+        if values.get(key) == row.value and now - row.until <= GAP_SECONDS
     }
-    over = current.keys() - same
-    begun = {key: value for key, value in found.items() if key not in same}
-    begun |= dict.fromkeys(over - found.keys(), 0.0)
+    Reading.objects.filter(pk__in=unchanged.values()).update(until=now)
+    changed = {key: values.get(key, 0.0) for key in stored | values if key not in unchanged}
+    if not changed:
+        return
     with transaction.atomic():
-        Reading.objects.filter(pk__in=[current[key].pk for key in same]).update(until=now)
-        if over:
-            Reading.objects.filter(pk__in=[current[key].pk for key in over]).update(
-                is_current=False
-            )
+        ended = [stored[key].pk for key in changed if key in stored]
+        Reading.objects.filter(pk__in=ended).update(is_current=False)
         Reading.objects.bulk_create(
             Reading(
-                measure=measure,
-                about=about,
-                value=value,
-                since=now,
-                until=now,
-                is_current=value > 0,
+                measure=name, about=about, value=value, since=now, until=now, is_current=value > 0
             )
-            for (measure, about), value in begun.items()
+            for (name, about), value in changed.items()
         )
         Reading.objects.filter(until__lt=now - KEPT_SECONDS).delete()
 
 
 def current() -> dict[Key, float]:
     """Return the latest values that are not 0."""
-    found = Reading.objects.filter(is_current=True)
-    return {(row.measure, row.about): row.value for row in found}
+    return {(row.measure, row.about): row.value for row in _current_readings()}
 
 
 def spans(measures: Collection[str], *, since: float) -> dict[Key, list[Span]]:

@@ -23,10 +23,14 @@ from rs3gw.alerts.models import (
     MessageState,
 )
 from rs3gw.common import clock, identity
+from rs3gw.common.prepared_query import prepared
 
 ENDED_SHOWN = 10
 SHOWN_SECONDS = 7 * 86_400
 DEFAULT_NAMES = frozenset(rule.name for rule in DEFAULTS)
+_rule_rows = prepared(AlertRule.objects.all())
+_firing_rows = prepared(AlertStanding.objects.filter(ended_at=0))
+channels = prepared(AlertChannel.objects.all())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -129,7 +133,7 @@ def rules() -> list[Rule]:
 
 
 def changed_rules() -> list[Rule]:
-    found = [row.to_rule() for row in AlertRule.objects.all()]
+    found = [row.to_rule() for row in _rule_rows()]
     return [rule for rule in found if rule is not None]
 
 
@@ -148,7 +152,7 @@ def channel_of(name: str) -> AlertChannel:
 
 
 def standings() -> list[Standing]:
-    return [row.to_standing() for row in AlertStanding.objects.filter(ended_at=0)]
+    return [row.to_standing() for row in _firing_rows()]
 
 
 def firing_count() -> int:
@@ -212,10 +216,6 @@ def would_have_fired(rule: Rule) -> list[tuple[str, Episode]]:
         for episode in episodes(rule, values, now)
     ]
     return sorted(found, key=lambda pair: -pair[1].since)
-
-
-def channels() -> list[AlertChannel]:
-    return list(AlertChannel.objects.all())
 
 
 def listeners(rule: Rule, known: Sequence[AlertChannel]) -> list[AlertChannel]:

@@ -17,10 +17,14 @@ from rs3gw.alerts.models import AlertChannel, AlertMessage, ChannelKind, Message
 from rs3gw.alerts.selectors import SHOWN_SECONDS
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
 WAITING_MAX = 200
 SENT_AT_ONCE_MAX = 20
+_any_waiting = prepared(
+    AlertMessage.objects.filter(state=MessageState.WAITING).values_list("id")[:1]
+)
 
 
 def sender() -> Sender:
@@ -49,9 +53,9 @@ def queue(rule: Rule, step: Step, listeners: Sequence[AlertChannel], now: float)
 
 def send_waiting(now: float) -> None:
     """Send waiting messages. When a channel fails, its later messages wait with it."""
-    waiting = AlertMessage.objects.filter(state=MessageState.WAITING)
-    if not waiting.exists():
+    if not _any_waiting():
         return
+    waiting = AlertMessage.objects.filter(state=MessageState.WAITING)
     channels = [channel for channel in selectors.channels() if channel.is_enabled]
     waiting.exclude(channel__in=[channel.name for channel in channels]).delete()
     for channel in channels:

@@ -22,7 +22,7 @@ _sending = threading.Lock()
 def watch(**_: object) -> None:
     """Measure, and decide which alerts begin and end."""
     values, now = measuring.take(), clock.now()
-    measuring.keep(values, now)
+    measuring.store(values, now)
     steps = decide(_facts(values, now), now)
     _act(steps, now)
     mail.offer_own_server()

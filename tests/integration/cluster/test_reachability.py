@@ -1,5 +1,7 @@
 """Silent peers are asked about through others; who sees whom is known everywhere."""
 
+from datetime import timedelta
+
 import pytest
 from django.test import Client
 from django.urls import reverse
@@ -10,6 +12,7 @@ from cluster.models import Node, PeerView
 from cluster.peer import views
 from cluster.services import last_seen, reachability
 from cluster.services.errors import ClusterConflict
+from rs3gw.common import clock
 from tests.unit.cluster.nodes import record
 
 
@@ -85,6 +88,21 @@ def test_the_view_of_this_node_and_of_others_make_a_matrix(seeded, ticker, admin
     assert found["nodes"] == ["node-1", "node-2", "node-3"]
     assert len(found["views"]) == 3
     assert found["one_way"] == [["node-3", "node-1"]]
+
+
+def test_a_view_is_stored_again_only_if_it_changed_or_is_old(seeded):
+    seeded("node-2")
+
+    def stored_after(*view, age_seconds=0):
+        PeerView.objects.update(told_at=clock.utcnow() - timedelta(seconds=age_seconds))
+        reachability.consume("node-2", {"node-1": [*view, 1_700_000_000_000]})
+        return PeerView.objects.values_list("liveness", "rtt_ms").get(observer="node-2")
+
+    assert stored_after("alive", True, 1.5) == ("alive", 1.5)
+    assert stored_after("alive", True, 2.5, age_seconds=30) == ("alive", 1.5)
+    assert stored_after("alive", True, 2.5, age_seconds=60) == ("alive", 2.5)
+    assert stored_after("alive", True, 90.0, age_seconds=10) == ("alive", 90.0)
+    assert stored_after("suspect", True, 90.0) == ("suspect", 90.0)
 
 
 def test_the_views_of_a_node_that_has_left_are_deleted(seeded, ticker):
