@@ -116,12 +116,16 @@ def _due(rule: Rule, standing: Standing, now: float) -> Notification | None:
 
 
 def _orphans(facts: Facts, firing: Collection[Standing], now: float) -> Iterator[Step]:
-    """End alerts whose rule was disabled or whose node was removed, without a notification."""
-    enabled = {rule.name for rule in facts.rules if rule.is_enabled}
+    """End alerts that nobody decides about any more, without a notification.
+
+    Their node was removed, or their rule was disabled, or it now watches the region instead of each
+    node or the other way round.
+    """
+    watched = {(rule.name, rule.watched.is_of_region) for rule in facts.rules if rule.is_enabled}
     for standing in firing:
         is_gone = bool(standing.node) and standing.node not in facts.nodes
         is_mine = standing.node == facts.node or (
             facts.reports_for_region and (is_gone or not standing.node)
         )
-        if is_mine and (is_gone or standing.rule not in enabled):
+        if is_mine and (is_gone or (standing.rule, not standing.node) not in watched):
             yield Step(replace(standing, ended_at=now))

@@ -2,6 +2,7 @@
 
 import json
 import threading
+from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from io import StringIO
 
@@ -127,6 +128,15 @@ def test_nobody_hears_of_what_is_muted_and_everybody_when_it_ends(later, receive
     assert [alert.text for alert in selectors.firing()] == ["The disk of node-1 is 95 % full"]
     later(1950, every=150)
     assert told(receiver) == ["fires"]
+
+
+def test_an_alert_of_a_node_ends_when_its_rule_begins_to_watch_the_region(later):
+    later(600, disk=95.0, every=150)
+    assert len(selectors.firing()) == 1
+    rule = replace(selectors.rule_of("Rs3gwDiskFull"), measure="quota_used")
+    services.save_rule(rule, author="olga")
+    later(300, every=150)
+    assert selectors.firing() == []
 
 
 def test_mail_goes_to_people_by_the_server_of_the_settings(later, settings, mailoutbox):
