@@ -205,8 +205,11 @@ class PersonViewSet(
             password=data.get("password", ""),
             email=data.get("email", ""),
         )
-        services.demand_second_factor(user, is_needed=data.get("needs_second_factor", False))
-        return user
+        return services.change_person(
+            user,
+            is_active=data.get("is_active"),
+            needs_second_factor=data.get("needs_second_factor"),
+        )
 
     @operation(body=ChangePersonSerializer, answer=PersonSerializer)
     def partial_update(self, request: Request, data: Data, username: str) -> object:

@@ -223,6 +223,12 @@ def test_people_are_managed_by_rest_and_never_lose_their_last_admin(api, operato
     assert api.delete("/api/people/ben/").status_code == 204
 
 
+def test_a_person_who_is_created_as_blocked_is_blocked(api):
+    blocked = {"username": "ben", "role": "admin", "password": PASSWORD, "is_active": False}
+    assert api.post("/api/people/", blocked, "application/json").status_code == 201
+    assert not User.objects.get(username="ben").is_active
+
+
 def test_people_are_managed_in_the_admin(console, operator):
     new = {"username": "ben", "password1": PASSWORD, "password2": PASSWORD, "role": "operator"}
     made = console.post("/admin/auth/user/add/", {**new, "usable_password": "true"})
