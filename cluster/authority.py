@@ -86,9 +86,9 @@ class Authority:
         key = ec.generate_private_key(ec.SECP256R1())
         ends_at = min(now + timedelta(days=days), self.certificate.not_valid_after_utc)
         issuer_key = x509.AuthorityKeyIdentifier.from_issuer_public_key(self.key.public_key())
-        made = (
-            _begun(key.public_key(), now, ends_at)
-            .subject_name(_named(str(names[0].value)[:64]))
+        certificate = (
+            _builder(key.public_key(), now, ends_at)
+            .subject_name(_common_name(str(names[0].value)[:64]))
             .issuer_name(self.certificate.subject)
             .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
             .add_extension(x509.SubjectAlternativeName(names), critical=False)
@@ -98,22 +98,22 @@ class Authority:
             .sign(self.key, hashes.SHA256())
         )
         return Issued(
-            chain=_pem(made, self.introduction),
+            chain=_pem(certificate, self.introduction),
             key=_key_pem(key),
             trusted=self.trusted,
-            expires_at=made.not_valid_after_utc,
+            expires_at=certificate.not_valid_after_utc,
         )
 
     def rotated(self, now: datetime) -> "Authority":
         """Return the next authority; this one stays trusted for now."""
-        following = create(now)
-        begun = (
-            _begun(following.key.public_key(), now, self.certificate.not_valid_after_utc)
-            .subject_name(following.certificate.subject)
+        successor = create(now)
+        builder = (
+            _builder(successor.key.public_key(), now, self.certificate.not_valid_after_utc)
+            .subject_name(successor.certificate.subject)
             .issuer_name(self.certificate.subject)
         )
-        introduction = _certify(begun, self.key, depth=0)
-        return replace(following, former=self.certificate, introduction=introduction)
+        introduction = _certify(builder, self.key, depth=0)
+        return replace(successor, former=self.certificate, introduction=introduction)
 
     def alone(self) -> "Authority":
         """Return this authority without the previous one."""
@@ -128,9 +128,9 @@ class Authority:
 def create(now: datetime) -> Authority:
     key = ec.generate_private_key(ec.SECP256R1())
     # Each authority needs a unique name: issuers are looked up by name.
-    name = _named(f"rs3gw authority {x509.random_serial_number():x}"[:32])
-    begun = _begun(key.public_key(), now, now + timedelta(days=AUTHORITY_DAYS))
-    return Authority(key, _certify(begun.subject_name(name).issuer_name(name), key, depth=1))
+    name = _common_name(f"rs3gw authority {x509.random_serial_number():x}"[:32])
+    builder = _builder(key.public_key(), now, now + timedelta(days=AUTHORITY_DAYS))
+    return Authority(key, _certify(builder.subject_name(name).issuer_name(name), key, depth=1))
 
 
 def load(directory: Path) -> Authority:
@@ -153,19 +153,19 @@ def load(directory: Path) -> Authority:
 
 
 def _certify(
-    begun: x509.CertificateBuilder, signer: ec.EllipticCurvePrivateKey, *, depth: int
+    builder: x509.CertificateBuilder, signer: ec.EllipticCurvePrivateKey, *, depth: int
 ) -> x509.Certificate:
     """Return the certificate of an authority that may have `depth` others below it."""
     issuer_key = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
     return (
-        begun.add_extension(x509.BasicConstraints(ca=True, path_length=depth), critical=True)
+        builder.add_extension(x509.BasicConstraints(ca=True, path_length=depth), critical=True)
         .add_extension(_usage(certifies=True), critical=True)
         .add_extension(issuer_key, critical=False)
         .sign(signer, hashes.SHA256())
     )
 
 
-def _begun(
+def _builder(
     key: ec.EllipticCurvePublicKey, now: datetime, ends_at: datetime
 ) -> x509.CertificateBuilder:
     return (
@@ -178,7 +178,7 @@ def _begun(
     )
 
 
-def _named(text: str) -> x509.Name:
+def _common_name(text: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
 
 

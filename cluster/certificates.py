@@ -115,10 +115,10 @@ def forget(**_: object) -> None:
 
 def _read(certificate: Path, key: Path, trusted: Path) -> NodeTls:
     try:
-        found = x509.load_pem_x509_certificate(certificate.read_bytes())
+        parsed = x509.load_pem_x509_certificate(certificate.read_bytes())
     except (OSError, ValueError) as error:
         raise _unusable(certificate, f"{certificate.name} cannot be read: {error}") from None
-    _require_own(found, certificate)
+    _require_own(parsed, certificate)
     serving = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     calling = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     # Members are identified by the node name in their certificate, not by their host name.
@@ -133,20 +133,20 @@ def _read(certificate: Path, key: Path, trusted: Path) -> NodeTls:
         except (OSError, ValueError) as error:
             why = f"{key.name} is not the private key, without passphrase, of {certificate.name}"
             raise _unusable(certificate, f"{why} ({error})") from None
-    return NodeTls(serving, calling, found.not_valid_after_utc)
+    return NodeTls(serving, calling, parsed.not_valid_after_utc)
 
 
-def _require_own(found: x509.Certificate, path: Path) -> None:
+def _require_own(certificate: x509.Certificate, path: Path) -> None:
     """Raise `SettingError` if a certificate belongs to another node."""
-    wanted = certificate_names.uri_of(settings.RS3GW_REGION, identity.load().node_id)
+    own_uri = certificate_names.uri_of(settings.RS3GW_REGION, identity.load().node_id)
     try:
-        names = found.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         uris = names.get_values_for_type(x509.UniformResourceIdentifier)
     except x509.ExtensionNotFound:
         uris = []
-    if [uri for uri in uris if uri.startswith(certificate_names.SCHEME)] != [wanted]:
-        has = ", ".join(uris) or "no node"
-        raise _unusable(path, f"{path.name} is the certificate of {has}, not of {wanted}")
+    if [uri for uri in uris if uri.startswith(certificate_names.SCHEME)] != [own_uri]:
+        owners = ", ".join(uris) or "no node"
+        raise _unusable(path, f"{path.name} is the certificate of {owners}, not of {own_uri}")
 
 
 def _trust(context: ssl.SSLContext, path: Path, setting: str) -> None:

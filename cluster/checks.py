@@ -13,9 +13,9 @@ def check_addresses(app_configs: Any, **_: Any) -> list[CheckMessage]:
     if not settings.RS3GW_CLUSTER_ENABLED:
         return []
     advertised = settings.RS3GW_CLUSTER_ADVERTISE_ADDR
-    found: list[CheckMessage] = []
+    problems: list[CheckMessage] = []
     if conf.host_of(advertised) in conf.UNSPECIFIED_HOSTS:
-        found.append(
+        problems.append(
             Error(
                 f"RS3GW_CLUSTER_ADVERTISE_ADDR={advertised} is not an address that other nodes can "
                 "call.",
@@ -23,14 +23,14 @@ def check_addresses(app_configs: Any, **_: Any) -> list[CheckMessage]:
                 id="cluster.E001",
             )
         )
-    others = conf.unreachable_from(advertised, settings.RS3GW_CLUSTER_SEED_NODES)
-    if others:
-        found.append(
+    remote_hosts = conf.unreachable_from(advertised, settings.RS3GW_CLUSTER_SEED_NODES)
+    if remote_hosts:
+        problems.append(
             Warning(
                 f"RS3GW_CLUSTER_ADVERTISE_ADDR={advertised} is a loopback address, but these seed "
-                f"nodes are on other machines: {', '.join(others)}.",
+                f"nodes are on other machines: {', '.join(remote_hosts)}.",
                 hint="The other nodes will not be able to reach this one.",
                 id="cluster.W001",
             )
         )
-    return found
+    return problems

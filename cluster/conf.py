@@ -67,7 +67,7 @@ def host_of(address: str) -> str:
 
 
 def unreachable_from(advertised: str, seeds: Iterable[str]) -> list[str]:
-    """Return the hosts of seeds for which a loopback address would be their own machine."""
+    """Return the hosts of the seeds on other machines, if `advertised` is a loopback address."""
     if host_of(advertised) not in LOOPBACK_HOSTS:
         return []
     return sorted({host_of(seed) for seed in seeds} - LOOPBACK_HOSTS)
@@ -89,8 +89,8 @@ def s3_url() -> str:
 
 def shared_settings() -> dict[str, str]:
     """Return the settings that all nodes of a region must share, as in their environment."""
-    found = {name: getattr(settings, attribute) for name, attribute in SHARED_SETTINGS.items()}
-    return {name: str(value).removesuffix(".0") for name, value in found.items()}
+    values = {name: getattr(settings, attribute) for name, attribute in SHARED_SETTINGS.items()}
+    return {name: str(value).removesuffix(".0") for name, value in values.items()}
 
 
 def metadata() -> Mapping[str, str]:
@@ -148,9 +148,10 @@ def first_key() -> str:
     That is the cluster secret or, for a node that joined with a token, what the region used then.
     """
     secret = str(settings.RS3GW_CLUSTER_SECRET)
-    given = grant.load(settings.RS3GW_DATA_DIR)
-    is_ours = given is not None and given.cluster_id == cluster_id()
-    return (given.signing_secret(*secretbox.node_secrets()) if given and is_ours else "") or secret
+    granted = grant.load(settings.RS3GW_DATA_DIR)
+    if granted is None or granted.cluster_id != cluster_id():
+        return secret
+    return granted.signing_secret(*secretbox.node_secrets()) or secret
 
 
 class _Epoch:

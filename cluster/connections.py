@@ -128,9 +128,9 @@ def connect(address: str, *, is_member: bool, timeout_seconds: float) -> http.cl
     url = urlsplit(address if "://" in address else f"http://{address}")
     host = url.hostname or ""
     if is_member and "://" not in address:
-        found = _to_member(address, host, url.port or 80, timeout_seconds)
-        if found is not None:
-            return found
+        encrypted = _to_member(address, host, url.port or 80, timeout_seconds)
+        if encrypted is not None:
+            return encrypted
     elif url.scheme == "https":
         context = certificates.of_regions().get()
         return TlsConnection(
@@ -143,8 +143,8 @@ def connect(address: str, *, is_member: bool, timeout_seconds: float) -> http.cl
 def _to_member(address: str, host: str, port: int, timeout_seconds: float) -> TlsConnection | None:
     """Return a TLS connection to a member, None if this one goes without TLS."""
     mode = certificates.mode()
-    is_doubted = clock.monotonic() < _plain_until.get(address, 0.0)
-    if mode is TlsMode.OFF or (mode is TlsMode.OPTIONAL and is_doubted):
+    has_failed_lately = clock.monotonic() < _plain_until.get(address, 0.0)
+    if mode is TlsMode.OFF or (mode is TlsMode.OPTIONAL and has_failed_lately):
         return None
     context = certificates.own().get().calling
     connection = TlsConnection(host, port, timeout_seconds=timeout_seconds, context=context)
@@ -172,5 +172,5 @@ def is_known_as(connection: http.client.HTTPConnection, node_id: str) -> bool:
     """
     if certificates.mode() is not TlsMode.REQUIRE:
         return True
-    shown = getattr(connection, "node_id", "")
-    return bool(shown) and node_id in {"", shown}
+    certified_id = getattr(connection, "node_id", "")
+    return bool(certified_id) and node_id in {"", certified_id}

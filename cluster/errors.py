@@ -35,8 +35,7 @@ class PeerRefused(PeerError):
         self.body = body
         self.retry_after_seconds = retry_after_seconds
         self.retryable = status >= 500 or status == 429
-        said = body[:300].decode(errors="replace")
-        super().__init__(f"{address} answered {status}: {said}")
+        super().__init__(f"{address} answered {status}: {body[:300].decode(errors='replace')}")
 
 
 class AuthorityError(Rs3gwError):

@@ -9,8 +9,8 @@ from cluster.core.node import Lifecycle, Liveness
 from cluster.core.tokens import TokenState
 
 
-def _choices(words: Iterable[StrEnum]) -> list[tuple[str, str]]:
-    return [(word.value, word.value.capitalize()) for word in words]
+def _choices(states: Iterable[StrEnum]) -> list[tuple[str, str]]:
+    return [(state.value, state.value.capitalize()) for state in states]
 
 
 class Node(models.Model):

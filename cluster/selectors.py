@@ -14,6 +14,7 @@ from cluster.core.membership import Facts, MemberRecord, Membership, Status
 from cluster.core.node import (
     LABEL_FEATURES,
     LABEL_SETTINGS,
+    NOT_ACTIVE_YET,
     ClusterHealth,
     Lifecycle,
     Liveness,
@@ -51,12 +52,19 @@ class Snapshot:
     members: tuple[NodeInfo, ...]
     registered: tuple[NodeInfo, ...]
     routable: tuple[NodeInfo, ...]
-    quorum_size: int
     electorate: Electorate
     table: Membership
     removals: Removals
     rows: Mapping[str, Node]
     read_at: float
+
+    @property
+    def peers(self) -> list[NodeInfo]:
+        return [node for node in self.members if not node.is_self]
+
+    @property
+    def quorum_size(self) -> int:
+        return len(self.electorate.current) + self.electorate.unmet
 
     @property
     def own_removal(self) -> Removal | None:
@@ -73,7 +81,7 @@ class Snapshot:
                 f"{removal.epoch}) while it was away. It keeps its data and refuses writes. "
                 "`rs3gw join` on it makes it a member again. Nothing was stored."
             )
-        if own.is_member and self._is_on_its_way:
+        if own.is_member and self._is_joining:
             return (
                 f"{own.node_id} has just started and is asking the other nodes whether it "
                 "has lost any writes. Nothing was stored. Retry in a moment."
@@ -83,23 +91,22 @@ class Snapshot:
     @cached_property
     def is_copying(self) -> bool:
         """Whether this node is new and does not have all objects of the region yet."""
-        return not self.own.is_member and self._is_on_its_way
+        return not self.own.is_member and self._is_joining
 
     @property
     def has_vote(self) -> bool:
         """Whether this node counts when a majority must confirm: it is an active member."""
-        return self.own.is_member and not self._is_on_its_way
+        return self.own.is_member and not self._is_joining
 
     @property
-    def _is_on_its_way(self) -> bool:
-        is_early = self.own.lifecycle in {Lifecycle.STARTING, Lifecycle.JOINING}
-        return is_early and len(self.members) > 1
+    def _is_joining(self) -> bool:
+        return self.own.lifecycle in NOT_ACTIVE_YET and len(self.members) > 1
 
 
 class _Cache:
     def __init__(self) -> None:
         self._snapshot: Snapshot | None = None
-        self._known: tuple[object, Snapshot] | None = None
+        self._last_read: tuple[object, Snapshot] | None = None
         self._lock = threading.Lock()
         # Changes when any web process has changed the table.
         self._version = shared.numbers()
@@ -126,20 +133,20 @@ class _Cache:
         """Read the table, unless nothing was committed since it was last read."""
         identity.refresh()
         mark = database.mark()
-        state = None if mark is None else (mark, identity.load())
-        if state is not None and self._known is not None and self._known[0] == state:
+        version = None if mark is None else (mark, identity.load())
+        if version is not None and self._last_read is not None and self._last_read[0] == version:
             # A replaced secret expires on time, even if nothing was committed.
             signing_keys.learn(is_any=bool(conf.keys.label))
-            return replace(self._known[1], read_at=now)
+            return replace(self._last_read[1], read_at=now)
         fresh = _read(now)
-        self._known = None if state is None else (state, fresh)
+        self._last_read = None if version is None else (version, fresh)
         return fresh
 
-    def look_again(self) -> None:
+    def expire(self) -> None:
         self._snapshot = None
 
     def clear(self) -> None:
-        self._snapshot = self._known = None
+        self._snapshot = self._last_read = None
         shared.renew(self._version)
 
 
@@ -149,7 +156,7 @@ snapshot = _cache.get
 
 def read() -> Snapshot:
     """Return the table as it is now, and refresh the snapshot of the other selectors."""
-    _cache.look_again()
+    _cache.expire()
     return _cache.get()
 
 
@@ -171,7 +178,7 @@ def self_info() -> NodeInfo:
 
 
 def peers() -> list[NodeInfo]:
-    return [node for node in snapshot().members if not node.is_self]
+    return snapshot().peers
 
 
 def registered() -> list[NodeInfo]:
@@ -230,15 +237,9 @@ def own_removal() -> Removal | None:
     return snapshot().own_removal
 
 
-def removals() -> Removals:
-    return snapshot().removals
-
-
 def node_counts() -> dict[str, int]:
-    counts = {state.value: 0 for state in NodeState}
-    for node in members():
-        counts[node.state.value] += 1
-    return counts
+    states = [node.state for node in members()]
+    return {state.value: states.count(state) for state in NodeState}
 
 
 def peer_views() -> list[PeerView]:
@@ -260,20 +261,19 @@ def differing_settings() -> dict[str, dict[str, list[str]]]:
 
 
 def transitions(node_id: str, limit: int = 50) -> list[NodeTransition]:
-    found = NodeTransition.objects.filter(node__node_id=node_id).select_related("node")
-    return list(found[:limit])
+    return list(NodeTransition.objects.filter(node__node_id=node_id).select_related("node")[:limit])
 
 
 def info_of(row: Node) -> NodeInfo:
     lifecycle = Lifecycle(row.state)
     liveness = Liveness.ALIVE if row.is_self else Liveness(row.liveness)
-    same = ("node_id", "incarnation", "is_self", "disk_free_bytes", "disk_total_bytes")
+    copied = ("node_id", "incarnation", "is_self", "disk_free_bytes", "disk_total_bytes")
     return NodeInfo(
         state=project(lifecycle, liveness),
         lifecycle=lifecycle,
         liveness=liveness,
         last_seen=clock.utcnow() if row.is_self else row.last_seen,
-        **{name: getattr(row, name) for name in (*REPORTED, *same)},
+        **{name: getattr(row, name) for name in (*REPORTED, *copied)},
     )
 
 
@@ -322,9 +322,8 @@ def own_facts(
 
 
 def _read(now: float) -> Snapshot:
-    found = _nodes()
-    signing_keys.learn(is_any=any(row.has_secrets for row in found))
-    rows: dict[str, Node] = {row.node_id: row for row in found}
+    rows = {row.node_id: row for row in _nodes()}
+    signing_keys.learn(is_any=any(row.has_secrets for row in rows.values()))
     own = _own_info(rows.get(identity.load().node_id))
     others: list[NodeInfo] = []
     if conf.is_enabled() and own.lifecycle != Lifecycle.LEFT:
@@ -337,15 +336,12 @@ def _read(now: float) -> Snapshot:
     removed = Removals(map(removal_of, _removed()))
     conf.epoch.known = removed.epoch
     registered_now = tuple(n for n in present if n.is_member and n.lifecycle != Lifecycle.LEFT)
-    counted = [node for node in present if node.is_counted]
-    quorum_size = _quorum_size(own, counted, rows)
     return Snapshot(
         own=own,
         members=present,
         registered=registered_now,
         routable=tuple(node for node in registered_now if node.is_routable),
-        quorum_size=quorum_size,
-        electorate=_electorate(own, counted, rows, quorum_size),
+        electorate=_electorate(own, others, rows),
         table=Membership(record_of(row) for row in rows.values()),
         removals=removed,
         rows=rows,
@@ -370,31 +366,18 @@ def _own_info(row: Node | None) -> NodeInfo:
     )
 
 
-def _quorum_size(own: NodeInfo, members: Iterable[NodeInfo], rows: Mapping[str, Node]) -> int:
-    counted = {own.node_id, *(node.node_id for node in members)}
+def _electorate(own: NodeInfo, peers: Iterable[NodeInfo], rows: Mapping[str, Node]) -> Electorate:
+    counted = [own, *(peer for peer in peers if peer.is_counted)]
+    current = frozenset(node.node_id for node in counted)
+    joining = frozenset(node.node_id for node in counted if not node.is_member)
     if not conf.is_enabled() or own.lifecycle == Lifecycle.LEFT:
-        return len(counted)
-    unmet = 0
-    for node_id in seed_nodes(rows.values()).values():
-        if not node_id:
-            unmet += 1
-        elif (row := rows.get(node_id)) is None or row.state != Lifecycle.LEFT:
-            counted.add(node_id)
-    return len(counted) + unmet
-
-
-def _electorate(
-    own: NodeInfo, members: Iterable[NodeInfo], rows: Mapping[str, Node], quorum_size: int
-) -> Electorate:
-    current = frozenset({own.node_id, *(node.node_id for node in members)})
+        return Electorate(current=current, joining=joining)
+    seeds = list(seed_nodes(rows.values()).values())
+    left = {row.node_id for row in rows.values() if row.state == Lifecycle.LEFT}
+    # Seeds count before they are members: each that was never met, and each that is known by name.
+    unmet = seeds.count("") + len(set(seeds) - {""} - current - left)
     settled = frozenset(row.node_id for row in rows.values() if row.was_counted)
-    is_alone = not conf.is_enabled() or own.lifecycle == Lifecycle.LEFT
-    return Electorate(
-        current=current,
-        settled=frozenset() if is_alone else settled,
-        unmet=quorum_size - len(current),
-        joining=frozenset(node.node_id for node in [own, *members] if not node.is_member),
-    )
+    return Electorate(current=current, settled=settled, unmet=unmet, joining=joining)
 
 
 def seed_nodes(rows: Iterable[Node]) -> dict[str, str]:
@@ -403,9 +386,9 @@ def seed_nodes(rows: Iterable[Node]) -> dict[str, str]:
     # Nodes that left come first, so that a node which took over its address replaces it.
     left_first = sorted(rows, key=lambda row: row.state != Lifecycle.LEFT)
     by_address = {row.address: row.node_id for row in left_first}
-    found = {seed: by_address.get(seed, "") for seed in seeds}
-    missing = [seed for seed, node_id in found.items() if not node_id]
+    node_ids = {seed: by_address.get(seed, "") for seed in seeds}
+    missing = [seed for seed, node_id in node_ids.items() if not node_id]
     if missing:
         met = SeedContact.objects.filter(address__in=missing)
-        found.update(met.values_list("address", "node_id"))
-    return found
+        node_ids.update(met.values_list("address", "node_id"))
+    return node_ids

@@ -21,13 +21,13 @@ def known() -> dict[ClusterSecret, str]:
 
     Secrets that another RS3GW_CLUSTER_SECRET encrypted belong to another cluster, and are left out.
     """
-    found = {}
+    texts = {}
     for fields in Row.objects.order_by("made_at_ms", "name").values(*FIELDS):
         secret = ClusterSecret(**fields)
         text = unsealed(secret)
         if text:
-            found[secret] = text
-    return found
+            texts[secret] = text
+    return texts
 
 
 def unsealed(secret: ClusterSecret) -> str:

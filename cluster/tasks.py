@@ -17,15 +17,15 @@ _rng = random.Random()
 
 @shared_task(expires=settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS)
 def heartbeat(**_: object) -> None:
-    _alone(_heartbeat_running, lambda: ticks.heartbeat_tick(clock.monotonic()))
+    _skip_if_running(_heartbeat_running, lambda: ticks.heartbeat_tick(clock.monotonic()))
 
 
 @shared_task(expires=settings.RS3GW_GOSSIP_INTERVAL_SECONDS)
 def gossip(**_: object) -> None:
-    _alone(_gossip_running, lambda: ticks.gossip_tick(clock.monotonic(), _rng))
+    _skip_if_running(_gossip_running, lambda: ticks.gossip_tick(clock.monotonic(), _rng))
 
 
-def _alone(running: threading.Lock, tick: Callable[[], None]) -> None:
+def _skip_if_running(running: threading.Lock, tick: Callable[[], None]) -> None:
     if not running.acquire(blocking=False):
         return
     try:

@@ -151,8 +151,8 @@ class PeerClient:
             except BaseException:
                 connection.close()
                 raise
-        self._give_back(connection, response)
-        return self._judged(PeerResponse(response.status, response.headers, data))
+        self._return_to_pool(connection, response)
+        return self._check_status(PeerResponse(response.status, response.headers, data))
 
     def send_stream(
         self,
@@ -186,7 +186,7 @@ class PeerClient:
                 data = _read_bounded(self.address, response)
         finally:
             connection.close()
-        return self._judged(PeerResponse(response.status, response.headers, data))
+        return self._check_status(PeerResponse(response.status, response.headers, data))
 
     @contextlib.contextmanager
     def open_stream(
@@ -214,20 +214,20 @@ class PeerClient:
         except BaseException:
             connection.close()
             raise
-        self._give_back(connection, response)
+        self._return_to_pool(connection, response)
 
     def _exchange(self, call: _Call) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
         """Send a request over a kept connection, or over a new one if that is stale."""
-        kept = pool.take(self.address)
-        if kept is not None:
+        idle = pool.take(self.address)
+        if idle is not None:
             try:
-                if self._is_wanted(kept):
-                    return kept, self._send(kept, call)
-                kept.close()
+                if self._leads_to_peer(idle):
+                    return idle, self._send(idle, call)
+                idle.close()
             except _STALE:
-                kept.close()
+                idle.close()
             except BaseException:
-                kept.close()
+                idle.close()
                 raise
         fresh = self._connect(call.timeout_seconds)
         try:
@@ -235,7 +235,7 @@ class PeerClient:
         except BaseException as error:
             fresh.close()
             # A peer that rejects this node's certificate reports it only after the handshake.
-            if isinstance(error, ssl.SSLError) and self._is_inside:
+            if isinstance(error, ssl.SSLError) and self._is_in_region:
                 connections.fall_back_to_plain(self.address, error)
             raise
 
@@ -264,7 +264,8 @@ class PeerClient:
         connection.endheaders(call.body or None)
 
     def _signature(self, call: _Call) -> dict[str, str]:
-        actor, epoch = self._writer()
+        # Other regions need neither writer id nor epoch.
+        is_member = self._scope == conf.cluster_id()
         signed = PeerRequest(
             method=call.method,
             target=call.path,
@@ -273,39 +274,33 @@ class PeerClient:
             scope=self._scope,
             unix_seconds=int(clock.now()),
             nonce=secrets.token_hex(NONCE_BYTES),
-            actor=actor,
-            epoch=epoch,
+            actor=identity.load().actor if is_member else 0,
+            epoch=conf.epoch.known if is_member else 0,
         )
         return sign(signed, self._secret or conf.keys.signing())
 
-    def _writer(self) -> tuple[int, int]:
-        """Return this node's writer id and epoch; other regions do not need them."""
-        if self._scope != conf.cluster_id():
-            return 0, 0
-        return identity.load().actor, conf.epoch.known
-
     @property
-    def _is_inside(self) -> bool:
+    def _is_in_region(self) -> bool:
         """Whether the peer is a node of this region."""
         return self._scope == conf.cluster_id() or self._scope.startswith(SCOPE_JOIN)
 
-    def _is_wanted(self, connection: http.client.HTTPConnection) -> bool:
-        return not self._is_inside or connections.is_known_as(connection, self._node_id)
+    def _leads_to_peer(self, connection: http.client.HTTPConnection) -> bool:
+        return not self._is_in_region or connections.is_known_as(connection, self._node_id)
 
     def _connect(self, timeout_seconds: float) -> http.client.HTTPConnection:
-        made = connections.connect(
-            self.address, is_member=self._is_inside, timeout_seconds=timeout_seconds
+        connection = connections.connect(
+            self.address, is_member=self._is_in_region, timeout_seconds=timeout_seconds
         )
-        if not self._is_wanted(made):
-            made.close()
-            shown = getattr(made, "node_id", "") or "no node of this region"
+        if not self._leads_to_peer(connection):
+            connection.close()
+            certified_id = getattr(connection, "node_id", "") or "no node of this region"
             raise PeerUnreachable(
-                f"{self.address} has the certificate of {shown}, not of "
+                f"{self.address} has the certificate of {certified_id}, not of "
                 f"{self._node_id or 'a member'}."
             )
-        return made
+        return connection
 
-    def _give_back(
+    def _return_to_pool(
         self, connection: http.client.HTTPConnection, response: http.client.HTTPResponse
     ) -> None:
         # http.client drops the socket itself when the peer wants the connection closed.
@@ -314,7 +309,7 @@ class PeerClient:
         else:
             connection.close()
 
-    def _judged(self, response: PeerResponse) -> PeerResponse:
+    def _check_status(self, response: PeerResponse) -> PeerResponse:
         versions = response.headers.get(protocol.HEADER, "")
         # A refusal may come from a proxy, which does not send the peer's versions.
         if versions or response.status < 400:

@@ -1,5 +1,5 @@
 """Admin pages of the cluster."""
 
-from cluster.admin import nodes, search, tokens
+from cluster.admin import nodes, tokens
 
-__all__ = ["nodes", "search", "tokens"]
+__all__ = ["nodes", "tokens"]

@@ -1,5 +1,6 @@
 """Admin pages of nodes, their history, their connections and their departure."""
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from django.contrib import admin, messages
@@ -7,6 +8,7 @@ from django.core.exceptions import PermissionDenied
 from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
+from django.urls import reverse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
@@ -16,9 +18,10 @@ from cluster.core.protocol import FIRST_ONLY
 from cluster.models import LeaveRun, Node, NodeTransition, PeerView, RemovedNode
 from cluster.services import foreign_seeds, reachability, secret_rotation
 from cluster.services.errors import ClusterConflict
-from cluster.services.member_table import label
+from cluster.services.member_table import history_state
 from rs3gw.common.admin import ReadOnlyModelAdmin, badge
 from rs3gw.common.build_info import release
+from rs3gw.common.search import Hit, finder
 from rs3gw.common.units import parse_count
 
 HISTORY_ROWS = 20
@@ -44,7 +47,17 @@ def state_badge_of(state: str) -> SafeString:
     return badge(state.capitalize() or "Unknown", TONES.get(state, "off"))
 
 
-class TransitionInline(_TabularInline):
+class TransitionColumns:
+    @admin.display(description="from", ordering="old")
+    def from_state(self, row: NodeTransition) -> SafeString:
+        return state_badge_of(row.old)
+
+    @admin.display(description="to", ordering="new")
+    def to_state(self, row: NodeTransition) -> SafeString:
+        return state_badge_of(row.new)
+
+
+class TransitionInline(TransitionColumns, _TabularInline):
     model = NodeTransition
     fields = ["created_at", "from_state", "to_state", "reason", "incarnation"]
     readonly_fields = ["from_state", "to_state"]
@@ -53,21 +66,13 @@ class TransitionInline(_TabularInline):
     can_delete = False
     verbose_name_plural = "history"
 
-    @admin.display(description="from")
-    def from_state(self, row: NodeTransition) -> SafeString:
-        return state_badge_of(row.old)
-
-    @admin.display(description="to")
-    def to_state(self, row: NodeTransition) -> SafeString:
-        return state_badge_of(row.new)
-
     def get_queryset(self, request: HttpRequest) -> QuerySet[NodeTransition]:
         newest = NodeTransition.objects.order_by("-id")
         match = request.resolver_match
-        shown = parse_count(str(match.kwargs.get("object_id", ""))) if match else None
-        if shown is None:
+        node_pk = parse_count(str(match.kwargs.get("object_id", ""))) if match else None
+        if node_pk is None:
             return newest.none()
-        ids = newest.filter(node_id=shown).values_list("pk", flat=True)[:HISTORY_ROWS]
+        ids = newest.filter(node_id=node_pk).values_list("pk", flat=True)[:HISTORY_ROWS]
         return newest.filter(pk__in=list(ids))
 
 
@@ -111,7 +116,7 @@ class NodeAdmin(ReadOnlyModelAdmin):
     @admin.display(description="state", ordering="state")
     def shown_state(self, row: Node) -> SafeString:
         node = selectors.info_of(row)
-        return state_badge_of(node.state_in_words if node.is_stopping else label(row))
+        return state_badge_of(node.state_in_words if node.is_stopping else history_state(row))
 
     @admin.display(description="version", ordering="version")
     def release(self, row: Node) -> str:
@@ -165,8 +170,8 @@ class PeerViewAdmin(ReadOnlyModelAdmin):
     ) -> HttpResponse:
         if not self.has_view_permission(request):
             raise PermissionDenied
-        names, found = reachability.matrix()
-        known = {(row.observer, row.node_id): row for row in found}
+        names, views = reachability.matrix()
+        known = {(row.observer, row.node_id): row for row in views}
         rows = [(a, [_view_of(a, b, known.get((a, b))) for b in names]) for a in names]
         context = {
             **self.admin_site.each_context(request),
@@ -174,7 +179,7 @@ class PeerViewAdmin(ReadOnlyModelAdmin):
             "opts": self.opts,
             "names": names,
             "rows": rows if len(names) > 1 else [],
-            "one_way": reachability.asymmetric(found),
+            "one_way": reachability.asymmetric(views),
         }
         return TemplateResponse(request, "cluster/matrix.html", context)
 
@@ -186,8 +191,8 @@ def _view_of(observer: str, node_id: str, row: PeerView | None) -> SafeString | 
         return badge("Not reported", "off")
     if row.liveness == Liveness.ALIVE and not row.reaches:
         return badge("Sends heartbeats, but is unreachable", "warn")
-    shown = badge(row.get_liveness_display(), TONES.get(row.liveness, "ok"))
-    return format_html("{} {} ms", shown, row.rtt_ms) if row.reaches else shown
+    liveness = badge(row.get_liveness_display(), TONES.get(row.liveness, "ok"))
+    return format_html("{} {} ms", liveness, row.rtt_ms) if row.reaches else liveness
 
 
 LEAVE_TONES = {"done": "off", "failed": "bad", "cancelled": "warn"}
@@ -230,7 +235,7 @@ class RemovedNodeAdmin(ReadOnlyModelAdmin):
 
 
 @admin.register(NodeTransition)
-class NodeTransitionAdmin(ReadOnlyModelAdmin):
+class NodeTransitionAdmin(TransitionColumns, ReadOnlyModelAdmin):
     list_title = "state history"
     list_display = ["created_at", "node", "from_state", "to_state", "reason"]
     list_filter = ["new", "created_at"]
@@ -238,13 +243,14 @@ class NodeTransitionAdmin(ReadOnlyModelAdmin):
     list_select_related = ["node"]
     fields = ["created_at", "node", "from_state", "to_state", "reason", "incarnation"]
 
-    @admin.display(description="from", ordering="old")
-    def from_state(self, row: NodeTransition) -> SafeString:
-        return state_badge_of(row.old)
 
-    @admin.display(description="to", ordering="new")
-    def to_state(self, row: NodeTransition) -> SafeString:
-        return state_badge_of(row.new)
+@finder("Nodes", icon="node", right="cluster.view_node", rank=30)
+def find_nodes(text: str) -> Iterator[Hit]:
+    """Find nodes for the search of the top bar."""
+    wanted, page = text.casefold(), reverse("admin:cluster_node_changelist")
+    for node in selectors.members():
+        if wanted in node.node_id.casefold() or wanted in node.address.casefold():
+            yield Hit(title=node.node_id, url=f"{page}?q={node.node_id}", note=node.state.value)
 
 
 def _link(url: str) -> SafeString:

@@ -124,31 +124,32 @@ class JoinTokenAdmin(ServiceModelAdmin):
 
     @admin.action(description="Approve the waiting node", permissions=["steer"])
     def approve(self, request: HttpRequest, queryset: QuerySet[JoinToken]) -> None:
-        self._step(
+        self._apply_to_each(
             request, queryset, tokens.approve, "Approved {node}. It joins within a few seconds."
         )
 
     @admin.action(description="Refuse the waiting node", permissions=["steer"])
     def refuse(self, request: HttpRequest, queryset: QuerySet[JoinToken]) -> None:
-        self._step(request, queryset, tokens.refuse, "Refused {node}.")
+        self._apply_to_each(request, queryset, tokens.refuse, "Refused {node}.")
 
     @admin.action(description="Revoke", permissions=["steer"])
     def revoke(self, request: HttpRequest, queryset: QuerySet[JoinToken]) -> None:
-        self._step(request, queryset, tokens.revoke, "Revoked the token {token}.")
+        self._apply_to_each(request, queryset, tokens.revoke, "Revoked the token {token}.")
 
-    def _step(
+    def _apply_to_each(
         self,
         request: HttpRequest,
         queryset: QuerySet[JoinToken],
-        act: Callable[..., JoinToken],
-        done: str,
+        change: Callable[..., JoinToken],
+        success_text: str,
     ) -> None:
         author = request.user.get_username()
         for row in queryset:
             try:
-                act(row.token_id, author=author)
+                change(row.token_id, author=author)
             except ClusterConflict as error:
                 self.message_user(request, error.message, messages.ERROR)
             else:
-                text = done.format(node=row.node_id, token=row.token_id)
-                self.message_user(request, text)
+                self.message_user(
+                    request, success_text.format(node=row.node_id, token=row.token_id)
+                )

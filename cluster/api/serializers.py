@@ -104,17 +104,4 @@ class LeaveRunSerializer(serializers.ModelSerializer[LeaveRun]):
 
     class Meta:
         model = LeaveRun
-        fields = [
-            "state",
-            "step",
-            "done",
-            "total",
-            "rate_per_second",
-            "is_cancelled",
-            "error",
-            "told",
-            "requested_by",
-            "created_at",
-            "updated_at",
-            "finished_at",
-        ]
+        exclude = ["id", "owner"]

@@ -73,10 +73,9 @@ class MadeJoinTokenSerializer(JoinTokenSerializer):
 
 class JoinTokensView(APIView):
     @operation("cluster_join_tokens_list", answer=JoinTokensSerializer)
-    def get(self, request: Request) -> Response:
+    def get(self, request: Request) -> object:
         """Return all tokens, and the nodes that wait with them."""
-        rows = JoinToken.objects.all()
-        return Response({"tokens": JoinTokenSerializer(rows, many=True).data})
+        return {"tokens": JoinToken.objects.all()}
 
     @operation(
         "cluster_join_tokens_create",
@@ -91,8 +90,11 @@ class JoinTokensView(APIView):
             is_preapproved=data["is_preapproved"],
             author=request.user.get_username(),
         )
-        made = {"token": text, "command": tokens.join_command(text)}
-        answer = {**JoinTokenSerializer(row).data, **made}
+        answer = {
+            **JoinTokenSerializer(row).data,
+            "token": text,
+            "command": tokens.join_command(text),
+        }
         return Response(answer, status.HTTP_201_CREATED, headers={"Cache-Control": "no-store"})
 
 

@@ -1,7 +1,5 @@
 """`/api/cluster/nodes` and `/api/cluster/matrix`: nodes, their connections, and their departure."""
 
-from dataclasses import asdict
-
 from drf_spectacular.utils import extend_schema
 from rest_framework import status
 from rest_framework.exceptions import NotFound
@@ -18,6 +16,7 @@ from cluster.api.serializers import (
     NodeDetailSerializer,
     NodeSerializer,
     NodesSerializer,
+    TransitionSerializer,
 )
 from cluster.core.node import NodeInfo
 from cluster.models import LeaveRun
@@ -28,9 +27,9 @@ from rs3gw.common.api_operations import operation
 
 class NodesView(APIView):
     @operation("cluster_nodes_list", answer=NodesSerializer)
-    def get(self, request: Request) -> Response:
+    def get(self, request: Request) -> object:
         """Return the nodes that have not left, as the answering node knows them."""
-        return Response({"nodes": NodeSerializer(selectors.members(), many=True).data})
+        return {"nodes": selectors.members()}
 
 
 class MatrixView(APIView):
@@ -38,26 +37,23 @@ class MatrixView(APIView):
     def get(self, request: Request) -> object:
         """Return which nodes hear and reach each other, as reported to the answering node."""
         names, rows = reachability.matrix()
-        one_way = [list(pair) for pair in reachability.asymmetric(rows)]
-        return {"nodes": names, "views": rows, "one_way": one_way}
+        return {"nodes": names, "views": rows, "one_way": reachability.asymmetric(rows)}
 
 
 class NodeView(APIView):
     @operation("cluster_nodes_retrieve", answer=NodeDetailSerializer)
-    def get(self, request: Request, node_id: str) -> object:
+    def get(self, request: Request, node_id: str) -> Response:
         """Return a node and the latest changes of its state."""
-        node = _find(node_id)
-        names = ("commit", "is_stopping", "protocol", "shown_state", "waits_because")
-        values: dict[str, object] = {**asdict(node), **{n: getattr(node, n) for n in names}}
-        values["transitions"] = selectors.transitions(node_id)
-        return values
+        node = NodeSerializer(_find(node_id))
+        transitions = TransitionSerializer(selectors.transitions(node_id), many=True)
+        return Response({**node.data, "transitions": transitions.data})
 
 
 class NodeLeaveView(APIView):
     @operation("cluster_nodes_leave_retrieve", answer=LeaveRunSerializer)
     def get(self, request: Request, node_id: str) -> object:
         """Return the progress of the answering node's latest leave."""
-        return _own_run(node_id)
+        return _latest_leave(node_id)
 
     @extend_schema(
         operation_id="cluster_nodes_leave",
@@ -66,32 +62,32 @@ class NodeLeaveView(APIView):
     )
     def post(self, request: Request, node_id: str) -> Response:
         """Let the answering node leave in the background, or remove another one that failed."""
-        wish = LeaveSerializer(data=request.data)
-        wish.is_valid(raise_exception=True)
-        node, name = _find(node_id), request.user.get_username()
+        form = LeaveSerializer(data=request.data)
+        form.is_valid(raise_exception=True)
+        node, author = _find(node_id), request.user.get_username()
         if node.is_self:
-            run = leaving.request_leave(name)
+            run = leaving.request_leave(author)
             return Response(LeaveRunSerializer(run).data, status.HTTP_202_ACCEPTED)
-        is_forced = wish.validated_data["is_forced"]
-        leaving.remove(node_id, is_forced=is_forced, removed_by=name)
+        is_forced = form.validated_data["is_forced"]
+        leaving.remove(node_id, is_forced=is_forced, removed_by=author)
         names = [peer.node_id for peer in selectors.routable() if not peer.is_self]
         return Response(LeftSerializer({"node_id": node_id, "told": names}).data)
 
     @operation("cluster_nodes_leave_cancel", answer=LeaveRunSerializer)
     def delete(self, request: Request, node_id: str) -> object:
         """Cancel the answering node's leave, unless it has left already."""
-        run = _own_run(node_id)
+        run = _latest_leave(node_id)
         if not leaving.cancel_leave():
             raise ClusterConflict("This node is not leaving.")
         run.refresh_from_db()
         return run
 
 
-def _own_run(node_id: str) -> LeaveRun:
+def _latest_leave(node_id: str) -> LeaveRun:
     """Return the latest leave of this node; only a node itself knows its progress."""
-    own = selectors.self_info()
-    if node_id != own.node_id:
-        raise NotFound(f"Ask {node_id} itself; this is {own.node_id}.")
+    own_id = selectors.self_info().node_id
+    if node_id != own_id:
+        raise NotFound(f"Ask {node_id} itself; this is {own_id}.")
     run = LeaveRun.objects.first()
     if run is None:
         raise NotFound(f"{node_id} was never asked to leave.")

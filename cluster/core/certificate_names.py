@@ -21,11 +21,11 @@ def node_in(certificate: Mapping[str, object] | None, region: str) -> str:
     """
     names = (certificate or {}).get("subjectAltName", ())
     prefix = uri_of(region, "")
-    found = {
+    node_ids = {
         str(text).removeprefix(prefix)
         for kind, text in (names if isinstance(names, tuple) else ())
         if kind == "URI" and str(text).startswith(prefix)
     }
     # Two names would let one node speak as two.
-    node_id = found.pop() if len(found) == 1 else ""
+    node_id = node_ids.pop() if len(node_ids) == 1 else ""
     return node_id if NODE_ID.fullmatch(node_id) else ""

@@ -57,15 +57,12 @@ class ClusterConfig:
             raise ConfigError(
                 f"node_id {self.node_id!r}: use 1 to 63 lower-case letters, digits, dots or hyphens"
             )
-        require_address("advertise_addr", self.advertise_addr)
-        require_address("bind_addr", self.bind_addr)
+        _require_address("advertise_addr", self.advertise_addr)
+        _require_address("bind_addr", self.bind_addr)
         for seed in self.seed_nodes:
-            require_address("seed_nodes", seed)
+            _require_address("seed_nodes", seed)
         if self.replication_factor < 0:
             raise ConfigError("replication_factor must be 0 (all members) or more")
-        self._require_intervals()
-
-    def _require_intervals(self) -> None:
         for name in ("heartbeat_interval", "gossip_interval"):
             if getattr(self, name) <= timedelta(0):
                 raise ConfigError(f"{name} must be longer than zero")
@@ -79,7 +76,7 @@ class ClusterConfig:
         return tuple(dict.fromkeys(s for s in self.seed_nodes if s != self.advertise_addr))
 
 
-def require_address(name: str, value: str) -> None:
+def _require_address(name: str, value: str) -> None:
     match = ADDRESS.fullmatch(value)
     if match is None or not 0 < int(match[2]) <= PORT_MAX:
         raise ConfigError(f"{name} {value!r}: it must be host:port")

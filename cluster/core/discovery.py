@@ -41,33 +41,25 @@ class Situation:
     peers: Sequence[NodeInfo] = ()
 
 
-def next_step(at: Situation) -> Step:
-    if at.lifecycle == Lifecycle.STARTING:
-        return _step_of_starting(at)
-    if at.lifecycle == Lifecycle.JOINING:
-        return _step_of_joining(at)
-    return Step.NOTHING
-
-
-def _step_of_starting(at: Situation) -> Step:
-    if not at.has_seeds and not at.peers:
-        return Step.ACTIVATE
-    if at.has_met_seed or (at.is_member and at.has_tried):
-        return Step.JOIN
-    return Step.CONTACT_SEEDS
-
-
-def _step_of_joining(at: Situation) -> Step:
+def next_step(node: Situation) -> Step:
+    if node.lifecycle == Lifecycle.STARTING:
+        if not node.has_seeds and not node.peers:
+            return Step.ACTIVATE
+        if node.has_met_seed or (node.is_member and node.has_tried):
+            return Step.JOIN
+        return Step.CONTACT_SEEDS
+    if node.lifecycle != Lifecycle.JOINING:
+        return Step.NOTHING
     # A restarted member still has its data and gets missed changes through the lanes, unless it was
     # restored from an old copy. If no node has been active yet, there is nothing to copy.
-    if at.peers and not at.has_compared:
+    if node.peers and not node.has_compared:
         return Step.COMPARE
-    if at.is_member or at.has_copied or not any(peer.is_member for peer in at.peers):
+    if node.is_member or node.has_copied or not any(peer.is_member for peer in node.peers):
         return Step.ACTIVATE
     return Step.COPY
 
 
 def copy_sources(peers: Sequence[NodeInfo]) -> tuple[NodeInfo, ...]:
     """Return the members that a joining node may copy from, leaving ones last."""
-    found = [peer for peer in peers if peer.is_routable]
-    return tuple(sorted(found, key=lambda peer: peer.lifecycle == Lifecycle.LEAVING))
+    routable = [peer for peer in peers if peer.is_routable]
+    return tuple(sorted(routable, key=lambda peer: peer.lifecycle == Lifecycle.LEAVING))

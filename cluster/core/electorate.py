@@ -34,10 +34,10 @@ class Electorate:
 
     def sets(self) -> tuple[tuple[frozenset[str], int], ...]:
         """Return each set with the number of its members that must agree."""
-        found = [(self.current, majority(len(self.current) + self.unmet))]
+        sets = [(self.current, majority(len(self.current) + self.unmet))]
         if self.settled and self.settled != self.current:
-            found.append((self.settled, majority(len(self.settled))))
-        return tuple(found)
+            sets.append((self.settled, majority(len(self.settled))))
+        return tuple(sets)
 
     def is_reached(self, nodes: Collection[str]) -> bool:
         """Return whether these nodes are a majority in each set."""
@@ -49,16 +49,16 @@ class Electorate:
 
         The third one has the joining members; earlier releases read only two.
         """
-        found = [members for members, _ in self.sets()]
+        parts = [",".join(sorted(members)) for members, _ in self.sets()]
         if self.joining:
-            found = [*found, frozenset[str]()][:2] + [self.joining]
-        return ";".join(",".join(sorted(members)) for members in found)
+            parts = [*parts, ""][:2] + [",".join(sorted(self.joining))]
+        return ";".join(parts)
 
 
 def sets_from_header(text: str) -> tuple[frozenset[str], ...]:
     """Read the sets that `to_header` wrote; too long or empty ones are left out."""
-    found = [_names_in(text, place) for place in (0, 1)]
-    return tuple(members for members in found if 0 < len(members) <= MEMBERS_MAX)
+    sets = [_names_in(text, place) for place in (0, 1)]
+    return tuple(members for members in sets if 0 < len(members) <= MEMBERS_MAX)
 
 
 def joining_from_header(text: str) -> frozenset[str]:

@@ -22,29 +22,33 @@ class FailureDetector:
     heartbeat_interval_seconds: float
     heartbeat_timeout_seconds: float
     tick_interval_seconds: float
-    _heard: dict[str, float] = field(default_factory=dict)
-    _vouched: dict[str, float] = field(default_factory=dict)
-    _ticked: float | None = None
+    _last_contact: dict[str, float] = field(default_factory=dict)
+    _vouched_at: dict[str, float] = field(default_factory=dict)
+    _ticked_at: float | None = None
 
     def observe(self, node_id: str, now: float) -> None:
-        self._heard[node_id] = max(now, self._heard.get(node_id, now))
+        self._last_contact[node_id] = max(now, self._last_contact.get(node_id, now))
 
     def expect(self, node_id: str, now: float) -> None:
         """Watch a new peer as if it had just been heard."""
-        self._heard.setdefault(node_id, now)
+        self._last_contact.setdefault(node_id, now)
 
     def vouch(self, node_id: str, now: float) -> None:
         """Note that another member reached a peer."""
-        self._vouched[node_id] = now
+        self._vouched_at[node_id] = now
 
     def is_silent(self, node_id: str, now: float) -> bool:
         """Return whether others should be asked about a silent peer."""
-        silence = now - self._heard.get(node_id, now)
+        silence = now - self._last_contact.get(node_id, now)
         return silence >= SUSPECT_AFTER_INTERVALS * self.heartbeat_interval_seconds
 
     def forget(self, keep: Mapping[str, object]) -> None:
-        self._heard = {node_id: at for node_id, at in self._heard.items() if node_id in keep}
-        self._vouched = {node_id: at for node_id, at in self._vouched.items() if node_id in keep}
+        self._last_contact = {
+            node_id: at for node_id, at in self._last_contact.items() if node_id in keep
+        }
+        self._vouched_at = {
+            node_id: at for node_id, at in self._vouched_at.items() if node_id in keep
+        }
 
     def tick(self, now: float) -> float:
         """Return the seconds for which this process was suspended since the last tick.
@@ -52,20 +56,20 @@ class FailureDetector:
         Call it before anything that was heard in the meantime is noted.
         """
         late = 0.0
-        if self._ticked is not None:
-            late = now - self._ticked - self.tick_interval_seconds
-        self._ticked = now
+        if self._ticked_at is not None:
+            late = now - self._ticked_at - self.tick_interval_seconds
+        self._ticked_at = now
         if late <= self.heartbeat_interval_seconds:
             return 0.0
-        self._heard = {node_id: min(now, at + late) for node_id, at in self._heard.items()}
+        self._last_contact = {
+            node_id: min(now, at + late) for node_id, at in self._last_contact.items()
+        }
         return late
 
     def verdict(self, node_id: str, now: float) -> Liveness:
-        silence = now - self._heard.get(node_id, now)
-        vouched_ago = now - self._vouched.get(node_id, -math.inf)
+        silence = now - self._last_contact.get(node_id, now)
+        vouched_ago = now - self._vouched_at.get(node_id, -math.inf)
         is_vouched = vouched_ago <= VOUCHED_FOR_INTERVALS * self.heartbeat_interval_seconds
         if silence >= self.heartbeat_timeout_seconds and not is_vouched:
             return Liveness.FAILED
-        if silence >= SUSPECT_AFTER_INTERVALS * self.heartbeat_interval_seconds:
-            return Liveness.SUSPECT
-        return Liveness.ALIVE
+        return Liveness.SUSPECT if self.is_silent(node_id, now) else Liveness.ALIVE

@@ -56,14 +56,10 @@ class GossipReply:
     records: tuple[MemberRecord, ...] = ()
 
     def to_json(self) -> dict[str, object]:
-        parts: dict[str, object] = {
-            "node_id": self.node_id,
-            "incarnation": self.incarnation,
-            "digest": self.digest,
-        }
-        if self.records:
-            parts["records"] = [record.to_json() for record in self.records]
-        return parts
+        message = GossipMessage(
+            incarnation=self.incarnation, digest=self.digest, records=self.records
+        )
+        return {"node_id": self.node_id, **message.to_json()}
 
 
 def choose_peers(
@@ -75,37 +71,37 @@ def choose_peers(
     each other again.
     """
     seed = rng.choice(seed_addresses) if seed_addresses else ""
-    heard = [p for p in peers if p.liveness != Liveness.FAILED] or list(peers)
-    others = [p for p in heard if p.address != seed]
+    candidates = [p for p in peers if p.liveness != Liveness.FAILED] or list(peers)
+    others = [p for p in candidates if p.address != seed]
     chosen = [rng.choice(others).address] if others else []
     return tuple([*chosen, seed] if seed else chosen)
 
 
-def opening(own: str, table: Membership, sections: Mapping[str, object]) -> GossipMessage:
+def opening(own_id: str, table: Membership, sections: Mapping[str, object]) -> GossipMessage:
     return GossipMessage(
-        incarnation=incarnation_in(table, own), digest=table.digest(), sections=sections
+        incarnation=incarnation_in(table, own_id), digest=table.digest(), sections=sections
     )
 
 
-def answer(own: str, table: Membership, message: GossipMessage) -> GossipReply:
+def answer(own_id: str, table: Membership, message: GossipMessage) -> GossipReply:
     """Return the reply of a node whose table already contains the message's records."""
     wants_table = bool(message.digest) and message.digest != table.digest()
     return GossipReply(
-        node_id=own,
-        incarnation=incarnation_in(table, own),
+        node_id=own_id,
+        incarnation=incarnation_in(table, own_id),
         digest=table.digest(),
         records=tuple(table) if wants_table else (),
     )
 
 
-def closing(own: str, table: Membership, reply: GossipReply) -> GossipMessage | None:
+def closing(own_id: str, table: Membership, reply: GossipReply) -> GossipMessage | None:
     """Return what the answering node still lacks, None for nothing."""
     if reply.digest == table.digest():
         return None
     lacking = table.newer_than(Membership(reply.records))
     if not lacking:
         return None
-    return GossipMessage(incarnation=incarnation_in(table, own), records=lacking)
+    return GossipMessage(incarnation=incarnation_in(table, own_id), records=lacking)
 
 
 def incarnation_in(table: Membership, node_id: str) -> int:

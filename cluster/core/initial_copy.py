@@ -44,17 +44,17 @@ def awaited(
 ) -> Awaited | None:
     """Return which nodes a joining one still has to copy; None if it lacks no confirmed write.
 
-    Attributes:
+    Args:
         member_sets: Sets over which majorities are, or were a moment ago, counted. They contain
             this node if it was a member with another disk.
         copied: Members copied since they know of this node's new disk; this node too if it still
             has its old disk.
     """
-    found = None
+    largest = None
     for members in member_sets:
         others = members - {own_id}
         needed = min(len(others), len(members) - majority(len(members)) + 1)
         count = needed - len(members.intersection(copied))
-        if count > 0 and (found is None or count > found.count):
-            found = Awaited(count, tuple(sorted(others.difference(copied))))
-    return found
+        if count > 0 and (largest is None or count > largest.count):
+            largest = Awaited(count, tuple(sorted(others.difference(copied))))
+    return largest

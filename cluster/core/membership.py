@@ -131,13 +131,13 @@ class Refutation:
     must_rejoin: bool
 
 
-def refute(own: MemberRecord, heard: MemberRecord) -> Refutation | None:
+def refute(own: MemberRecord, reported: MemberRecord) -> Refutation | None:
     """Return how to correct a report about this node; None if it is right."""
-    assert own.node_id == heard.node_id
-    if heard.order_key() <= own.order_key():
+    assert own.node_id == reported.node_id
+    if reported.order_key() <= own.order_key():
         return None
-    was_removed = heard.status == Status.LEFT and own.status != Status.LEFT
-    return Refutation(incarnation=heard.incarnation + 1, must_rejoin=was_removed)
+    was_removed = reported.status == Status.LEFT and own.status != Status.LEFT
+    return Refutation(incarnation=reported.incarnation + 1, must_rejoin=was_removed)
 
 
 class Membership:
@@ -204,29 +204,30 @@ def record_from_json(data: object) -> MemberRecord:
     """Return one record; unknown fields are ignored."""
     if not isinstance(data, dict):
         raise MalformedMessage
-    node_id, address = _text(data, "node_id"), _text(data, "address")
+    node_id, address = short_text(data, "node_id"), short_text(data, "address")
     if not NODE_ID.fullmatch(node_id) or not ADDRESS.fullmatch(address):
         raise MalformedMessage(f"{node_id!r} at {address!r} is not a valid node name and address.")
     try:
-        status, lifecycle = Status(_text(data, "status")), Lifecycle(_text(data, "state"))
+        status, lifecycle = Status(short_text(data, "status")), Lifecycle(short_text(data, "state"))
     except ValueError as error:
         raise MalformedMessage(str(error)) from None
     facts = Facts(
-        region=_text(data, "region"),
+        region=short_text(data, "region"),
         address=address,
         lifecycle=lifecycle,
         is_member=data.get("is_member") is True,
         actor=whole_number(data, "actor", ACTOR_MAX),
-        version=_text(data, "version"),
-        s3_url=_text(data, "s3_url"),
-        admin_url=_text(data, "admin_url"),
+        version=short_text(data, "version"),
+        s3_url=short_text(data, "s3_url"),
+        admin_url=short_text(data, "admin_url"),
         metadata=_labels(data.get("metadata", {})),
     )
     incarnation = whole_number(data, "incarnation", INCARNATION_MAX)
     return MemberRecord(node_id=node_id, incarnation=incarnation, status=status, facts=facts)
 
 
-def _text(data: Mapping[str, object], name: str) -> str:
+def short_text(data: Mapping[str, object], name: str) -> str:
+    """Return a text of a message; "" if it is absent."""
     value = data.get(name, "")
     if not isinstance(value, str) or len(value) > TEXT_CHARS_MAX:
         raise MalformedMessage(f"{name} must be text of at most {TEXT_CHARS_MAX} characters.")

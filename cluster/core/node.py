@@ -46,6 +46,9 @@ class Lifecycle(StrEnum):
     LEFT = "left"
 
 
+NOT_ACTIVE_YET = frozenset({Lifecycle.STARTING, Lifecycle.JOINING})
+
+
 class Liveness(StrEnum):
     ALIVE = "alive"
     SUSPECT = "suspect"
@@ -125,8 +128,8 @@ class NodeInfo:
     @property
     def shown_state(self) -> NodeState:
         """The state for display: an active node that is about to stop is leaving."""
-        is_going = self.is_stopping and self.state == NodeState.ACTIVE
-        return NodeState.LEAVING if is_going else self.state
+        is_leaving = self.is_stopping and self.state == NodeState.ACTIVE
+        return NodeState.LEAVING if is_leaving else self.state
 
     @property
     def state_in_words(self) -> str:
@@ -146,7 +149,7 @@ class NodeInfo:
     @property
     def waits_because(self) -> str:
         """Why it is not a member yet, in sentences; "" for a member."""
-        if self.lifecycle not in {Lifecycle.STARTING, Lifecycle.JOINING} or self.is_whole:
+        if self.lifecycle not in NOT_ACTIVE_YET or self.is_whole:
             return ""
         if self.awaits is not None:
             return self.awaits.to_sentence()
@@ -168,9 +171,9 @@ class NodeInfo:
     @property
     def is_routable(self) -> bool:
         """Whether requests may be sent to it now."""
-        at_work = self.lifecycle in {Lifecycle.ACTIVE, Lifecycle.LEAVING}
+        is_serving = self.lifecycle in {Lifecycle.ACTIVE, Lifecycle.LEAVING}
         stays = self.is_self or not self.is_stopping
-        return self.is_member and at_work and stays and self.liveness == Liveness.ALIVE
+        return self.is_member and is_serving and stays and self.liveness == Liveness.ALIVE
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

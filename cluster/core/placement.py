@@ -8,13 +8,14 @@ if there are fewer zones than copies.
 
 import hashlib
 import math
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import cache, lru_cache, partial
 
 SHARDS = 4096
 _SHARD_HEX_DIGITS = 3
-_TABLES_MAX = 8
+_RANKINGS_MAX = 8
 _HASH_BITS = 53
 
 
@@ -41,44 +42,29 @@ def holders(sha256: str, members: Sequence[Member], replication_factor: int) -> 
 
     `sha256` is the name of the body; a factor of 0 means one copy on every member.
     """
-    table = _table(tuple(sorted(members, key=lambda member: member.node_id)))
-    order = table.order(shard_of(sha256))
+    rank_on = _ranking(tuple(sorted(members, key=lambda member: member.node_id)))
+    order = rank_on(shard_of(sha256))
     return list(order[:replication_factor] if replication_factor else order)
 
 
-class _Table:
-    """The order of the members on each shard, computed when it is first needed."""
-
-    def __init__(self, members: tuple[Member, ...]) -> None:
-        self._members = [member for member in members if member.weight > 0]
-        self._orders: dict[int, tuple[str, ...]] = {}
-
-    def order(self, shard: int) -> tuple[str, ...]:
-        known = self._orders.get(shard)
-        if known is None:
-            known = self._orders[shard] = self._rank(shard)
-        return known
-
-    def _rank(self, shard: int) -> tuple[str, ...]:
-        ranked = sorted(
-            self._members,
-            key=lambda m: (_score(m.node_id, m.weight, shard), m.node_id),
-            reverse=True,
-        )
-        # The k-th best of every zone comes before the k+1-th of any.
-        seen_in_zone: dict[str, int] = {}
-        keyed: list[tuple[int, int, str]] = []
-        for place, member in enumerate(ranked):
-            zone = member.zone or f"\0{member.node_id}"
-            turn = seen_in_zone.get(zone, 0)
-            seen_in_zone[zone] = turn + 1
-            keyed.append((turn, place, member.node_id))
-        return tuple(node_id for _, _, node_id in sorted(keyed))
+@lru_cache(maxsize=_RANKINGS_MAX)
+def _ranking(members: tuple[Member, ...]) -> Callable[[int], tuple[str, ...]]:
+    """Return a function that ranks these members on a shard, and remembers each result."""
+    return cache(partial(_rank, [member for member in members if member.weight > 0]))
 
 
-@lru_cache(maxsize=_TABLES_MAX)
-def _table(members: tuple[Member, ...]) -> _Table:
-    return _Table(members)
+def _rank(members: Sequence[Member], shard: int) -> tuple[str, ...]:
+    by_score = sorted(
+        members, key=lambda m: (_score(m.node_id, m.weight, shard), m.node_id), reverse=True
+    )
+    # The k-th best of every zone comes before the k+1-th of any.
+    seen_in_zone: Counter[str] = Counter()
+    keyed: list[tuple[int, int, str]] = []
+    for place, member in enumerate(by_score):
+        zone = member.zone or f"\0{member.node_id}"
+        keyed.append((seen_in_zone[zone], place, member.node_id))
+        seen_in_zone[zone] += 1
+    return tuple(node_id for _, _, node_id in sorted(keyed))
 
 
 def _score(node_id: str, weight: float, shard: int) -> float:

@@ -12,11 +12,9 @@ HOLD = timedelta(seconds=15)
 HOLD_MAX = timedelta(minutes=5)
 
 
-def choose_helpers(
-    peers: Sequence[NodeInfo], silent: str, rng: random.Random, count: int = HELPERS
-) -> list[NodeInfo]:
-    able = [p for p in peers if p.node_id != silent and p.liveness == Liveness.ALIVE]
-    return rng.sample(able, min(count, len(able)))
+def choose_helpers(peers: Sequence[NodeInfo], silent: str, rng: random.Random) -> list[NodeInfo]:
+    alive = [p for p in peers if p.node_id != silent and p.liveness == Liveness.ALIVE]
+    return rng.sample(alive, min(HELPERS, len(alive)))
 
 
 def recent_failures(failures: Sequence[datetime], now: datetime) -> list[datetime]:

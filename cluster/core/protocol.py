@@ -35,5 +35,5 @@ def is_older(theirs: str) -> bool:
 
 
 def _read(theirs: str) -> tuple[int, int]:
-    found = _RANGE.fullmatch(theirs or FIRST_ONLY)
-    return (int(found[1]), int(found[2])) if found else (0, 0)
+    match = _RANGE.fullmatch(theirs or FIRST_ONLY)
+    return (int(match[1]), int(match[2])) if match else (0, 0)

@@ -50,33 +50,33 @@ class Removal:
 class Removals:
     """An immutable set of removals, one for each node and writer id."""
 
-    __slots__ = ("_found",)
+    __slots__ = ("_by_writer",)
 
     def __init__(self, removals: Iterable[Removal] = ()) -> None:
-        self._found: dict[tuple[str, int], Removal] = {}
+        self._by_writer: dict[tuple[str, int], Removal] = {}
         for removal in removals:
             key = (removal.node_id, removal.actor)
-            known = self._found.get(key, removal)
-            self._found[key] = max(known, removal, key=Removal.order_key)
+            known = self._by_writer.get(key, removal)
+            self._by_writer[key] = max(known, removal, key=Removal.order_key)
 
     def __iter__(self) -> Iterator[Removal]:
-        return iter(self._found.values())
+        return iter(self._by_writer.values())
 
     def __len__(self) -> int:
-        return len(self._found)
+        return len(self._by_writer)
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Removals) and self._found == other._found
+        return isinstance(other, Removals) and self._by_writer == other._by_writer
 
     def __hash__(self) -> int:
-        return hash(frozenset(self._found.values()))
+        return hash(frozenset(self._by_writer.values()))
 
     @property
     def epoch(self) -> int:
         return max((removal.epoch for removal in self), default=0)
 
     def find(self, node_id: str, actor: int) -> Removal | None:
-        return self._found.get((node_id, actor))
+        return self._by_writer.get((node_id, actor))
 
     def merge(self, other: "Removals") -> "Removals":
         return Removals([*self, *other])

@@ -90,11 +90,15 @@ def settled(
     newest = max(known, key=ClusterSecret.order)
     if any(use.newest != newest.name for use in others):
         return tuple(known)
-    is_alone = all(use.signing == newest.name for use in others) and newest.signs_from_ms > 0
+    all_sign_with_it = (
+        all(use.signing == newest.name for use in others) and newest.signs_from_ms > 0
+    )
     return tuple(
         replace(each, signs_from_ms=each.signs_from_ms or now_ms)
         if each.name == newest.name
-        else replace(each, ends_at_ms=each.ends_at_ms or (now_ms + GRACE_MS if is_alone else 0))
+        else replace(
+            each, ends_at_ms=each.ends_at_ms or (now_ms + GRACE_MS if all_sign_with_it else 0)
+        )
         for each in known
     )
 

@@ -23,17 +23,17 @@ def differences(by_node: Mapping[str, Values]) -> dict[str, dict[str, list[str]]
 
     Nodes of earlier releases report none and are left out.
     """
-    found: dict[str, dict[str, list[str]]] = {}
+    by_setting: dict[str, dict[str, list[str]]] = {}
     for node_id, values in sorted(by_node.items()):
         for name, value in values.items():
-            found.setdefault(name, {}).setdefault(value, []).append(node_id)
-    return {name: nodes for name, nodes in found.items() if len(nodes) > 1}
+            by_setting.setdefault(name, {}).setdefault(value, []).append(node_id)
+    return {name: nodes for name, nodes in by_setting.items() if len(nodes) > 1}
 
 
-def in_words(found: Mapping[str, Mapping[str, list[str]]]) -> str:
+def in_words(by_setting: Mapping[str, Mapping[str, list[str]]]) -> str:
     return " ".join(
         f"{name} is "
         + ", ".join(f"{value} on {' and '.join(nodes)}" for value, nodes in by_value.items())
         + "."
-        for name, by_value in found.items()
+        for name, by_value in by_setting.items()
     )

@@ -7,12 +7,11 @@ anywhere is useless everywhere.
 
 import json
 import re
-from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 
 from cluster.core.config import ADDRESS, NODE_ID
-from cluster.core.membership import TEXT_CHARS_MAX, MalformedMessage, whole_number
+from cluster.core.membership import MalformedMessage, short_text, whole_number
 from rs3gw.common.errors import Rs3gwError
 
 PREFIX = "rs3gw-join"
@@ -88,9 +87,6 @@ class JoinToken:
         """Return whether its time was over before a node joined with it."""
         return self.state in UNDECIDED and now_ms >= self.expires_at_ms
 
-    def claim(self, candidate: Candidate) -> "JoinToken":
-        return replace(self, candidate=candidate)
-
     def step(self, state: TokenState, *, by: str, now_ms: int) -> "JoinToken":
         return replace(self, state=state, changed_by=by, changed_at_ms=now_ms)
 
@@ -104,7 +100,7 @@ class JoinToken:
             "expires_at_ms": self.expires_at_ms,
             "is_preapproved": self.is_preapproved,
             "state": self.state.value,
-            "node": None if node is None else candidate_to_json(node),
+            "node": None if node is None else asdict(node),
             "changed_by": self.changed_by,
             "changed_at_ms": self.changed_at_ms,
         }
@@ -136,25 +132,18 @@ def fingerprint_of(sha256: str) -> str:
     return "-".join(sha256[i : i + 4] for i in range(0, 32, 4))
 
 
-def candidate_to_json(node: Candidate) -> dict[str, object]:
-    return {
-        "fingerprint": node.fingerprint,
-        "node_id": node.node_id,
-        "address": node.address,
-        "version": node.version,
-    }
-
-
 def candidate_from_json(data: object) -> Candidate:
     if not isinstance(data, dict):
         raise MalformedMessage
-    found = {name: _text(data, name) for name in ("fingerprint", "node_id", "address", "version")}
-    is_node = NODE_ID.fullmatch(found["node_id"]) and ADDRESS.fullmatch(found["address"])
-    if not is_node or not _FINGERPRINT.fullmatch(found["fingerprint"]):
+    fields = {
+        name: short_text(data, name) for name in ("fingerprint", "node_id", "address", "version")
+    }
+    is_node = NODE_ID.fullmatch(fields["node_id"]) and ADDRESS.fullmatch(fields["address"])
+    if not is_node or not _FINGERPRINT.fullmatch(fields["fingerprint"]):
         raise MalformedMessage(
-            f"{found['node_id']!r} at {found['address']!r} is not a valid node name and address."
+            f"{fields['node_id']!r} at {fields['address']!r} is not a valid node name and address."
         )
-    return Candidate(**found)
+    return Candidate(**fields)
 
 
 def tokens_from_json(data: object) -> tuple[JoinToken, ...]:
@@ -165,31 +154,24 @@ def tokens_from_json(data: object) -> tuple[JoinToken, ...]:
 
 def token_from_json(data: object) -> JoinToken:
     """Return one token; unknown fields are ignored."""
-    if not isinstance(data, dict) or not is_token_id(_text(data, "token_id")):
+    if not isinstance(data, dict) or not is_token_id(short_text(data, "token_id")):
         raise MalformedMessage("A join token has an id of 12 hexadecimal digits.")
     try:
-        state = TokenState(_text(data, "state"))
+        state = TokenState(short_text(data, "state"))
     except ValueError as error:
         raise MalformedMessage(str(error)) from None
     node = data.get("node")
     if node is None and state not in {TokenState.OPEN, TokenState.REVOKED}:
         raise MalformedMessage(f"A token that is {state} must name a node.")
     return JoinToken(
-        token_id=_text(data, "token_id"),
-        sealed_key=_text(data, "key"),
-        created_by=_text(data, "created_by"),
+        token_id=short_text(data, "token_id"),
+        sealed_key=short_text(data, "key"),
+        created_by=short_text(data, "created_by"),
         created_at_ms=whole_number(data, "created_at_ms", TIME_MS_MAX),
         expires_at_ms=whole_number(data, "expires_at_ms", TIME_MS_MAX),
         is_preapproved=data.get("is_preapproved") is True,
         state=state,
         candidate=None if node is None else candidate_from_json(node),
-        changed_by=_text(data, "changed_by"),
+        changed_by=short_text(data, "changed_by"),
         changed_at_ms=whole_number(data, "changed_at_ms", TIME_MS_MAX),
     )
-
-
-def _text(data: Mapping[str, object], name: str) -> str:
-    value = data.get(name, "")
-    if not isinstance(value, str) or len(value) > TEXT_CHARS_MAX:
-        raise MalformedMessage(f"{name} must be text of at most {TEXT_CHARS_MAX} characters.")
-    return value

@@ -25,7 +25,7 @@ from rs3gw.common.signing import NonceCache, PeerRequest, body_sha256
 
 logger = logging.getLogger(__name__)
 BODY_BYTES_MAX = 32 * 2**20
-STRANGERS_LOG_SECONDS = 60.0
+OTHER_CLUSTER_LOG_SECONDS = 60.0
 REREAD_SECONDS = 0.1
 SCOPE_CLUSTER = "cluster"
 # The server stores the client's certificate under this key; {} means that it sent none.
@@ -35,6 +35,7 @@ EMPTY_SHA256 = body_sha256(b"")
 PeerView = Callable[..., HttpResponseBase]
 _resolvers: dict[str, Callable[[str], Sequence[str]]] = {}
 _nonces = shared.in_supervisor(__name__, NonceCache())
+_other_cluster_logged_at = float("-inf")
 
 
 class WrongCluster(SignatureError):
@@ -45,15 +46,6 @@ class WrongCluster(SignatureError):
         "This node belongs to another cluster than the sender: the cluster secret or the region "
         "differs. One of the two has a wrong seed node."
     )
-
-
-class _Strangers:
-    """When this process last logged a request of another cluster."""
-
-    noted_at = float("-inf")
-
-
-_strangers = _Strangers()
 
 
 class SecretReplaced(SignatureError):
@@ -142,13 +134,13 @@ def _removal_of(peer: PeerRequest) -> Removal | None:
     """Return how the sender was removed, None if it was not."""
     if peer.scope != conf.cluster_id() or not conf.is_enabled():
         return None
-    now = selectors.snapshot()
+    snapshot = selectors.snapshot()
     if peer.actor:
-        return now.removals.find(peer.node_id, peer.actor)
+        return snapshot.removals.find(peer.node_id, peer.actor)
     # An earlier version does not name its writer id: it has the one that it was removed under.
-    row = now.rows.get(peer.node_id)
-    is_out = row is not None and row.state == Lifecycle.LEFT
-    return now.removals.find(peer.node_id, row.actor) if row is not None and is_out else None
+    row = snapshot.rows.get(peer.node_id)
+    has_left = row is not None and row.state == Lifecycle.LEFT
+    return snapshot.removals.find(peer.node_id, row.actor) if row is not None and has_left else None
 
 
 def _refused_as_removed(removal: Removal) -> JsonResponse:
@@ -167,7 +159,7 @@ def _verify(request: HttpRequest, scopes: Collection[str]) -> PeerRequest:
     except SignatureError:
         if request.headers.get(signing.HEADER_SCOPE) != conf.cluster_id():
             raise
-    # Another process of this node may have heard of a new secret a moment ago.
+    # Another process of this node may have stored a new secret a moment ago.
     if clock.monotonic() - selectors.snapshot().read_at >= REREAD_SECONDS:
         selectors.read()
     try:
@@ -202,12 +194,14 @@ def _require_certificate(request: HttpRequest, peer: PeerRequest) -> None:
     if peer.scope != conf.cluster_id():
         return
     certificate = request.META.get(PEER_CERTIFICATE)
-    shown = certificate_names.node_in(certificate, str(settings.RS3GW_REGION))
+    certified_id = certificate_names.node_in(certificate, str(settings.RS3GW_REGION))
     is_needed = certificates.mode() is certificates.TlsMode.REQUIRE
-    if shown != peer.node_id and (certificate or is_needed):
-        whose = f"the certificate of {shown}" if shown else "no certificate of a node"
+    if certified_id != peer.node_id and (certificate or is_needed):
+        presented = (
+            f"the certificate of {certified_id}" if certified_id else "no certificate of a node"
+        )
         raise WrongCertificate(
-            f"{peer.node_id} signed a request over a connection with {whose}. Give it its "
+            f"{peer.node_id} signed a request over a connection with {presented}. Give it its "
             f"own: rs3gw cluster_ca issue {peer.node_id}"
         )
 
@@ -235,9 +229,10 @@ def _secrets_of(scope: str, scopes: Collection[str]) -> Sequence[str]:
 
 def _refuse_other_cluster() -> WrongCluster:
     """Return the refusal, and log it at most once a minute."""
+    global _other_cluster_logged_at
     error, now = WrongCluster(), clock.monotonic()
-    if now - _strangers.noted_at > STRANGERS_LOG_SECONDS:
-        _strangers.noted_at = now
+    if now - _other_cluster_logged_at > OTHER_CLUSTER_LOG_SECONDS:
+        _other_cluster_logged_at = now
         logger.warning("refused a request from a node of another cluster: %s", error.message)
     return error
 

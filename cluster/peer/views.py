@@ -4,7 +4,7 @@ If both tables are equal, which is the usual case, the answer needs no database.
 """
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from django.conf import settings
@@ -28,6 +28,7 @@ from cluster.services.errors import ClusterConflict, NodeTaken, require_enabled
 from rs3gw.common import identity
 
 PROBED_MAX = 8
+Receiver = Callable[[str, object], dict[str, object]]
 
 
 def receive_heartbeat(sender: str, data: object) -> dict[str, object]:
@@ -36,16 +37,16 @@ def receive_heartbeat(sender: str, data: object) -> dict[str, object]:
     if not isinstance(data, dict):
         raise MalformedMessage
     incarnation = whole_number(data, "incarnation", INCARNATION_MAX)
-    now = selectors.snapshot()
-    row = now.rows.get(sender)
-    last_seen.saw(sender, incarnation, row)
+    snapshot = selectors.snapshot()
+    row = snapshot.rows.get(sender)
+    last_seen.record_contact(sender, incarnation, row)
     agrees = row is not None and row.incarnation == incarnation and row.state != Lifecycle.LEFT
     return {
-        "node_id": now.own.node_id,
-        "incarnation": now.own.incarnation,
+        "node_id": snapshot.own.node_id,
+        "incarnation": snapshot.own.incarnation,
         "agrees": agrees,
-        "digest": now.table.digest(),
-        "members": now.electorate.to_header(),
+        "digest": snapshot.table.digest(),
+        "members": snapshot.electorate.to_header(),
     }
 
 
@@ -54,40 +55,36 @@ def receive_gossip(sender: str, data: object) -> dict[str, object]:
     require_enabled()
     message = message_from_json(data)
     # Do this first, so that this node does not refute a true report of its own removal.
-    _consume(sender, message.sections)
-    if message.records:
-        member_table.absorb(message.records)
-    now = selectors.read() if message.records else selectors.snapshot()
-    last_seen.saw(sender, message.incarnation, now.rows.get(sender))
-    reply = answer(now.own.node_id, now.table, message)
-    if reply.records:
-        # The snapshot may be half a second old: look again before sending the whole table.
-        now = selectors.read()
-        reply = answer(now.own.node_id, now.table, message)
-    return reply.to_json()
-
-
-def _consume(sender: str, sections: Mapping[str, object]) -> None:
-    for name, value in sections.items():
+    for name, value in message.sections.items():
         if name in hooks.gossip_sections:
             _, consume = hooks.gossip_sections[name]
             consume(sender, value)
+    if message.records:
+        member_table.absorb(message.records)
+    snapshot = selectors.read() if message.records else selectors.snapshot()
+    last_seen.record_contact(sender, message.incarnation, snapshot.rows.get(sender))
+    reply = answer(snapshot.own.node_id, snapshot.table, message)
+    if reply.records:
+        # The snapshot may be half a second old: read it again before sending the whole table.
+        snapshot = selectors.read()
+        reply = answer(snapshot.own.node_id, snapshot.table, message)
+    return reply.to_json()
 
 
 def receive_join(sender: str, data: object) -> dict[str, object]:
     """Add a node that introduces itself; answer with the whole table."""
     require_enabled()
-    now = selectors.read()
-    if now.own.lifecycle == Lifecycle.LEFT:
-        raise ClusterConflict(f"{now.own.node_id} has left the cluster.")
+    snapshot = selectors.read()
+    if snapshot.own.lifecycle == Lifecycle.LEFT:
+        raise ClusterConflict(f"{snapshot.own.node_id} has left the cluster.")
     record = _senders_record(sender, data)
-    row = now.rows.get(sender)
+    row = snapshot.rows.get(sender)
     if row is not None and _is_other_node(row, record):
         raise NodeTaken(
             f"{sender} is the name of a node that is up at {row.address}. Give the node at "
             f"{record.facts.address} another RS3GW_CLUSTER_NODE_ID."
         )
-    return _take_record(record)
+    return _merge_record(record)
 
 
 def _is_other_node(row: Node, record: MemberRecord) -> bool:
@@ -101,18 +98,20 @@ def _is_other_node(row: Node, record: MemberRecord) -> bool:
 def receive_probe(sender: str, data: object) -> dict[str, object]:
     """Try to reach nodes that a peer does not hear; answer which of them respond."""
     require_enabled()
-    wanted = probing.names_in(data, PROBED_MAX)
-    known = {node.node_id: node for node in selectors.members() if not node.is_self}
-    asked = [known[name] for name in wanted if name in known and name != sender]
+    names = data.get("nodes") if isinstance(data, dict) else None
+    if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
+        raise MalformedMessage("Send {'nodes': [names]}.")
+    known = {node.node_id: node for node in selectors.peers()}
+    asked = [known[name] for name in names[:PROBED_MAX] if name in known and name != sender]
     with ThreadPoolExecutor(max_workers=max(1, len(asked))) as pool:
-        heard = list(pool.map(probing.reaches, asked))
-    return {"heard": [n.node_id for n, is_heard in zip(asked, heard, strict=True) if is_heard]}
+        results = list(pool.map(probing.reaches, asked))
+    return {"heard": [n.node_id for n, is_up in zip(asked, results, strict=True) if is_up]}
 
 
 def receive_leave(sender: str, data: object) -> dict[str, object]:
     """Note that a node is leaving or has left."""
     require_enabled()
-    return _take_record(_senders_record(sender, data))
+    return _merge_record(_senders_record(sender, data))
 
 
 def _senders_record(sender: str, data: object) -> MemberRecord:
@@ -127,31 +126,36 @@ def _senders_record(sender: str, data: object) -> MemberRecord:
     return record
 
 
-def _take_record(record: MemberRecord) -> dict[str, object]:
+def _merge_record(record: MemberRecord) -> dict[str, object]:
     if record.node_id != identity.load().node_id:
         member_table.absorb([record])
-    now = selectors.read()
-    last_seen.saw(record.node_id, record.incarnation, now.rows.get(record.node_id))
-    return {"node_id": now.own.node_id, "records": selectors.read().table.to_json()}
+    snapshot = selectors.read()
+    last_seen.record_contact(record.node_id, record.incarnation, snapshot.rows.get(record.node_id))
+    return {"node_id": snapshot.own.node_id, "records": selectors.read().table.to_json()}
 
 
-def endpoint(receive: Callable[[str, object], dict[str, object]]) -> PeerView:
-    """Return a view that passes a signed JSON value to a function, and answers its result."""
+def endpoint(receive: Receiver) -> PeerView:
+    """Return a view that passes signed JSON of a member to a function, and answers its result."""
 
     @signed()
     @require_POST
     def view(request: HttpRequest) -> HttpResponse:
-        try:
-            data = json.loads(request.peer_body)  # type: ignore[attr-defined]
-            return JsonResponse(receive(request.peer.node_id, data))  # type: ignore[attr-defined]
-        except (ValueError, RecursionError):
-            return problem(400, MalformedMessage("The body is not JSON."))
-        except MalformedMessage as error:
-            return problem(400, error)
-        except ClusterConflict as error:
-            return problem(409, error)
+        return answer_json(request, receive)
 
     return view
+
+
+def answer_json(request: HttpRequest, receive: Receiver) -> JsonResponse:
+    """Call a function with the sender and the JSON of a signed request; answer its result."""
+    try:
+        data = json.loads(request.peer_body)  # type: ignore[attr-defined]
+        return JsonResponse(receive(request.peer.node_id, data))  # type: ignore[attr-defined]
+    except (ValueError, RecursionError):
+        return problem(400, MalformedMessage("The body is not JSON."))
+    except MalformedMessage as error:
+        return problem(400, error)
+    except ClusterConflict as error:
+        return problem(503 if error.retryable else 409, error)
 
 
 @signed(scopes=("cluster", "pair"))

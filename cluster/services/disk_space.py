@@ -14,14 +14,14 @@ from rs3gw.common import identity
 
 logger = logging.getLogger(__name__)
 SECTION = "disk"
-NOTED_SHARE = 0.005
+STORED_CHANGE_SHARE_MIN = 0.005
 BYTES_MAX = 2**62
 
 
 def measure() -> tuple[int, int]:
     """Return free and total bytes; like `df`, leave out what is reserved for others."""
-    found = shutil.disk_usage(settings.RS3GW_DATA_DIR)
-    return found.free, found.used + found.free
+    usage = shutil.disk_usage(settings.RS3GW_DATA_DIR)
+    return usage.free, usage.used + usage.free
 
 
 def used_share(free_bytes: int, total_bytes: int) -> float:
@@ -29,44 +29,25 @@ def used_share(free_bytes: int, total_bytes: int) -> float:
 
 
 def produce() -> list[int] | None:
-    if settings.RS3GW_BODY_STORE == "s3":
-        _forget(identity.load().node_id)
-        return None
-    free_bytes, total_bytes = measure()
-    _note(identity.load().node_id, free_bytes, total_bytes)
-    return [free_bytes, total_bytes]
+    section = None if settings.RS3GW_BODY_STORE == "s3" else list(measure())
+    consume(identity.load().node_id, section)
+    return section
 
 
-def consume(sender: str, section: object) -> None:
-    if section is None:
-        _forget(sender)
-        return
-    space = _read(section)
-    if space is None:
-        logger.warning("%s sent malformed disk space", sender)
-        return
-    _note(sender, *space)
-
-
-def _read(section: object) -> tuple[int, int] | None:
-    """Return free and total bytes of a message, None if it is malformed."""
-    if not isinstance(section, list) or [type(part) for part in section] != [int, int]:
-        return None
-    free_bytes, total_bytes = section
-    return (free_bytes, total_bytes) if 0 <= free_bytes <= total_bytes <= BYTES_MAX else None
-
-
-def _forget(node_id: str) -> None:
-    row = selectors.snapshot().rows.get(node_id)
-    if row is not None and row.disk_total_bytes is not None:
-        Node.objects.filter(pk=row.pk).update(disk_free_bytes=None, disk_total_bytes=None)
-
-
-def _note(node_id: str, free_bytes: int, total_bytes: int) -> None:
+def consume(node_id: str, section: object) -> None:
+    """Store the free and total bytes of a node; None means that it has no data disk."""
     row = selectors.snapshot().rows.get(node_id)
     if row is None:
         return
-    change_bytes = abs(free_bytes - (row.disk_free_bytes or 0))
-    if row.disk_total_bytes == total_bytes and change_bytes < NOTED_SHARE * total_bytes:
-        return
-    Node.objects.filter(pk=row.pk).update(disk_free_bytes=free_bytes, disk_total_bytes=total_bytes)
+    match section:
+        case None:
+            free, total = None, None
+            has_changed = row.disk_total_bytes is not None
+        case [free, total] if type(free) is type(total) is int and 0 <= free <= total <= BYTES_MAX:
+            change = abs(free - (row.disk_free_bytes or 0))
+            has_changed = total != row.disk_total_bytes or change >= STORED_CHANGE_SHARE_MIN * total
+        case _:
+            logger.warning("%s sent malformed disk space", node_id)
+            return
+    if has_changed:
+        Node.objects.filter(pk=row.pk).update(disk_free_bytes=free, disk_total_bytes=total)

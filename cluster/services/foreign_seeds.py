@@ -17,15 +17,15 @@ logger = logging.getLogger(__name__)
 CODE = "WrongCluster"
 
 
-def note(failures: Mapping[str, PeerError]) -> None:
+def remember_refusals(failures: Mapping[str, PeerError]) -> None:
     """Remember which seeds refused this node as a member of another cluster."""
     seeds = conf.cluster_config().other_seeds()
     for address, error in failures.items():
-        if address in seeds and isinstance(error, PeerRefused) and _is_stranger(error):
+        if address in seeds and isinstance(error, PeerRefused) and _is_other_cluster(error):
             _remember(address)
 
 
-def _is_stranger(error: PeerRefused) -> bool:
+def _is_other_cluster(error: PeerRefused) -> bool:
     try:
         return bool(json.loads(error.body)["code"] == CODE)
     except (ValueError, LookupError, TypeError):
@@ -33,8 +33,7 @@ def _is_stranger(error: PeerRefused) -> bool:
 
 
 def _remember(address: str) -> None:
-    known = SeedContact.objects.filter(address=address).first()
-    if known is not None and known.problem:
+    if SeedContact.objects.filter(address=address).exclude(problem="").exists():
         return
     text = (
         f"The seed node {address} belongs to another cluster, and neither joins the other. Take "
@@ -51,7 +50,7 @@ def problems() -> list[str]:
     """Return the problems of this node's seeds, as sentences for the operator."""
     if not conf.is_enabled():
         return []
-    met = {node.address for node in selectors.routable()}
-    wrong = [seed for seed in conf.cluster_config().other_seeds() if seed not in met]
-    found = SeedContact.objects.filter(address__in=wrong).exclude(problem="")
-    return list(found.order_by("address").values_list("problem", flat=True))
+    reached = {node.address for node in selectors.routable()}
+    unreached = [seed for seed in conf.cluster_config().other_seeds() if seed not in reached]
+    contacts = SeedContact.objects.filter(address__in=unreached).exclude(problem="")
+    return list(contacts.order_by("address").values_list("problem", flat=True))

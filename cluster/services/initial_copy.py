@@ -40,21 +40,22 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
     # Members that know this node's current state no longer count confirmations by its old disk, and
     # wait for the members that it counts. So a copy made after this announcement is complete.
     broadcast.announce()
-    now = selectors.read()
-    own, headers = now.own, _ask_members(now)
-    member_sets = _member_sets(now, headers).union(before)
+    snapshot = selectors.read()
+    own, headers = snapshot.own, _ask_members(snapshot)
+    member_sets = _member_sets(snapshot, headers).union(before)
     if own.is_member:
         # This node has just begun to count. Other nodes have the writes confirmed before.
         member_sets = {members for members in member_sets if own.node_id not in members}
-    kept = {own.node_id} if own.metadata.get(LABEL_COUNTED) == SAME_DISK else set[str]()
-    missing = awaited(own.node_id, member_sets, kept.union(memory.copied))
-    for source in _sources(memory, now, headers):
+    own_disk = {own.node_id} if own.metadata.get(LABEL_COUNTED) == SAME_DISK else set[str]()
+    missing = awaited(own.node_id, member_sets, own_disk.union(memory.copied))
+    for source in _sources(memory, snapshot, headers):
         if memory.copied and missing is None:
             break
         _copy(memory, source)
-        missing = awaited(own.node_id, member_sets, kept.union(memory.copied))
-    if missing is not None or not memory.copied:
+        missing = awaited(own.node_id, member_sets, own_disk.union(memory.copied))
+    if missing is not None:
         _publish_awaited(own, missing)
+    if missing is not None or not memory.copied:
         return False
     if own.metadata.get(LABEL_COUNTED) == LABEL_SET and _may_be_confirming(memory, member_sets):
         return False
@@ -63,8 +64,8 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
         _start_counting(memory, member_sets)
         return catch_up(memory, member_sets)
     assert memory.source is not None
-    for judge in hooks.on_copied:
-        judge(memory.source)
+    for check in hooks.on_copied:
+        check(memory.source)
     return True
 
 
@@ -89,39 +90,39 @@ def _start_counting(memory: WorkerMemory, member_sets: Collection[frozenset[str]
     member_table.change_own(Lifecycle.JOINING, is_member=True, reason=reason, labels=labels)
 
 
-def _ask_members(now: Snapshot) -> dict[str, str]:
+def _ask_members(snapshot: Snapshot) -> dict[str, str]:
     """Return which members each peer counts, by node id, of peers that know this node's state."""
-    peers = {node.address: node.node_id for node in now.members if not node.is_self}
-    question = {"incarnation": now.own.incarnation}
-    answers = broadcast.post(PATH_HEARTBEAT, dict.fromkeys(peers, question), ASK_SECONDS_MAX)
-    found = {}
-    for address, answer in answers.items():
-        node_id = peers[address]
+    question = {"incarnation": snapshot.own.incarnation}
+    answers = broadcast.post(snapshot.peers, PATH_HEARTBEAT, question, ASK_SECONDS_MAX)
+    headers = {}
+    for node_id, answer in answers.items():
         if isinstance(answer, dict) and answer.get("agrees") and answer.get("node_id") == node_id:
             members = str(answer.get("members", ""))
             if node_id not in joining_from_header(members):
-                found[node_id] = members
-    return found
+                headers[node_id] = members
+    return headers
 
 
-def _member_sets(now: Snapshot, headers: Mapping[str, str]) -> set[frozenset[str]]:
+def _member_sets(snapshot: Snapshot, headers: Mapping[str, str]) -> set[frozenset[str]]:
     """Return the sets of members over which this node and the others count majorities."""
-    counted = frozenset(node.node_id for node in now.members if node.is_counted)
-    found = {counted, now.electorate.settled}
+    counted = frozenset(node.node_id for node in snapshot.members if node.is_counted)
+    sets = {counted, snapshot.electorate.settled}
     for members in headers.values():
-        found.update(sets_from_header(members))
-    return found - {frozenset()}
+        sets.update(sets_from_header(members))
+    return sets - {frozenset()}
 
 
-def _sources(memory: WorkerMemory, now: Snapshot, headers: Mapping[str, str]) -> list[NodeInfo]:
+def _sources(
+    memory: WorkerMemory, snapshot: Snapshot, headers: Mapping[str, str]
+) -> list[NodeInfo]:
     """Return the members to copy from, starting with another one after each failure."""
-    found = [
+    sources = [
         node
-        for node in copy_sources([node for node in now.members if not node.is_self])
+        for node in copy_sources(snapshot.peers)
         if node.node_id in headers and node.node_id not in memory.copied
     ]
-    first = memory.copy_failures % max(1, len(found))
-    return found[first:] + found[:first]
+    first = memory.copy_failures % max(1, len(sources))
+    return sources[first:] + sources[:first]
 
 
 def _copy(memory: WorkerMemory, source: NodeInfo) -> None:
@@ -134,18 +135,17 @@ def _copy(memory: WorkerMemory, source: NodeInfo) -> None:
     memory.copied.add(source.node_id)
 
 
-def _publish_awaited(own: NodeInfo, missing: Awaited | None) -> None:
+def _publish_awaited(own: NodeInfo, missing: Awaited) -> None:
     """Publish which nodes this one waits for."""
-    row = member_table.own_row()
-    label = "" if missing is None else missing.to_label()
+    row, label = member_table.own_row(), missing.to_label()
     if row is None or row.state != Lifecycle.JOINING or row.metadata.get(LABEL_AWAITS) == label:
         return
-    if missing is not None:
-        logger.warning("this node is not a member yet. %s", missing.to_sentence())
-        labels = member_table.labels_kept(row, Lifecycle.JOINING, is_member=own.is_member) | {
-            LABEL_AWAITS: label
-        }
-        reason = f"waits for {', '.join(missing.nodes)}"
-        member_table.change_own(
-            Lifecycle.JOINING, is_member=own.is_member, reason=reason, labels=labels, is_noted=True
-        )
+    logger.warning("this node is not a member yet. %s", missing.to_sentence())
+    labels = member_table.labels_kept(row, Lifecycle.JOINING, is_member=own.is_member)
+    member_table.change_own(
+        Lifecycle.JOINING,
+        is_member=own.is_member,
+        reason=f"waits for {', '.join(missing.nodes)}",
+        labels={**labels, LABEL_AWAITS: label},
+        always_in_history=True,
+    )

@@ -7,9 +7,8 @@ from django.db import connection
 
 from cluster import conf, selectors
 from cluster.core.discovery import Situation, Step, next_step
-from cluster.core.membership import MalformedMessage, MemberRecord, Status, records_from_json
+from cluster.core.membership import MalformedMessage, Status, records_from_json
 from cluster.core.node import (
-    LABEL_AWAITS,
     LABEL_COUNTED,
     LABEL_SET,
     LABEL_STOPPING,
@@ -50,12 +49,15 @@ def start() -> NodeInfo:
     reachability.forget_gone()
     row = member_table.own_row()
     if not conf.is_enabled():
-        _start_alone(is_known=row is not None)
+        if row is None:
+            member_table.create_own(Lifecycle.ACTIVE, is_member=True)
+        else:
+            member_table.change_own(Lifecycle.STARTING, is_member=True, reason="started")
+            member_table.change_own(Lifecycle.ACTIVE, is_member=True, reason="clustering is off")
         return selectors.read().own
-    cut_off = leave_progress.open_run()
-    if cut_off is not None:
+    if leave := leave_progress.open_run():
         leave_progress.finish(
-            cut_off, LeaveState.FAILED, error="The node was restarted in the meantime."
+            leave, LeaveState.FAILED, error="The node was restarted in the meantime."
         )
     if removal.fence():
         return selectors.read().own
@@ -63,24 +65,15 @@ def start() -> NodeInfo:
         member_table.create_own(Lifecycle.STARTING, is_member=False)
     else:
         has_same_disk = row.actor == identity.load().actor
-        is_whole = row.is_member and LABEL_AWAITS not in row.metadata
-        stays = is_whole and has_same_disk and row.state != Lifecycle.LEFT
+        stays = selectors.info_of(row).is_whole and has_same_disk and row.state != Lifecycle.LEFT
         labels = _own_labels(row, is_member=stays)
         member_table.change_own(
             Lifecycle.STARTING, is_member=stays, reason="started", labels=labels
         )
-    now = selectors.read()
-    if not other_seeds(now) and len(now.members) == 1:
+    snapshot = selectors.read()
+    if not other_seeds(snapshot) and len(snapshot.members) == 1:
         member_table.change_own(Lifecycle.ACTIVE, is_member=True, reason="there are no other nodes")
     return selectors.read().own
-
-
-def _start_alone(*, is_known: bool) -> None:
-    if not is_known:
-        member_table.create_own(Lifecycle.ACTIVE, is_member=True)
-        return
-    member_table.change_own(Lifecycle.STARTING, is_member=True, reason="started")
-    member_table.change_own(Lifecycle.ACTIVE, is_member=True, reason="clustering is off")
 
 
 def say_stopping() -> None:
@@ -102,8 +95,7 @@ def _own_labels(row: Node, *, is_member: bool) -> dict[str, str]:
     was_counted = row.is_member or LABEL_COUNTED in row.metadata
     if not was_counted or is_member or row.state == Lifecycle.LEFT:
         return {}
-    was_whole = row.is_member and LABEL_AWAITS not in row.metadata
-    has_all = was_whole or row.metadata.get(LABEL_COUNTED) == SAME_DISK
+    has_all = selectors.info_of(row).is_whole or row.metadata.get(LABEL_COUNTED) == SAME_DISK
     is_same_disk = row.actor == identity.load().actor
     return {LABEL_COUNTED: SAME_DISK if has_all and is_same_disk else LABEL_SET}
 
@@ -130,37 +122,38 @@ def join() -> NodeInfo:
 def advance() -> None:
     """Take as many steps towards an active member as are possible now."""
     memory = worker_memory()
-    if not memory.progress.acquire(blocking=False):
+    if not memory.advancing.acquire(blocking=False):
         return
     try:
         for _ in range(STEPS_MAX):
             if not _advance_once(memory, selectors.read()):
                 return
     finally:
-        memory.progress.release()
+        memory.advancing.release()
 
 
-def _advance_once(memory: WorkerMemory, now: Snapshot) -> bool:
+def _advance_once(memory: WorkerMemory, snapshot: Snapshot) -> bool:
     """Take one step; return whether another one may follow at once."""
-    own = now.own
+    own = snapshot.own
     memory.notice_start(own.lifecycle)
-    peers = tuple(node for node in now.members if not node.is_self)
     step = next_step(
         Situation(
             lifecycle=own.lifecycle,
             is_member=own.is_whole,
-            has_seeds=bool(other_seeds(now)),
+            has_seeds=bool(other_seeds(snapshot)),
             has_met_seed=memory.has_met_seed,
             has_tried=memory.has_tried,
             has_compared=memory.has_compared,
             has_copied=memory.has_copied,
-            peers=peers,
+            peers=snapshot.peers,
         )
     )
     if step == Step.CONTACT_SEEDS:
-        return _contact_seeds(memory, now)
+        return _contact_seeds(memory, snapshot)
     if step == Step.COMPARE:
-        _compare(memory, peers)
+        if any(has_lost_writes(snapshot.peers) for has_lost_writes in hooks.on_returning):
+            begin_again()
+        memory.has_compared = True
         return True
     if step == Step.JOIN:
         member_table.change_own(
@@ -175,10 +168,10 @@ def _advance_once(memory: WorkerMemory, now: Snapshot) -> bool:
     return False
 
 
-def _contact_seeds(memory: WorkerMemory, now: Snapshot) -> bool:
+def _contact_seeds(memory: WorkerMemory, snapshot: Snapshot) -> bool:
     """Introduce this node to the seeds and known members; return whether to go on."""
-    seeds = other_seeds(now)
-    peers = [node.address for node in now.members if not node.is_self]
+    seeds = other_seeds(snapshot)
+    peers = [node.address for node in snapshot.peers]
     body = {"record": member_table.own_record().to_json()}
     answers, failures = memory.gossip.ask(
         PATH_JOIN,
@@ -187,41 +180,29 @@ def _contact_seeds(memory: WorkerMemory, now: Snapshot) -> bool:
     )
     for failure in failures.values():
         logger.info("cannot join yet: %s", failure)
-    foreign_seeds.note(failures)
+    foreign_seeds.remember_refusals(failures)
     for address, answer in answers.items():
         if _meet(address, answer, is_seed=address in seeds):
             memory.has_met_seed = True
-    was_new, memory.has_tried = not memory.has_tried, True
-    return memory.has_met_seed or was_new
+    is_first_try, memory.has_tried = not memory.has_tried, True
+    return memory.has_met_seed or is_first_try
 
 
 def _meet(address: str, answer: object, *, is_seed: bool) -> bool:
     """Handle the answer of a seed; return whether it is another node that is in the cluster."""
     try:
-        records = _records_in(answer)
+        if not isinstance(answer, dict) or not isinstance(answer.get("node_id"), str):
+            raise MalformedMessage
+        node_id, records = answer["node_id"], records_from_json(answer.get("records"))
     except MalformedMessage as error:
         logger.warning("%s did not answer with a membership table: %s", address, error)
         return False
-    node_id = str(answer["node_id"]) if isinstance(answer, dict) else ""
     if is_seed:
-        member_table.note_seed(address, node_id)
+        member_table.remember_seed(address, node_id)
     member_table.absorb(records)
     theirs = next((r for r in records if r.node_id == node_id), None)
     is_self = node_id == identity.load().node_id
     return not is_self and theirs is not None and theirs.status != Status.LEFT
-
-
-def _records_in(answer: object) -> tuple[MemberRecord, ...]:
-    if not isinstance(answer, dict) or not isinstance(answer.get("node_id"), str):
-        raise MalformedMessage
-    return records_from_json(answer.get("records"))
-
-
-def _compare(memory: WorkerMemory, peers: tuple[NodeInfo, ...]) -> None:
-    """Ask the others whether this node has lost writes of its own; if so, join as a new node."""
-    if any(is_behind(peers) for is_behind in hooks.on_returning):
-        begin_again()
-    memory.has_compared = True
 
 
 def begin_again() -> None:
@@ -241,7 +222,7 @@ def begin_again() -> None:
         is_member=False,
         reason="was restored from an old copy of its data",
         labels={LABEL_COUNTED: LABEL_SET},
-        is_noted=True,
+        always_in_history=True,
     )
 
 
@@ -257,7 +238,7 @@ def _copy(memory: WorkerMemory) -> None:
     try:
         if catch_up(memory):
             memory.has_copied = True
-            with memory.progress:
+            with memory.advancing:
                 advance()
     except PeerError as error:
         logger.warning(
@@ -275,8 +256,8 @@ def wait_for_copy(timeout_seconds: float) -> None:
         copying.join(timeout_seconds)
 
 
-def other_seeds(now: Snapshot) -> list[str]:
+def other_seeds(snapshot: Snapshot) -> list[str]:
     """Return the seed addresses of other nodes that have not left."""
-    gone = {row.node_id for row in now.rows.values() if row.state == Lifecycle.LEFT}
-    nodes = selectors.seed_nodes(now.rows.values())
-    return [s for s, node_id in nodes.items() if node_id != now.own.node_id and node_id not in gone]
+    gone = {row.node_id for row in snapshot.rows.values() if row.state == Lifecycle.LEFT}
+    nodes = selectors.seed_nodes(snapshot.rows.values())
+    return [seed for seed, node_id in nodes.items() if node_id not in {snapshot.own.node_id, *gone}]

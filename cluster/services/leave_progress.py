@@ -59,9 +59,9 @@ class LeaveProgress:
         self._written_at = now
         spent = now - self._began_at
         rate = max(0, done - self._began_done) / spent if spent > 0 else 0.0
-        held = LeaveRun.objects.filter(pk=self.run.pk, owner=self._token, is_cancelled=False)
+        row = LeaveRun.objects.filter(pk=self.run.pk, owner=self._token, is_cancelled=False)
         fields = {"step": step, "done": done, "total": total, "rate_per_second": rate}
-        if not held.update(**fields, updated_at=clock.utcnow()):
+        if not row.update(**fields, updated_at=clock.utcnow()):
             raise LeaveCancelled
 
 
@@ -81,13 +81,13 @@ def take(run: LeaveRun) -> LeaveProgress | None:
     """Take a leave over for this process; return None if another process is working on it."""
     token, now = secrets.token_hex(8), clock.utcnow()
     is_free = Q(owner="") | Q(updated_at__lt=now - timedelta(seconds=ABANDONED_SECONDS))
-    found = LeaveRun.objects.filter(is_free, pk=run.pk, state__in=OPEN_STATES)
-    if not found.update(owner=token, state=LeaveState.RUNNING, updated_at=now):
+    row = LeaveRun.objects.filter(is_free, pk=run.pk, state__in=OPEN_STATES)
+    if not row.update(owner=token, state=LeaveState.RUNNING, updated_at=now):
         return None
     return LeaveProgress(run, token)
 
 
-def give_back(run: LeaveRun) -> None:
+def release(run: LeaveRun) -> None:
     """Let another process continue a leave."""
     LeaveRun.objects.filter(pk=run.pk, state=LeaveState.RUNNING).update(
         state=LeaveState.WAITING, owner=""
@@ -95,11 +95,11 @@ def give_back(run: LeaveRun) -> None:
 
 
 def finish(
-    run: LeaveRun, state: LeaveState, *, error: str = "", told: list[str] | None = None
+    run: LeaveRun, state: LeaveState, *, error: str = "", notified: list[str] | None = None
 ) -> None:
     now = clock.utcnow()
     LeaveRun.objects.filter(pk=run.pk, state__in=OPEN_STATES).update(
-        state=state, error=error, told=told or [], updated_at=now, finished_at=now
+        state=state, error=error, told=notified or [], updated_at=now, finished_at=now
     )
 
 

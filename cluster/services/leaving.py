@@ -9,7 +9,7 @@ import threading
 from django.db import connection
 
 from cluster import conf, selectors
-from cluster.core.node import Lifecycle, Liveness
+from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.models import LeaveRun, LeaveState
 from cluster.services import broadcast, hooks, leave_progress, member_table, removal
 from cluster.services.errors import ClusterConflict, require_enabled
@@ -23,10 +23,9 @@ LAST_STEP = "informing the other nodes"
 
 def request_leave(requested_by: str = "") -> LeaveRun:
     """Let the worker take this node out of the cluster."""
-    run = leave_progress.begin(requested_by) if _may_leave() else None
-    if run is None:
+    if not _may_leave():
         raise ClusterConflict("This node has left already.")
-    return run
+    return leave_progress.begin(requested_by)
 
 
 def cancel_leave() -> bool:
@@ -36,10 +35,7 @@ def cancel_leave() -> bool:
         return True
     if row is not None and row.state == Lifecycle.LEFT:
         raise ClusterConflict("This node has left; `rs3gw join` brings it back.")
-    if row is None or row.state != Lifecycle.LEAVING:
-        return False
-    _go_back(is_member=row.is_member)
-    return True
+    return _stop_leaving()
 
 
 def leave(requested_by: str = "") -> list[str]:
@@ -50,13 +46,12 @@ def leave(requested_by: str = "") -> list[str]:
     """
     if not _may_leave():
         return []
-    run = leave_progress.begin(requested_by)
-    taken = leave_progress.take(run)
-    if taken is None:
+    progress = leave_progress.take(leave_progress.begin(requested_by))
+    if progress is None:
         raise ClusterConflict(
             "The worker is already working on this. `rs3gw leave` shows the progress."
         )
-    return carry_out(taken)
+    return _leave_and_store_result(progress)
 
 
 def _may_leave() -> bool:
@@ -65,68 +60,76 @@ def _may_leave() -> bool:
     return row is not None and row.state != Lifecycle.LEFT
 
 
-def carry_out(reports: LeaveProgress) -> list[str]:
+def _leave_and_store_result(progress: LeaveProgress) -> list[str]:
     try:
-        notified = _leave(reports)
+        notified = _leave(progress)
     except LeaveCancelled as error:
-        leave_progress.finish(reports.run, LeaveState.CANCELLED, error=error.message)
-        row = member_table.own_row()
-        if row is not None and row.state == Lifecycle.LEAVING:
-            _go_back(is_member=row.is_member)
+        leave_progress.finish(progress.run, LeaveState.CANCELLED, error=error.message)
+        _stop_leaving()
         raise
     except LeaveInterrupted:
-        leave_progress.give_back(reports.run)
+        leave_progress.release(progress.run)
         raise
     except Exception as error:
-        leave_progress.finish(reports.run, LeaveState.FAILED, error=str(error))
+        leave_progress.finish(progress.run, LeaveState.FAILED, error=str(error))
         raise
-    leave_progress.finish(reports.run, LeaveState.DONE, told=notified)
+    leave_progress.finish(progress.run, LeaveState.DONE, notified=notified)
     return notified
 
 
-def _leave(reports: LeaveProgress) -> list[str]:
+def _leave(progress: LeaveProgress) -> list[str]:
     row = member_table.own_row()
     if row is None or row.state == Lifecycle.LEFT:
         return []
     is_member = row.is_member
-    reports.report("announcing the leave", 0, 1)
+    progress.report("announcing the leave", 0, 1)
     member_table.change_own(Lifecycle.LEAVING, is_member=is_member, reason="asked to leave")
-    broadcast.tell(PATH_LEAVE)
-    for finish in hooks.on_leaving:
-        finish(reports)
-    peers = {n.address: n.node_id for n in selectors.read().members if not n.is_self}
-    alive = [node for node in selectors.peers() if node.liveness == Liveness.ALIVE]
-    reports.report(LAST_STEP, 0, len(peers), is_urgent=True)
+    _send_own_record(selectors.read().peers)
+    for hand_over in hooks.on_leaving:
+        hand_over(progress)
+    peers = selectors.read().peers
+    progress.report(LAST_STEP, 0, len(peers), is_urgent=True)
     member_table.change_own(Lifecycle.LEFT, is_member=False, reason="asked to leave")
-    notified = broadcast.tell(PATH_LEAVE, addresses=list(peers))
-    if alive and not notified:
+    notified = _send_own_record(peers)
+    if not notified and any(peer.liveness == Liveness.ALIVE for peer in peers):
         member_table.change_own(
             Lifecycle.STARTING, is_member=is_member, reason="no node could be notified"
         )
         raise ClusterConflict("No other node could be informed. Try again when one can be reached.")
-    return [peers[address] for address in notified]
+    return notified
 
 
-def _go_back(*, is_member: bool) -> None:
-    member_table.change_own(
-        Lifecycle.STARTING, is_member=is_member, reason="the leave was cancelled"
-    )
+def _stop_leaving() -> bool:
+    """Start this node again if it is leaving; return whether it was."""
+    row = member_table.own_row()
+    if row is None or row.state != Lifecycle.LEAVING:
+        return False
+    reason = "the leave was cancelled"
+    member_table.change_own(Lifecycle.STARTING, is_member=row.is_member, reason=reason)
+    return True
 
 
-def go_on(memory: WorkerMemory) -> None:
+def _send_own_record(peers: list[NodeInfo]) -> list[str]:
+    """Return the peers that accepted this node's record."""
+    return list(broadcast.post(peers, PATH_LEAVE, {"record": member_table.own_record().to_json()}))
+
+
+def resume(memory: WorkerMemory) -> None:
     """Continue a leave that waits, in a thread: the ticks must go on."""
     if not conf.is_enabled() or (memory.leaving is not None and memory.leaving.is_alive()):
         return
     run = leave_progress.open_run()
-    taken = leave_progress.take(run) if run is not None else None
-    if taken is not None:
-        memory.leaving = threading.Thread(target=_run, args=(taken,), name="leave", daemon=True)
+    progress = leave_progress.take(run) if run is not None else None
+    if progress is not None:
+        memory.leaving = threading.Thread(
+            target=_leave_in_thread, args=(progress,), name="leave", daemon=True
+        )
         memory.leaving.start()
 
 
-def _run(reports: LeaveProgress) -> None:
+def _leave_in_thread(progress: LeaveProgress) -> None:
     try:
-        carry_out(reports)
+        _leave_and_store_result(progress)
     except ClusterConflict as error:
         logger.warning("this node has not left: %s", error.message)
     except Exception:
@@ -143,8 +146,7 @@ def remove(node_id: str, *, is_forced: bool = False, removed_by: str = "") -> No
     may still hear it.
     """
     require_enabled()
-    now = selectors.read()
-    row = now.rows.get(node_id)
+    row = selectors.read().rows.get(node_id)
     if row is None or row.state == Lifecycle.LEFT:
         raise ClusterConflict(f"{node_id} is not a member.")
     if row.is_self:

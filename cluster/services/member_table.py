@@ -63,18 +63,18 @@ def absorb(records: Iterable[MemberRecord]) -> None:
             _merge(record)
 
 
-def _merge(heard: MemberRecord) -> None:
+def _merge(received: MemberRecord) -> None:
     for _ in range(ATTEMPTS_MAX):
-        row = Node.objects.filter(node_id=heard.node_id).first()
+        row = Node.objects.filter(node_id=received.node_id).first()
         if row is None:
-            if _create(heard, reason=_entry_reason(heard.node_id)):
+            if _create(received, reason=_entry_reason(received.node_id)):
                 return
             continue
         ours = selectors.record_of(row)
-        merged = merge_records(ours, ignore_rumours(heard, is_heard_directly=is_fresh(row)))
+        merged = merge_records(ours, ignore_rumours(received, is_heard_directly=is_fresh(row)))
         fields = _fields(merged)
-        is_well = fields["liveness"] == Liveness.ALIVE and fields["state"] != Lifecycle.LEFT
-        if is_well and is_held(row):
+        is_up = fields["liveness"] == Liveness.ALIVE and fields["state"] != Lifecycle.LEFT
+        if is_up and is_held(row):
             fields["liveness"] = Liveness.SUSPECT.value
         if merged == ours or change(row, fields, reason="reported by a peer"):
             return
@@ -89,22 +89,22 @@ def _entry_reason(node_id: str) -> str:
     return f"is new; token {token.token_id}, approved by {token.changed_by}"
 
 
-def _create(record: MemberRecord, *, is_self: bool = False, reason: str = "is new") -> bool:
-    now_at = clock.utcnow()
+def _create(record: MemberRecord, *, is_self: bool = False, reason: str) -> bool:
+    now = clock.utcnow()
     row = Node(
         node_id=record.node_id,
         **_fields(record),
-        last_seen=now_at,
-        state_changed_at=now_at,
+        last_seen=now,
+        state_changed_at=now,
         is_self=is_self,
     )
     try:
         with transaction.atomic():
             row.save(force_insert=True)
-            _write_history(row, "", label(row), reason, now_at)
+            _write_history(row, "", history_state(row), reason, now)
     except IntegrityError:
         return False
-    _send_signal(row, "", shown(row), actor_changed=False)
+    _send_signal(row, "", visible_state(row), actor_changed=False)
     return True
 
 
@@ -128,52 +128,48 @@ def change(
     *,
     reason: str,
     only_if_silent: bool = False,
-    is_noted: bool = False,
+    always_in_history: bool = False,
 ) -> bool:
     """Change a row unless somebody else has in the meantime; return whether it was changed.
 
-    `only_if_silent` also gives up if the node was heard since the row was read. `is_noted` writes
-    history even if the node's state stays the same.
+    `only_if_silent` also gives up if the node was heard since the row was read. `always_in_history`
+    writes history even if the node's state stays the same.
     """
-    before, shown_before, actor_before = label(row), shown(row), row.actor
-    now_at = clock.utcnow()
+    before, visible_before, actor_before = history_state(row), visible_state(row), row.actor
+    now = clock.utcnow()
     with transaction.atomic():
-        held = Node.objects.filter(
+        unchanged = Node.objects.filter(
             pk=row.pk, incarnation=row.incarnation, state=row.state, liveness=row.liveness
         )
         if only_if_silent:
-            held = held.filter(last_seen=row.last_seen)
-        _set(row, fields)
-        after = label(row)
+            unchanged = unchanged.filter(last_seen=row.last_seen)
+        for name, value in fields.items():
+            setattr(row, name, value)
+        after = history_state(row)
         if after != before:
-            fields = {**fields, "state_changed_at": now_at}
-            row.state_changed_at = now_at
-        if held.update(**fields) != 1:
+            fields = {**fields, "state_changed_at": now}
+            row.state_changed_at = now
+        if unchanged.update(**fields) != 1:
             return False
-        if after != before or is_noted:
-            _write_history(row, before, after, reason, now_at)
+        if after != before or always_in_history:
+            _write_history(row, before, after, reason, now)
     is_new_disk = actor_before not in {0, row.actor}
-    if shown(row) != shown_before or is_new_disk:
-        _send_signal(row, shown_before, shown(row), actor_changed=is_new_disk)
+    if visible_state(row) != visible_before or is_new_disk:
+        _send_signal(row, visible_before, visible_state(row), actor_changed=is_new_disk)
     selectors.forget()
     return True
 
 
-def _set(row: Node, fields: Mapping[str, Any]) -> None:
-    for name, value in fields.items():
-        setattr(row, name, value)
-
-
-def _write_history(row: Node, old: str, new: str, reason: str, now_at: datetime) -> None:
-    made = NodeTransition.objects.create(
+def _write_history(row: Node, old: str, new: str, reason: str, now: datetime) -> None:
+    transition = NodeTransition.objects.create(
         node=row,
         old=old,
         new=new,
         incarnation=row.incarnation,
         reason=reason[:REASON_CHARS_MAX],
-        created_at=now_at,
+        created_at=now,
     )
-    NodeTransition.objects.filter(pk__lte=made.pk - TRANSITIONS_MAX).delete()
+    NodeTransition.objects.filter(pk__lte=transition.pk - TRANSITIONS_MAX).delete()
     logger.info("node %s: %s -> %s (%s)", row.node_id, old or "unknown", new, reason)
 
 
@@ -190,18 +186,16 @@ def _send_signal(row: Node, old: str, new: str, *, actor_changed: bool) -> None:
     transaction.on_commit(send)
 
 
-def label(row: Node) -> str:
+def history_state(row: Node) -> str:
     """Return the state of a row for the history: `suspect` and `failed` replace the others."""
     if row.state == Lifecycle.LEFT or row.liveness == Liveness.ALIVE:
         return str(row.state)
     return str(row.liveness)
 
 
-def shown(row: Node) -> str:
+def visible_state(row: Node) -> str:
     """Return the visible state of a row: a `NodeState` value, or "left"."""
-    if row.state == Lifecycle.LEFT:
-        return Lifecycle.LEFT.value
-    return selectors.info_of(row).state.value
+    return "left" if row.state == Lifecycle.LEFT else selectors.info_of(row).state.value
 
 
 def is_fresh(row: Node) -> bool:
@@ -222,18 +216,21 @@ def own_record() -> MemberRecord:
     return selectors.record_of(row)
 
 
-def create_own(lifecycle: Lifecycle, *, is_member: bool) -> Node:
-    """Create this node's row; return it, or the one that another process just created."""
-    record = MemberRecord(
+def _new_own_record(
+    incarnation: int, lifecycle: Lifecycle, *, is_member: bool, labels: Mapping[str, str]
+) -> MemberRecord:
+    return MemberRecord(
         node_id=identity.load().node_id,
-        incarnation=1,
-        status=Status.ALIVE,
-        facts=selectors.own_facts(lifecycle, is_member=is_member),
+        incarnation=incarnation,
+        status=Status.LEFT if lifecycle == Lifecycle.LEFT else Status.ALIVE,
+        facts=selectors.own_facts(lifecycle, is_member=is_member, labels=labels),
     )
+
+
+def create_own(lifecycle: Lifecycle, *, is_member: bool) -> None:
+    """Create this node's row, unless another process just did."""
+    record = _new_own_record(1, lifecycle, is_member=is_member, labels={})
     _create(record, is_self=True, reason="first start")
-    row = own_row()
-    assert row is not None
-    return row
 
 
 def change_own(
@@ -243,8 +240,8 @@ def change_own(
     reason: str,
     incarnation_min: int = 0,
     labels: Mapping[str, str] | None = None,
-    is_noted: bool = False,
-) -> Node:
+    always_in_history: bool = False,
+) -> None:
     """Change this node's own state under a new incarnation.
 
     `labels` replace the labels that it had added to its metadata; by default, those that still hold
@@ -256,22 +253,12 @@ def change_own(
         was = Lifecycle(row.state)
         if was != lifecycle and not can_become(was, lifecycle):
             raise ClusterConflict(f"A node that is {was} cannot become {lifecycle}.")
-        has_left = lifecycle == Lifecycle.LEFT
-        record = MemberRecord(
-            node_id=row.node_id,
-            incarnation=max(row.incarnation + 1, incarnation_min),
-            status=Status.LEFT if has_left else Status.ALIVE,
-            facts=selectors.own_facts(
-                lifecycle,
-                is_member=is_member,
-                labels=labels_kept(row, lifecycle, is_member=is_member)
-                if labels is None
-                else labels,
-            ),
-        )
+        incarnation = max(row.incarnation + 1, incarnation_min)
+        added = labels_kept(row, lifecycle, is_member=is_member) if labels is None else labels
+        record = _new_own_record(incarnation, lifecycle, is_member=is_member, labels=added)
         fields = {**_fields(record), "is_self": True, "last_seen": clock.utcnow()}
-        if change(row, fields, reason=reason, is_noted=is_noted):
-            return row
+        if change(row, fields, reason=reason, always_in_history=always_in_history):
+            return
     raise ClusterConflict("This node's record is being changed by someone else; try again.")
 
 
@@ -283,19 +270,19 @@ def labels_kept(row: Node, lifecycle: Lifecycle, *, is_member: bool) -> dict[str
     return {name: row.metadata[name] for name in wanted if name in row.metadata}
 
 
-def _refute(heard: MemberRecord) -> None:
+def _refute(reported: MemberRecord) -> None:
     """Correct a peer that reports a wrong state of this node."""
     row = own_row()
     if row is None:
         return
     own = selectors.record_of(row)
-    refutation = refute(own, heard)
+    refutation = refute(own, reported)
     if refutation is None:
         return
-    if heard.facts.actor != row.actor and heard.facts.address != row.address:
+    if reported.facts.actor != row.actor and reported.facts.address != row.address:
         logger.error(
             "another node at %s has the name %s too: rename one of them",
-            heard.facts.address,
+            reported.facts.address,
             row.node_id,
         )
     lifecycle, is_member, reason = Lifecycle(row.state), row.is_member, "corrected a wrong report"
@@ -311,14 +298,15 @@ def _refute(heard: MemberRecord) -> None:
         is_member=is_member,
         reason=reason,
         incarnation_min=refutation.incarnation,
-        labels=labels_kept(row, lifecycle, is_member=is_member) | _labels_due(row, heard),
+        labels=labels_kept(row, lifecycle, is_member=is_member)
+        | _label_of_lost_disk(row, reported),
     )
 
 
-def _labels_due(row: Node, heard: MemberRecord) -> dict[str, str]:
+def _label_of_lost_disk(row: Node, reported: MemberRecord) -> dict[str, str]:
     """Return the label of a node that was a member with another disk, as it learns only now."""
-    was_counted = heard.facts.is_member or LABEL_COUNTED in heard.facts.metadata
-    is_other_disk = heard.facts.actor != row.actor and heard.status != Status.LEFT
+    was_counted = reported.facts.is_member or LABEL_COUNTED in reported.facts.metadata
+    is_other_disk = reported.facts.actor != row.actor and reported.status != Status.LEFT
     return {LABEL_COUNTED: LABEL_SET} if was_counted and is_other_disk and not row.is_member else {}
 
 
@@ -328,12 +316,7 @@ def leave_as_removed(removal: Removal) -> bool:
         row = own_row()
         if row is None or row.actor != removal.actor or row.state == Lifecycle.LEFT:
             return False
-        record = MemberRecord(
-            node_id=row.node_id,
-            incarnation=row.incarnation + 1,
-            status=Status.LEFT,
-            facts=selectors.own_facts(Lifecycle.LEFT, is_member=False),
-        )
+        record = _new_own_record(row.incarnation + 1, Lifecycle.LEFT, is_member=False, labels={})
         reason = f"was removed by {removal.removed_by}, epoch {removal.epoch}"
         if change(row, {**_fields(record), "is_self": True}, reason=reason):
             return True
@@ -352,7 +335,7 @@ def remove_row(row: Node, *, reason: str, is_forced: bool = False) -> bool:
     return change(row, _fields(left), reason=reason)
 
 
-def note_seed(address: str, node_id: str) -> None:
+def remember_seed(address: str, node_id: str) -> None:
     """Remember which node answers at a seed address."""
     contact = SeedContact.objects.filter(address=address).first()
     if contact is None or contact.node_id != node_id or contact.problem:

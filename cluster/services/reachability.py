@@ -35,12 +35,12 @@ def store_own(peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float
 
     `round_trips_seconds` has the peers that answered, by address.
     """
-    now = clock.utcnow()
-    stored = {row.node_id: row for row in _own_view()}
+    own_id, now = identity.load().node_id, clock.utcnow()
+    stored = {row.node_id: row for row in _own_view() if row.observer == own_id}
     for peer in peers:
         old = stored.pop(peer.node_id, None)
         new = PeerView(
-            observer=identity.load().node_id,
+            observer=own_id,
             node_id=peer.node_id,
             liveness=peer.liveness.value,
             reaches=peer.address in round_trips_seconds,

@@ -24,11 +24,10 @@ SECTION = "removals"
 
 def remove(row: Node, *, removed_by: str, is_forced: bool = False) -> bool:
     """Remove a node under a new epoch; return False if its row changed at the same moment."""
-    removals = selectors.read().removals
     removal = Removal(
         node_id=row.node_id,
         actor=row.actor,
-        epoch=removals.epoch + 1,
+        epoch=selectors.read().removals.epoch + 1,
         removed_by=f"{removed_by or 'an operator'} on {identity.load().node_id}",
         at_ms=clock.now_ms(),
     )
@@ -53,10 +52,10 @@ def consume(sender: str, section: object) -> None:
         logger.warning("%s sent malformed removals: %s", sender, error)
 
 
-def absorb(heard: Removals) -> None:
+def absorb(received: Removals) -> None:
     """Store removals that a peer knows; if this node is among them, it takes itself out."""
     known = selectors.snapshot().removals
-    news = [r for r in heard if known.merge(Removals([r])) != known]
+    news = [r for r in received if known.merge(Removals([r])) != known]
     for removal in news:
         _store(removal)
     if news:
@@ -82,15 +81,15 @@ def _store(removal: Removal) -> None:
 
 def fence() -> bool:
     """Take this node out of the cluster if it was removed; return whether it is out."""
-    now = selectors.read()
-    if now.own_removal is None:
+    snapshot = selectors.read()
+    if snapshot.own_removal is None:
         return False
-    if member_table.leave_as_removed(now.own_removal):
-        logger.error("%s", now.closed_because)
+    if member_table.leave_as_removed(snapshot.own_removal):
+        logger.error("%s", snapshot.closed_because)
     return True
 
 
-def notice_refusal(body: bytes) -> None:
+def notice_refusal(body: bytes, **_signal: object) -> None:
     """Handle the answer of a peer that refuses this node as removed."""
     try:
         notice: object = json.loads(body)

@@ -5,14 +5,11 @@ the same. `cluster.core.secret_rotation` decides when a node signs with it and w
 the gossip tick applies that.
 """
 
-import contextlib
 import json
 import logging
 import secrets
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass
-
-from django.db import IntegrityError, transaction
 
 from cluster import conf, selectors, signing_keys
 from cluster.core import secret_rotation as core
@@ -69,57 +66,55 @@ def rotate(*, author: str) -> ClusterSecret:
             "it waits for. Remove a member that does not come back."
         )
     _keep_first()
-    made = _sealed(
+    secret = _sealed(
         secrets.token_hex(SECRET_BYTES),
         made_by=f"{author or 'an operator'} on {identity.load().node_id}",
         made_at_ms=clock.now_ms(),
     )
-    absorb([made])
-    trail.note("cluster secret", made.name, None, {"made_by": made.made_by})
+    absorb([secret])
+    trail.note("cluster secret", secret.name, None, {"made_by": secret.made_by})
     share(SECTION, export())
-    logger.info("the cluster secret %s was made by %s", made.name, made.made_by)
-    return made
+    logger.info("the cluster secret %s was made by %s", secret.name, secret.made_by)
+    return secret
 
 
 def progress() -> Progress:
-    now, known = selectors.read(), list(signing_keys.known())
-    now_ms = clock.now_ms()
-    accepted = tuple(each.name for each in known if each.is_accepted(now_ms))
+    nodes, known = selectors.read().members, list(signing_keys.known())
+    accepted = tuple(each.name for each in known if each.is_accepted(clock.now_ms()))
     newest = known[-1] if known else ClusterSecret(name="", sealed="")
-    uses = {node.node_id: _use_of(node) for node in now.members}
-    members = tuple(
-        MemberUse(node_id, use.newest == newest.name, use.signing) for node_id, use in uses.items()
-    )
-    is_over = all(each.signs_with == newest.name for each in members) and len(accepted) <= 1
+    uses = {node.node_id: _use_of(node) for node in nodes}
     return Progress(
         newest=newest.name,
         made_by=newest.made_by,
         accepted=accepted,
-        members=members,
-        is_over=is_over,
+        members=tuple(
+            MemberUse(node_id, use.newest == newest.name, use.signing)
+            for node_id, use in uses.items()
+        ),
+        is_over=len(accepted) <= 1 and all(use.signing == newest.name for use in uses.values()),
     )
 
 
 def news() -> str:
     """Return which members the rotation waits for, as a sentence; "" when it is over."""
-    found = progress()
-    if found.is_over:
+    rotation = progress()
+    if rotation.is_over:
         return ""
-    late = [member.node_id for member in found.members if member.signs_with != found.newest]
+    late = [member.node_id for member in rotation.members if member.signs_with != rotation.newest]
     rest = (
         f"It waits for {', '.join(late)}."
         if late
         else "The previous secret expires within a minute."
     )
-    return f"The members are changing to the cluster secret {found.newest}. {rest}"
+    return f"The members are changing to the cluster secret {rotation.newest}. {rest}"
 
 
 def tick() -> None:
     """Take this node's next step of a rotation, and publish which secrets it uses."""
     if not conf.keys.label:
         return
-    known, now = tuple(signing_keys.known()), selectors.snapshot()
-    others = [_use_of(node) for node in now.members if not node.is_self]
+    known, snapshot = tuple(signing_keys.known()), selectors.snapshot()
+    others = [_use_of(node) for node in snapshot.peers]
     steps = zip(known, core.settled(known, others, clock.now_ms()), strict=True)
     changed = [after for before, after in steps if before != after]
     for each in changed:
@@ -127,8 +122,8 @@ def tick() -> None:
             signs_from_ms=each.signs_from_ms, ends_at_ms=each.ends_at_ms
         )
         logger.info("cluster secret %s: %s", each.name, "ends" if each.ends_at_ms else "signs")
-    now = selectors.read() if changed else now
-    row = now.rows.get(now.own.node_id)
+    snapshot = selectors.read() if changed else snapshot
+    row = snapshot.rows.get(snapshot.own.node_id)
     if row is None or row.state == Lifecycle.LEFT:
         return
     if row.metadata.get(LABEL_SECRETS, "") != conf.keys.label:
@@ -142,24 +137,22 @@ def _use_of(node: NodeInfo) -> Use:
     return Use.from_label(str(node.metadata.get(LABEL_SECRETS, "")))
 
 
-def absorb(heard: Iterable[ClusterSecret]) -> None:
-    for each in heard:
+def absorb(received: Iterable[ClusterSecret]) -> None:
+    for each in received:
         if signing_keys.unsealed(each):
-            _create(each)
+            _store(each)
     _keep_first()
     selectors.forget()
 
 
-def _create(secret: ClusterSecret) -> None:
-    with contextlib.suppress(IntegrityError), transaction.atomic():
-        if not Row.objects.filter(name=secret.name).exists():
-            Row.objects.create(**asdict(secret))
+def _store(secret: ClusterSecret) -> None:
+    Row.objects.get_or_create(name=secret.name, defaults=asdict(secret))
 
 
 def _keep_first() -> None:
     """Store the secret that this node has signed with so far: it still signs with it."""
     first = _sealed(conf.first_key())
-    _create(first)
+    _store(first)
     if not Row.objects.filter(signs_from_ms__gt=0).exists():
         Row.objects.filter(name=first.name).update(signs_from_ms=1)
 
@@ -183,12 +176,13 @@ def produce() -> list[dict[str, object]]:
 
 def consume(sender: str, section: object) -> None:
     try:
-        heard = core.secrets_from_json(section)
+        received = core.secrets_from_json(section)
     except MalformedMessage as error:
         logger.warning("%s sent malformed secrets: %s", sender, error)
         return
-    if heard and {each.name for each in heard} - set(Row.objects.values_list("name", flat=True)):
-        absorb(heard)
+    names = {each.name for each in received}
+    if names and Row.objects.filter(name__in=names).count() < len(names):
+        absorb(received)
 
 
 def export() -> list[dict[str, object]]:
@@ -200,15 +194,15 @@ def export() -> list[dict[str, object]]:
 def take(text: str) -> Progress:
     """Import what `rs3gw cluster_secret export` printed on a member, and sign with it."""
     try:
-        heard = core.secrets_from_json(json.loads(text))
+        received = core.secrets_from_json(json.loads(text))
     except (ValueError, MalformedMessage):
-        heard = ()
-    if not any(map(signing_keys.unsealed, heard)):
+        received = ()
+    if not any(map(signing_keys.unsealed, received)):
         raise ClusterConflict(
             "This is not what `rs3gw cluster_secret export` prints on a member of this cluster."
         )
-    absorb(heard)
-    newest = max(heard, key=ClusterSecret.order)
+    absorb(received)
+    newest = max(received, key=ClusterSecret.order)
     Row.objects.filter(name=newest.name, signs_from_ms=0).update(signs_from_ms=clock.now_ms())
     selectors.forget()
     return progress()

@@ -22,7 +22,7 @@ from cluster.core.gossip import (
     reply_from_json,
 )
 from cluster.core.membership import MalformedMessage
-from cluster.core.node import Lifecycle, NodeInfo
+from cluster.core.node import NOT_ACTIVE_YET, Lifecycle, NodeInfo
 from cluster.models import Node
 from cluster.selectors import Snapshot
 from cluster.services import (
@@ -31,6 +31,7 @@ from cluster.services import (
     last_seen,
     leaving,
     member_table,
+    probing,
     reachability,
     secret_rotation,
 )
@@ -43,15 +44,14 @@ logger = logging.getLogger(__name__)
 HEARTBEAT_WAIT_SECONDS_MAX = 2.0
 GOSSIP_WAIT_SECONDS_MAX = 1.0
 SECTION_RESEND_SECONDS = 10.0
-ON_THE_WAY = frozenset({Lifecycle.STARTING, Lifecycle.JOINING})
 
 
 def heartbeat_tick(now: float) -> None:
     if not conf.is_enabled():
         return
     memory, before = worker_memory(), selectors.read()
-    memory.wake(now, before.rows)
-    peers = [node for node in before.members if not node.is_self]
+    memory.begin_tick(now, before.rows)
+    peers = before.peers
     if not peers or before.own.lifecycle == Lifecycle.LEFT:
         _settle(before, {}, [])
         return
@@ -64,7 +64,7 @@ def heartbeat_tick(now: float) -> None:
     )
     seen = [peer for peer in peers if peer.address in answers]
     behind = [
-        p.address for p in seen if not _note_answer(memory, p, answers[p.address], before, now)
+        p.address for p in seen if not _handle_answer(memory, p, answers[p.address], before, now)
     ]
     if seen:
         last_seen.touch([before.own.node_id, *(peer.node_id for peer in seen)])
@@ -72,10 +72,10 @@ def heartbeat_tick(now: float) -> None:
         _gossip_with(memory, behind, now)
     _settle(before, answers, seen)
     _ask_about_silent(memory, peers, now)
-    memory.judge(selectors.read().rows, now)
+    memory.store_verdicts(selectors.read().rows, now)
     round_trips = memory.heartbeats.round_trips_seconds
-    heard = {peer.address: round_trips.get(peer.address, 0.0) for peer in seen}
-    reachability.store_own(selectors.peers(), heard)
+    answered = {peer.address: round_trips.get(peer.address, 0.0) for peer in seen}
+    reachability.store_own(selectors.peers(), answered)
 
 
 def _ask_about_silent(memory: WorkerMemory, peers: list[NodeInfo], now: float) -> None:
@@ -84,11 +84,11 @@ def _ask_about_silent(memory: WorkerMemory, peers: list[NodeInfo], now: float) -
     if silent:
         interval = conf.cluster_config().heartbeat_interval.total_seconds()
         wait_seconds = min(HEARTBEAT_WAIT_SECONDS_MAX, 0.5 * interval)
-        for node_id in memory.prober.find_vouched(silent, peers, wait_seconds):
+        for node_id in probing.reached_by_others(memory.probes, silent, peers, wait_seconds):
             memory.vouch(node_id, now)
 
 
-def _note_answer(
+def _handle_answer(
     memory: WorkerMemory, peer: NodeInfo, answer: object, before: Snapshot, now: float
 ) -> bool:
     """Handle the answer to a heartbeat; return whether both nodes know each other's state."""
@@ -96,8 +96,8 @@ def _note_answer(
         logger.warning("%s answers as %s, not as %s", peer.address, answer, peer.node_id)
         return False
     incarnation = answer.get("incarnation", 0)
-    last_seen.saw(peer.node_id, incarnation, before.rows.get(peer.node_id))
-    memory.heard(peer.node_id, now)
+    last_seen.record_contact(peer.node_id, incarnation, before.rows.get(peer.node_id))
+    memory.observe(peer.node_id, now)
     return bool(answer.get("agrees")) and incarnation == peer.incarnation
 
 
@@ -109,25 +109,20 @@ def _settle(before: Snapshot, answers: Mapping[str, object], seen: Sequence[Node
     electorate = before.electorate
     if electorate.settled == electorate.current or electorate.unmet:
         return
-    agreeing = [node.node_id for node in seen if _has_same_table(answers[node.address], before)]
-    if not is_settled(electorate, [before.own.node_id, *agreeing, *_left_voluntarily(before)]):
+    agreeing = [before.own.node_id]
+    for node in seen:
+        answer = answers[node.address]
+        if isinstance(answer, dict) and answer.get("digest") == before.table.digest():
+            agreeing.append(node.node_id)
+    # A node that left on its own knows that, and confirms nothing any more.
+    for row in before.rows.values():
+        if row.state == Lifecycle.LEFT and before.removals.find(row.node_id, row.actor) is None:
+            agreeing.append(row.node_id)
+    if not is_settled(electorate, agreeing):
         return
     is_smaller = bool(electorate.settled - electorate.current)
     if not is_smaller or all(may_count(electorate) for may_count in hooks.on_shrinking):
         _count_only(electorate)
-
-
-def _left_voluntarily(before: Snapshot) -> list[str]:
-    """Return nodes that left on their own: they know it, and confirm nothing any more."""
-    return [
-        row.node_id
-        for row in before.rows.values()
-        if row.state == Lifecycle.LEFT and before.removals.find(row.node_id, row.actor) is None
-    ]
-
-
-def _has_same_table(answer: object, before: Snapshot) -> bool:
-    return isinstance(answer, dict) and answer.get("digest") == before.table.digest()
 
 
 def _count_only(electorate: Electorate) -> None:
@@ -150,37 +145,34 @@ def gossip_tick(now: float, rng: random.Random) -> None:
     if before.own.node_id not in before.rows:
         start()
         before = selectors.read()
-    memory.wake(now, before.rows)
+    memory.begin_tick(now, before.rows)
     if before.own.lifecycle == Lifecycle.LEFT:
-        _come_back(before)
+        if before.own_removal is not None and settings.RS3GW_REJOIN_REMOVED:
+            join()
         return
-    leaving.go_on(memory)
+    leaving.resume(memory)
     secret_rotation.tick()
-    if before.own.lifecycle in ON_THE_WAY:
+    if before.own.lifecycle in NOT_ACTIVE_YET:
         advance()
         before = selectors.read()
-    peers = [node for node in before.members if not node.is_self]
-    if peers and before.own.lifecycle != Lifecycle.STARTING:
-        _gossip_with(memory, choose_peers(peers, other_seeds(before), rng), now)
-    memory.judge(selectors.snapshot().rows, now)
-
-
-def _come_back(now: Snapshot) -> None:
-    """Join again after a removal, if RS3GW_REJOIN_REMOVED says so."""
-    if now.own_removal is not None and settings.RS3GW_REJOIN_REMOVED:
-        join()
+    if before.peers and before.own.lifecycle != Lifecycle.STARTING:
+        _gossip_with(memory, choose_peers(before.peers, other_seeds(before), rng), now)
+    memory.store_verdicts(selectors.snapshot().rows, now)
 
 
 def _gossip_with(memory: WorkerMemory, addresses: Iterable[str], now: float) -> None:
-    before = selectors.snapshot()
-    own, sections = before.own.node_id, _produce_sections()
+    snapshot = selectors.snapshot()
+    sections = {name: produce() for name, (produce, _) in hooks.gossip_sections.items()}
+    texts = {name: json.dumps(value, sort_keys=True) for name, value in sections.items()}
+    due = {address: _due_sections(memory, address, texts, now) for address in addresses}
     messages = {}
-    for address in addresses:
-        news = _unsent_sections(memory, address, sections, now)
-        messages[address] = opening(own, before.table, news).to_json()
-    wait_seconds = _gossip_wait_seconds()
-    answers, failures = memory.gossip.ask(PATH_GOSSIP, messages, timeout_seconds=wait_seconds)
-    foreign_seeds.note(failures)
+    for address, names in due.items():
+        news = {name: sections[name] for name in names}
+        messages[address] = opening(snapshot.own.node_id, snapshot.table, news).to_json()
+    answers, failures = memory.gossip.ask(
+        PATH_GOSSIP, messages, timeout_seconds=_gossip_wait_seconds()
+    )
+    foreign_seeds.remember_refusals(failures)
     replies = {}
     for address, answer in answers.items():
         try:
@@ -188,37 +180,47 @@ def _gossip_with(memory: WorkerMemory, addresses: Iterable[str], now: float) -> 
         except MalformedMessage as error:
             logger.warning("%s sent a malformed gossip reply: %s", address, error)
             continue
-        _note_sent(memory, address, messages[address], now)
-        _take_reply(memory, address, replies[address], now)
-    _close(memory, replies)
+        for name in due[address]:
+            memory.sections_sent[address, name] = (texts[name], now)
+        _merge_reply(memory, address, replies[address], now)
+    _send_missing_records(memory, replies)
 
 
-def _take_reply(memory: WorkerMemory, address: str, reply: GossipReply, now: float) -> None:
-    if address in conf.cluster_config().other_seeds() and address not in _known_addresses():
-        member_table.note_seed(address, reply.node_id)
+def _due_sections(
+    memory: WorkerMemory, address: str, texts: Mapping[str, str], now: float
+) -> list[str]:
+    """Return the sections that changed, or that a peer has not received in the last seconds."""
+    due = []
+    for name, text in texts.items():
+        sent_text, sent_at = memory.sections_sent.get((address, name), ("", 0.0))
+        if sent_text != text or now - sent_at >= SECTION_RESEND_SECONDS:
+            due.append(name)
+    return due
+
+
+def _merge_reply(memory: WorkerMemory, address: str, reply: GossipReply, now: float) -> None:
+    is_known = any(node.address == address for node in selectors.members())
+    if not is_known and address in conf.cluster_config().other_seeds():
+        member_table.remember_seed(address, reply.node_id)
     if reply.records:
         member_table.absorb(reply.records)
         selectors.forget()
-    if reply.node_id != selectors.snapshot().own.node_id:
-        row = selectors.snapshot().rows.get(reply.node_id)
-        last_seen.saw(reply.node_id, reply.incarnation, row)
-        memory.heard(reply.node_id, now)
+    snapshot = selectors.snapshot()
+    if reply.node_id != snapshot.own.node_id:
+        last_seen.record_contact(reply.node_id, reply.incarnation, snapshot.rows.get(reply.node_id))
+        memory.observe(reply.node_id, now)
 
 
-def _known_addresses() -> set[str]:
-    return {node.address for node in selectors.snapshot().members}
-
-
-def _close(memory: WorkerMemory, replies: Mapping[str, GossipReply]) -> None:
+def _send_missing_records(memory: WorkerMemory, replies: Mapping[str, GossipReply]) -> None:
     """Send peers the records that their answer showed to be missing."""
-    known = selectors.snapshot().table.digest()
-    if all(reply.digest == known for reply in replies.values()):
+    digest = selectors.snapshot().table.digest()
+    if all(reply.digest == digest for reply in replies.values()):
         return
-    now = selectors.read()
+    snapshot = selectors.read()
     lacking = {
         address: message.to_json()
         for address, reply in replies.items()
-        if (message := closing(now.own.node_id, now.table, reply)) is not None
+        if (message := closing(snapshot.own.node_id, snapshot.table, reply)) is not None
     }
     memory.gossip.ask(PATH_GOSSIP, lacking, timeout_seconds=_gossip_wait_seconds())
 
@@ -226,32 +228,3 @@ def _close(memory: WorkerMemory, replies: Mapping[str, GossipReply]) -> None:
 def _gossip_wait_seconds() -> float:
     interval = conf.cluster_config().gossip_interval.total_seconds()
     return max(0.5, min(GOSSIP_WAIT_SECONDS_MAX, interval))
-
-
-def _produce_sections() -> dict[str, tuple[object, str]]:
-    produced = {}
-    for name, (produce, _) in hooks.gossip_sections.items():
-        value = produce()
-        produced[name] = (value, json.dumps(value, sort_keys=True))
-    return produced
-
-
-def _unsent_sections(
-    memory: WorkerMemory, address: str, sections: Mapping[str, tuple[object, str]], now: float
-) -> dict[str, object]:
-    """Return the sections that a peer has not received in the last seconds."""
-    unsent = {}
-    for name, (value, text) in sections.items():
-        sent_text, sent_at = memory.sections_sent.get((address, name), ("", 0.0))
-        if sent_text != text or now - sent_at >= SECTION_RESEND_SECONDS:
-            unsent[name] = value
-    return unsent
-
-
-def _note_sent(
-    memory: WorkerMemory, address: str, message: Mapping[str, object], now: float
-) -> None:
-    sections = message.get("sections")
-    if isinstance(sections, dict):
-        for name, value in sections.items():
-            memory.sections_sent[address, name] = (json.dumps(value, sort_keys=True), now)

@@ -5,6 +5,7 @@ the token. When it is approved, it gets the cluster secret, encrypted for its ke
 """
 
 import json
+from dataclasses import replace
 from hashlib import sha256
 
 from django.conf import settings
@@ -50,7 +51,7 @@ def key_for(token_id: str) -> str:
     return secretbox.unseal_from_cluster(row.sealed_key, purpose=tokens.PURPOSE).decode()
 
 
-def introduce(scope: str, sender: str, data: object) -> dict[str, object]:
+def introduce(token_id: str, sender: str, data: object) -> dict[str, object]:
     """Answer a node with a token: it has to wait, or here is what it needs.
 
     Raises `TokenRefused` if the token is useless for this node, `NodeTaken` if another node has its
@@ -61,7 +62,7 @@ def introduce(scope: str, sender: str, data: object) -> dict[str, object]:
         raise NotNow(
             f"{own.node_id} is not an active member and cannot let nodes in. Ask another one."
         )
-    token = tokens.find(scope.partition(":")[2])
+    token = tokens.find(token_id)
     candidate, public_key = _candidate_in(sender, data)
     _require_open_for(token, candidate)
     _require_free_name(candidate)
@@ -90,18 +91,17 @@ def _candidate_in(sender: str, data: object) -> tuple[Candidate, str]:
 def _require_open_for(token: JoinToken, candidate: Candidate) -> None:
     """Raise `TokenRefused` with the reason if a token is useless for this node."""
     if token.candidate is not None and token.candidate.fingerprint != candidate.fingerprint:
-        raise _taken(token.candidate.node_id)
-    is_over = clock.now_ms() >= token.expires_at_ms
+        raise _used_by(token.candidate.node_id)
     if token.state == TokenState.REVOKED:
         raise TokenRefused(f"The token was revoked by {token.changed_by}. {MAKE_ANOTHER}")
     if token.state == TokenState.REFUSED:
         raise TokenRefused(f"This node was refused by {token.changed_by}. {MAKE_ANOTHER}")
-    if is_over:
+    if clock.now_ms() >= token.expires_at_ms:
         expired_at = clock.from_ms(token.expires_at_ms)
         raise TokenRefused(f"The token expired at {expired_at:%Y-%m-%d %H:%M} UTC. {MAKE_ANOTHER}")
 
 
-def _taken(node_id: str) -> TokenRefused:
+def _used_by(node_id: str) -> TokenRefused:
     return TokenRefused(
         f"The token has been used by {node_id}. Each token lets one node in. {MAKE_ANOTHER} If you "
         "do not know that node, remove it and change the cluster secret."
@@ -126,14 +126,14 @@ def _bind(token: JoinToken, candidate: Candidate) -> JoinToken:
         return token
     state = TokenState.APPROVED if token.is_preapproved else TokenState.WAITING
     by = f"{token.created_by}, beforehand" if token.is_preapproved else candidate.node_id
-    return tokens.advance(token.claim(candidate).step(state, by=by, now_ms=clock.now_ms()))
+    return tokens.set_state(replace(token, candidate=candidate), state, by=by)
 
 
 def _confirm(token: JoinToken, candidate: Candidate) -> JoinToken:
     """Return a token as a majority knows it; raises `TokenRefused` if another node owns it."""
     if token_votes.decide(token, candidate.fingerprint) != candidate.fingerprint:
         known = tokens.find(token.token_id).candidate
-        raise _taken(known.node_id if known else "another node")
+        raise _used_by(known.node_id if known else "another node")
     token = tokens.find(token.token_id)
     _require_open_for(token, candidate)
     return token
@@ -143,9 +143,8 @@ def _hand_over(token: JoinToken, candidate: Candidate, public_key: str) -> dict[
     """Encrypt what the node needs, if a majority still confirms that the token is valid."""
     token = _confirm(token, candidate)
     if token.state == TokenState.APPROVED:
-        by = token.changed_by
-        token = tokens.advance(token.step(TokenState.USED, by=by, now_ms=clock.now_ms()))
-    given = {
+        token = tokens.set_state(token, TokenState.USED, by=token.changed_by)
+    secrets = {
         "cluster_secret": settings.RS3GW_CLUSTER_SECRET,
         "cluster_id": conf.cluster_id(),
         "region": settings.RS3GW_REGION,
@@ -153,7 +152,7 @@ def _hand_over(token: JoinToken, candidate: Candidate, public_key: str) -> dict[
         "settings": conf.shared_settings(),
     }
     sealed = handover.seal(
-        json.dumps(given).encode(), public_key=public_key, token_key=key_for(token.token_id)
+        json.dumps(secrets).encode(), public_key=public_key, token_key=key_for(token.token_id)
     )
     return {
         "state": token.state.value,

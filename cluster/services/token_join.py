@@ -30,7 +30,7 @@ POLL_SECONDS = 1.0
 ANSWER_TIMEOUT_SECONDS = 15.0
 SILENCE_SECONDS_MAX = 60.0
 # A token made a moment ago may not have reached the member that is asked.
-DOUBT_SECONDS_MAX = 10.0
+UNKNOWN_TOKEN_SECONDS_MAX = 10.0
 WAITS = (
     "Waits for approval: on the page Join tokens of a member's admin, or by `rs3gw join_token "
     "approve` there. Compare the fingerprint first."
@@ -41,7 +41,7 @@ Report = Callable[[str], object]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Ticket:
-    """What this node shows: the token, and a key pair of its own."""
+    """The token and the key pair with which this node asks to join."""
 
     token_id: str
     token_key: str
@@ -74,12 +74,12 @@ def enter(token: str, seeds: Sequence[str], *, report: Report) -> Grant:
     identity.ensure()
     ticket = _ticket(token_id, tokens.key_of(secret))
     report(f"{identity.load().node_id} asks to join, fingerprint {ticket.fingerprint}.")
-    answer = _wait(ticket, seeds, report)
-    given = _open(answer, ticket, seeds)
-    grant.keep(settings.RS3GW_DATA_DIR, given)
+    answer = _wait_for_approval(ticket, seeds, report)
+    granted = _decrypt_grant(answer, ticket, seeds)
+    grant.keep(settings.RS3GW_DATA_DIR, granted)
     (settings.RS3GW_DATA_DIR / KEY_FILE_NAME).unlink(missing_ok=True)
-    report(f"Joined {given.region}, approved by {answer.get('approved_by')}.")
-    return given
+    report(f"Joined {granted.region}, approved by {answer.get('approved_by')}.")
+    return granted
 
 
 def _require_new() -> None:
@@ -103,8 +103,8 @@ def _ticket(token_id: str, token_key: str) -> _Ticket:
     """Return the token and key pair. They survive a restart, so members recognise this node."""
     path = settings.RS3GW_DATA_DIR / KEY_FILE_NAME
     try:
-        kept = json.loads(path.read_text(encoding="utf-8"))
-        private_key = kept["private_key"] if kept["token_id"] == token_id else ""
+        stored = json.loads(path.read_text(encoding="utf-8"))
+        private_key = stored["private_key"] if stored["token_id"] == token_id else ""
     except (OSError, ValueError, LookupError, TypeError):
         private_key = ""
     if not private_key:
@@ -121,36 +121,38 @@ class _Problem:
     text: str
 
 
-def _wait(ticket: _Ticket, seeds: Sequence[str], report: Report) -> dict[str, object]:
+def _wait_for_approval(ticket: _Ticket, seeds: Sequence[str], report: Report) -> dict[str, object]:
     """Ask until the node is let in; return the answer that lets it in."""
-    heard_at, said = clock.monotonic(), ""
+    answered_at, reported = clock.monotonic(), ""
     while True:
-        answer, problem = _ask_around(ticket, seeds)
+        answer, problem = _ask_seeds(ticket, seeds)
         if "sealed" in answer:
             return answer
         if answer:
-            heard_at = clock.monotonic()
+            answered_at = clock.monotonic()
         text = WAITS if answer else problem.text
-        if text != said:
-            said = text
+        if text != reported:
+            reported = text
             report(text)
-        if clock.monotonic() - heard_at > problem.patience_seconds:
+        if clock.monotonic() - answered_at > problem.patience_seconds:
             raise TokenRefused(text)
         clock.sleep(POLL_SECONDS)
 
 
-def _ask_around(ticket: _Ticket, seeds: Sequence[str]) -> tuple[dict[str, object], _Problem]:
+def _ask_seeds(ticket: _Ticket, seeds: Sequence[str]) -> tuple[dict[str, object], _Problem]:
     """Ask the seeds in turn; return the first answer, or else the most temporary problem."""
     problems = []
     for seed in seeds:
         try:
             return _ask(ticket, seed), _Problem(SILENCE_SECONDS_MAX, "")
         except PeerRefused as error:
-            said = _message_of(error)
+            message = _message_of(error)
             if error.status == HTTPStatus.CONFLICT:
-                raise TokenRefused(said) from None
-            patience_seconds = tokens.LIFETIME_SECONDS_MAX if error.retryable else DOUBT_SECONDS_MAX
-            problems.append(_Problem(patience_seconds, f"{seed} answers: {said}"))
+                raise TokenRefused(message) from None
+            patience_seconds = (
+                tokens.LIFETIME_SECONDS_MAX if error.retryable else UNKNOWN_TOKEN_SECONDS_MAX
+            )
+            problems.append(_Problem(patience_seconds, f"{seed} answers: {message}"))
         except PeerError as error:
             problems.append(_Problem(SILENCE_SECONDS_MAX, error.message))
     return {}, max(problems, key=lambda problem: problem.patience_seconds)
@@ -186,48 +188,48 @@ def _message_of(error: PeerRefused) -> str:
         return f"{error.message} Is this the cluster port of a member?"
 
 
-def _open(answer: dict[str, object], ticket: _Ticket, seeds: Sequence[str]) -> Grant:
+def _decrypt_grant(answer: dict[str, object], ticket: _Ticket, seeds: Sequence[str]) -> Grant:
     """Decrypt an answer; raises `TokenRefused` if its sender does not know the token."""
     sealed = handover.Sealed(str(answer.get("public_key")), str(answer["sealed"]))
     try:
         plaintext = handover.unseal(
             sealed, private_key=ticket.private_key, token_key=ticket.token_key
         )
-        given = json.loads(plaintext)
-        secret, region = str(given["cluster_secret"]), str(given["region"])
-        shared = {str(name): str(value) for name, value in given.get("settings", {}).items()}
-        signing = str(given.get("signing_secret", secret))
+        fields = json.loads(plaintext)
+        secret, region = str(fields["cluster_secret"]), str(fields["region"])
+        shared = {str(name): str(value) for name, value in fields.get("settings", {}).items()}
+        signing = str(fields.get("signing_secret", secret))
     except (SealError, ValueError, LookupError, AttributeError):
         raise TokenRefused(
             "The answer was not encrypted by a member that knows the token."
         ) from None
-    if conf.cluster_id_of(secret, region) != given.get("cluster_id"):
+    if conf.cluster_id_of(secret, region) != fields.get("cluster_id"):
         raise TokenRefused("The cluster named in the answer does not match the secret in it.")
     return Grant(
         region=region,
-        cluster_id=str(given["cluster_id"]),
+        cluster_id=str(fields["cluster_id"]),
         sealed_secret=grant.seal(secret, settings.SECRET_KEY),
         seed_nodes=tuple(seeds),
         sealed_signing="" if signing == secret else grant.seal(signing, settings.SECRET_KEY),
-        settings=_taken_over(shared, region),
+        settings=_adopt_settings(shared, region),
     )
 
 
-def _taken_over(shared: Mapping[str, str], region: str) -> dict[str, str]:
+def _adopt_settings(shared: Mapping[str, str], region: str) -> dict[str, str]:
     """Return the region's settings that this node knows.
 
     Raises `ClusterConflict` if this node's own environment has other values.
     """
-    own = conf.shared_settings()
-    found = {name: value for name, value in shared.items() if name in own}
+    local = conf.shared_settings()
+    known = {name: value for name, value in shared.items() if name in local}
     problems = [
-        f"{name} is {own[name]} on this node and {value} in the region {region}."
-        for name, value in found.items()
-        if own[name] != value and env.is_set(name)
+        f"{name} is {local[name]} on this node and {value} in the region {region}."
+        for name, value in known.items()
+        if local[name] != value and env.is_set(name)
     ]
     if problems:
         raise ClusterConflict(
             f"{' '.join(problems)} All nodes of a region must agree on this. Remove it from this "
             "node's environment, and start or join once more with the same token."
         )
-    return found
+    return known

@@ -7,8 +7,9 @@ alone, both would get in. Votes are stored, so that they survive a restart.
 import logging
 import random
 from collections.abc import Mapping
+from dataclasses import astuple
 
-from django.db import IntegrityError, transaction
+from django.db import transaction
 
 from cluster import selectors
 from cluster.core.membership import INCARNATION_MAX, MalformedMessage, whole_number
@@ -24,10 +25,9 @@ logger = logging.getLogger(__name__)
 PATH_VOTE = "/_cluster/vote"
 VOTE_TIMEOUT_SECONDS = 1.5
 ATTEMPTS_MAX = 4
-REST_SECONDS_MAX = 0.1
-CASTS_MAX = 5
+PAUSE_SECONDS_MAX = 0.1
 VALUE_CHARS_MAX = 39
-_asking = FanOut("vote")
+_fanout = FanOut("vote")
 _rng = random.Random()
 
 
@@ -37,12 +37,13 @@ def decide(token: JoinToken, wanted: str) -> str:
     `wanted` is the fingerprint of the node that asks. Raises `NotNow` if no majority answers, or if
     others are deciding at the same moment.
     """
-    number = 0
+    own_id, number = selectors.self_info().node_id, 0
     for attempt in range(ATTEMPTS_MAX):
         if attempt:
             # Concurrent proposers block each other; a random pause lets one of them win.
-            clock.sleep(_rng.uniform(0, REST_SECONDS_MAX))
-        ballot = Ballot(max(number, _own_vote(token.token_id).promised.number) + 1, _own_name())
+            clock.sleep(_rng.uniform(0, PAUSE_SECONDS_MAX))
+        stored = JoinVote.objects.filter(token_id=token.token_id).first()
+        ballot = Ballot(max(number, stored.promised_number if stored else 0) + 1, own_id)
         promises, number = _ask(token, ballot, "")
         if not selectors.electorate().is_reached(promises):
             continue
@@ -56,35 +57,29 @@ def decide(token: JoinToken, wanted: str) -> str:
     )
 
 
-def _own_name() -> str:
-    return selectors.self_info().node_id
-
-
 def _ask(token: JoinToken, ballot: Ballot, value: str) -> tuple[dict[str, Vote], int]:
-    """Return the votes of members that take part, and the highest ballot number that was sent."""
-    own = _own_name()
+    """Return the votes that were granted, by node, and the highest ballot that was promised."""
     vote, is_granted = cast(token.token_id, ballot, value)
-    votes, highest = ({own: vote} if is_granted else {}), vote.promised.number
+    votes, highest = {ballot.node_id: vote}, vote.promised.number
     if not is_granted:
-        return votes, highest
-    body = {
-        "token": token.to_json(),
-        "number": ballot.number,
-        "value": value,
-    }
+        return {}, highest
+    body = {"token": token.to_json(), "number": ballot.number, "value": value}
     peers = {node.address: node.node_id for node in selectors.registered_peers()}
-    answers, _ = _asking.ask(
+    answers, _ = _fanout.ask(
         PATH_VOTE, dict.fromkeys(peers, body), timeout_seconds=VOTE_TIMEOUT_SECONDS
     )
     for address, answer in answers.items():
         try:
-            vote, is_granted, known = _answer_from_json(answer)
+            if not isinstance(answer, dict):
+                raise MalformedMessage
+            promised, accepted = _ballot_in(answer, "promised"), _ballot_in(answer, "accepted")
+            vote = Vote(promised=promised, accepted=accepted, value=_value_in(answer))
+            tokens.absorb([token_from_json(answer.get("token"))])
         except MalformedMessage as error:
             logger.warning("%s sent a malformed vote: %s", address, error)
             continue
-        tokens.absorb([known])
         highest = max(highest, vote.promised.number)
-        if is_granted:
+        if answer.get("is_granted") is True:
             votes[peers[address]] = vote
     return votes, highest
 
@@ -115,14 +110,6 @@ def _value_in(data: Mapping[str, object]) -> str:
     return value
 
 
-def _answer_from_json(data: object) -> tuple[Vote, bool, JoinToken]:
-    if not isinstance(data, dict):
-        raise MalformedMessage
-    promised, accepted = _ballot_in(data, "promised"), _ballot_in(data, "accepted")
-    vote = Vote(promised=promised, accepted=accepted, value=_value_in(data))
-    return vote, data.get("is_granted") is True, token_from_json(data.get("token"))
-
-
 def _ballot_in(data: Mapping[str, object], name: str) -> Ballot:
     match data.get(name):
         case [int(number), str(node_id)] if 0 <= number <= INCARNATION_MAX:
@@ -131,47 +118,21 @@ def _ballot_in(data: Mapping[str, object], name: str) -> Ballot:
 
 
 def cast(token_id: str, ballot: Ballot, value: str) -> tuple[Vote, bool]:
-    """Promise or, with a value, accept; return this member's vote, and whether it took part."""
-    for _ in range(CASTS_MAX):
-        before = _own_vote(token_id)
+    """Promise or, with a value, accept; return this member's vote, and whether it was granted."""
+    with transaction.atomic():
+        row, _ = JoinVote.objects.select_for_update().get_or_create(
+            token_id=token_id, defaults={"voted_at": clock.utcnow()}
+        )
+        before = Vote(
+            promised=Ballot(row.promised_number, row.promised_by),
+            accepted=Ballot(row.accepted_number, row.accepted_by),
+            value=row.value,
+        )
         after = before.accept(ballot, value) if value else before.promise(ballot)
         if after is None:
             return before, False
-        if _store(token_id, before, after):
-            return after, True
-    return before, False
-
-
-def _own_vote(token_id: str) -> Vote:
-    row = JoinVote.objects.filter(token_id=token_id).first()
-    if row is None:
-        return Vote()
-    return Vote(
-        promised=Ballot(row.promised_number, row.promised_by),
-        accepted=Ballot(row.accepted_number, row.accepted_by),
-        value=row.value,
-    )
-
-
-def _store(token_id: str, before: Vote, after: Vote) -> bool:
-    """Replace a vote; return False if another thread was faster."""
-    fields = {**_columns(after), "voted_at": clock.utcnow()}
-    if before == Vote():
-        try:
-            with transaction.atomic():
-                JoinVote.objects.create(token_id=token_id, **fields)
-        except IntegrityError:
-            return False
-        return True
-    held = JoinVote.objects.filter(token_id=token_id, **_columns(before))
-    return held.update(**fields) == 1
-
-
-def _columns(vote: Vote) -> dict[str, object]:
-    return {
-        "promised_number": vote.promised.number,
-        "promised_by": vote.promised.node_id,
-        "accepted_number": vote.accepted.number,
-        "accepted_by": vote.accepted.node_id,
-        "value": vote.value,
-    }
+        row.promised_number, row.promised_by = astuple(after.promised)
+        row.accepted_number, row.accepted_by = astuple(after.accepted)
+        row.value, row.voted_at = after.value, clock.utcnow()
+        row.save()
+    return after, True

@@ -8,8 +8,7 @@ import secrets
 from collections.abc import Iterable
 from datetime import timedelta
 
-from django.db import IntegrityError, transaction
-from django.db.models import QuerySet
+from django.db import transaction
 from django.utils.text import Truncator
 
 from cluster import selectors
@@ -35,7 +34,6 @@ logger = logging.getLogger(__name__)
 SECTION = "tokens"
 PURPOSE = "join-token"
 SECRET_BYTES = 32
-ATTEMPTS_MAX = 5
 LIFETIME_SECONDS_MIN = 60.0
 LIFETIME_SECONDS_MAX = LIFETIME_MS_MAX / 1000
 # Kept only as a record: a deleted token cannot return, because its copies have expired too.
@@ -58,20 +56,14 @@ def create(
     if not LIFETIME_SECONDS_MIN <= lifetime_seconds <= LIFETIME_SECONDS_MAX:
         raise ClusterConflict("A join token can be valid for one minute to 30 days.")
     forget_old()
-    if (
-        Row.objects.filter(expires_at__gt=clock.utcnow() - GOSSIPED_AFTER_EXPIRY).count()
-        >= TOKENS_MAX
-    ):
+    gossiped = Row.objects.filter(expires_at__gt=clock.utcnow() - GOSSIPED_AFTER_EXPIRY)
+    if gossiped.count() >= TOKENS_MAX:
         raise ClusterConflict(
             f"There are {TOKENS_MAX} join tokens already. Tokens are removed a day after they "
             "expire; try again then."
         )
-    token_id, secret, now_ms = (
-        secrets.token_hex(6),
-        secrets.token_urlsafe(SECRET_BYTES),
-        clock.now_ms(),
-    )
-    by = _signed(author)
+    token_id, secret = secrets.token_hex(6), secrets.token_urlsafe(SECRET_BYTES)
+    by, now_ms = _author_on_node(author), clock.now_ms()
     token = JoinToken(
         token_id=token_id,
         sealed_key=secretbox.seal_for_cluster(key_of(secret).encode(), purpose=PURPOSE),
@@ -83,7 +75,7 @@ def create(
         changed_at_ms=now_ms,
     )
     absorb([token])
-    broadcast([token])
+    broadcast(token)
     logger.info("join token %s was made by %s", token_id, by)
     return Row.objects.get(token_id=token_id), write(token_id, secret)
 
@@ -92,7 +84,8 @@ def revoke(token_id: str, *, author: str) -> Row:
     """Revoke a token; raises `ClusterConflict` if a node has joined with it."""
     token = find(token_id)
     if token.state == TokenState.USED:
-        raise ClusterConflict(f"{_node_of(token)} has joined with it. Remove that node instead.")
+        node_id = token.candidate.node_id if token.candidate else "A node"
+        raise ClusterConflict(f"{node_id} has joined with it. Remove that node instead.")
     return _decide(token, TokenState.REVOKED, author)
 
 
@@ -108,33 +101,30 @@ def refuse(token_id: str, *, author: str) -> Row:
 
 def _waiting(token_id: str) -> JoinToken:
     token = find(token_id)
-    if token.state != TokenState.WAITING or token.is_expired(clock.now_ms()):
-        state = "expired" if token.is_expired(clock.now_ms()) else token.state
+    state = "expired" if token.is_expired(clock.now_ms()) else token.state
+    if state != TokenState.WAITING:
         raise ClusterConflict(f"No node waits with the token {token_id}. Its state is {state}.")
     return token
 
 
 def _decide(token: JoinToken, state: TokenState, author: str) -> Row:
     require_enabled()
-    advance(token.step(state, by=_signed(author), now_ms=clock.now_ms()))
-    logger.info("join token %s is %s by %s", token.token_id, state, _signed(author))
+    set_state(token, state, by=_author_on_node(author))
+    logger.info("join token %s is %s by %s", token.token_id, state, _author_on_node(author))
     return Row.objects.get(token_id=token.token_id)
 
 
-def advance(token: JoinToken) -> JoinToken:
-    """Store a change of a token and send it to all members; return the token as it is then."""
-    absorb([token])
-    broadcast([token])
+def set_state(token: JoinToken, state: TokenState, *, by: str) -> JoinToken:
+    """Store a new state and send it to all members; return the token as it is then."""
+    changed = token.step(state, by=by, now_ms=clock.now_ms())
+    absorb([changed])
+    broadcast(changed)
     return find(token.token_id)
 
 
-def _signed(author: str) -> str:
+def _author_on_node(author: str) -> str:
     person = Truncator(author or "an operator").chars(PERSON_CHARS_MAX)
     return f"{person} on {identity.load().node_id}"
-
-
-def _node_of(token: JoinToken) -> str:
-    return token.candidate.node_id if token.candidate else "A node"
 
 
 def find(token_id: str) -> JoinToken:
@@ -146,15 +136,11 @@ def find(token_id: str) -> JoinToken:
 
 
 def waiting() -> list[Row]:
-    return list(_waiting_rows())
+    return list(Row.objects.filter(state=TokenState.WAITING, expires_at__gt=clock.utcnow()))
 
 
 def waiting_count() -> int:
-    return _waiting_rows().count()
-
-
-def _waiting_rows() -> QuerySet[Row]:
-    return Row.objects.filter(state=TokenState.WAITING, expires_at__gt=clock.utcnow())
+    return len(waiting())
 
 
 def token_of(row: Row) -> JoinToken:
@@ -200,24 +186,18 @@ def absorb(tokens: Iterable[JoinToken]) -> None:
             _merge(token)
 
 
-def _merge(heard: JoinToken) -> None:
-    """Merge one token; retry if another thread changes the row at the same moment."""
-    for _ in range(ATTEMPTS_MAX):
-        row = Row.objects.filter(token_id=heard.token_id).first()
-        if row is None:
-            try:
-                with transaction.atomic():
-                    Row.objects.create(token_id=heard.token_id, **_fields(heard))
-                return
-            except IntegrityError:
-                continue
-        ours = token_of(row)
-        merged = merge(ours, heard)
-        if merged == ours:
-            return
-        same = Row.objects.filter(pk=row.pk, state=row.state, changed_at=row.changed_at)
-        if same.filter(changed_by=row.changed_by).update(**_fields(merged)):
-            return
+def _merge(received: JoinToken) -> None:
+    rows = Row.objects.filter(token_id=received.token_id)
+    # Gossip mostly repeats what is known, which needs no lock.
+    row = rows.first()
+    if row is not None and merge(token_of(row), received) == token_of(row):
+        return
+    with transaction.atomic():
+        row, is_new = Row.objects.select_for_update().get_or_create(
+            token_id=received.token_id, defaults=_fields(received)
+        )
+        if not is_new:
+            rows.update(**_fields(merge(token_of(row), received)))
 
 
 _newest = prepared(Row.objects.order_by("-expires_at", "token_id")[:TOKENS_MAX])
@@ -236,9 +216,9 @@ def consume(sender: str, section: object) -> None:
         logger.warning("%s sent malformed join tokens: %s", sender, error)
 
 
-def broadcast(tokens: Iterable[JoinToken]) -> None:
-    """Send tokens to all other members now."""
-    share(SECTION, [token.to_json() for token in tokens])
+def broadcast(token: JoinToken) -> None:
+    """Send a token to all other members now."""
+    share(SECTION, [token.to_json()])
 
 
 def forget_old() -> None:

@@ -10,7 +10,6 @@ from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.models import Node
 from cluster.services import member_table
 from cluster.services.fanout import FanOut
-from cluster.services.probing import Prober
 from rs3gw.common import clock
 
 _SEVERITY = {liveness: rank for rank, liveness in enumerate(Liveness)}
@@ -24,9 +23,10 @@ class WorkerMemory:
         self.heartbeats = FanOut("heartbeat")
         self.gossip = FanOut("gossip")
         self.announcements = FanOut("announce")
-        self.prober = Prober()
+        self.probes = FanOut("probe")
+        # The JSON of each gossip section and when it was sent, by address and name.
         self.sections_sent: dict[tuple[str, str], tuple[str, float]] = {}
-        self.progress = threading.RLock()
+        self.advancing = threading.RLock()
         self.copying: threading.Thread | None = None
         self.leaving: threading.Thread | None = None
         self.copy_failures = 0
@@ -43,7 +43,7 @@ class WorkerMemory:
             tick_interval_seconds=config.gossip_interval.total_seconds(),
         )
 
-    def wake(self, now: float, rows: Mapping[str, Node]) -> None:
+    def begin_tick(self, now: float, rows: Mapping[str, Node]) -> None:
         """Begin a tick: notice if this process was suspended, and whom the web process heard."""
         with self._lock:
             self._detector.tick(now)
@@ -57,7 +57,7 @@ class WorkerMemory:
                     self._detector.observe(node_id, now)
                 self._known[node_id] = seen
 
-    def heard(self, node_id: str, now: float) -> None:
+    def observe(self, node_id: str, now: float) -> None:
         with self._lock:
             self._detector.observe(node_id, now)
 
@@ -69,7 +69,7 @@ class WorkerMemory:
         with self._lock:
             return self._detector.is_silent(node_id, now)
 
-    def judge(self, rows: Mapping[str, Node], now: float) -> None:
+    def store_verdicts(self, rows: Mapping[str, Node], now: float) -> None:
         """Store which peers became suspect or failed; they recover only by being heard."""
         for node_id, row in rows.items():
             if row.is_self or row.state == Lifecycle.LEFT:
@@ -81,7 +81,7 @@ class WorkerMemory:
                 member_table.change(row, fields, reason="is silent", only_if_silent=True)
 
     def notice_start(self, lifecycle: Lifecycle) -> None:
-        """Start again on the way to an active member when this node has restarted."""
+        """Forget the progress of joining when this node starts again."""
         if lifecycle == Lifecycle.STARTING and self._lifecycle != Lifecycle.STARTING:
             self.has_met_seed = self.has_tried = self.has_compared = self.has_copied = False
             self.source, self.copied, self.began_at = None, set(), clock.monotonic()

@@ -27,7 +27,7 @@ def _refuse(peer):
 @pytest.mark.parametrize("path", ["join", "gossip", "heartbeat", "probe", "leave", "vote"])
 def test_a_node_of_another_cluster_is_refused_on_every_path(seeded, path, caplog):
     seeded()
-    auth._strangers.noted_at = float("-inf")
+    auth._other_cluster_logged_at = float("-inf")
     stranger = PeerCaller("stranger", OTHER_SECRET)
     body = json.dumps({"record": record("stranger").to_json(), "incarnation": 1}).encode()
     target = f"/_cluster/{path}"

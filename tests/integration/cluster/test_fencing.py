@@ -58,7 +58,7 @@ def test_a_removal_raises_the_epoch_and_everybody_is_told(removed):
         1,
         "ann on node-1",
     )
-    assert selectors.removals().epoch == 1
+    assert selectors.snapshot().removals.epoch == 1
     told = [data["sections"][removal.SECTION] for name, data in three.received if name == "gossip"]
     assert [entry["node_id"] for entry in told[0]] == ["node-2"]
     assert NodeTransition.objects.first().reason == "removed by ann on node-1, epoch 1"
