@@ -37,8 +37,8 @@ def saved() -> dict[str, Any]:
     if value is None:
         return {}
     security = "tls" if value["is_secure"] else "starttls" if value["becomes_secure"] else "none"
-    shown = {name: value[name] for name in ("host", "port", "user", "sender", "admin_url")}
-    return {**shown, "security": security}
+    fields = {name: value[name] for name in ("host", "port", "user", "sender", "admin_url")}
+    return {**fields, "security": security}
 
 
 def is_set_up() -> bool:
@@ -50,13 +50,13 @@ def admin_url() -> str:
     return str(saved().get("admin_url") or f"{conf.s3_url()}/admin/")
 
 
-def save(given: Mapping[str, Any], *, author: str) -> None:
+def save(fields: Mapping[str, Any], *, author: str) -> None:
     """Save the mail server for all nodes; with `test_to`, only if it accepts a mail."""
     server = MailServer(
-        **{name: given[name] for name in ("sender", "host", "user", "password")},
-        port=given["port"] or PORTS[given["security"]],
-        is_secure=given["security"] == "tls",
-        becomes_secure=given["security"] == "starttls",
+        **{name: fields[name] for name in ("sender", "host", "user", "password")},
+        port=fields["port"] or PORTS[fields["security"]],
+        is_secure=fields["security"] == "tls",
+        becomes_secure=fields["security"] == "starttls",
     )
     if server.user and not server.password:
         former = registers.read(MAIL_SCOPE, REGION) or {}
@@ -66,12 +66,12 @@ def save(given: Mapping[str, Any], *, author: str) -> None:
         server = replace(server, password=_server_of(former).password)
     if server.password and not server.user:
         raise AlertError("Enter the user that the password belongs to.", "user")
-    if server.password and given["security"] == "none":
+    if server.password and fields["security"] == "none":
         raise AlertError("A password is only sent with STARTTLS or TLS.", "security")
-    url = given["admin_url"] and f"{given['admin_url'].rstrip('/').removesuffix('/admin')}/admin/"
-    if given["test_to"]:
+    url = fields["admin_url"] and f"{fields['admin_url'].rstrip('/').removesuffix('/admin')}/admin/"
+    if fields["test_to"]:
         text = f"Test: {identity.load().node_id} can send mail"
-        _send(_allowed(server), [given["test_to"]], text, f"{text}.\n{url or admin_url()}\n", {})
+        _send(_allowed(server), [fields["test_to"]], text, f"{text}.\n{url or admin_url()}\n", {})
     value = {**_value_of(server), "admin_url": url}
     put_register(scope=MAIL_SCOPE, name=REGION, value=value, author=author)
 
@@ -84,23 +84,23 @@ def offer_own_server() -> None:
     """Let nodes without RS3GW_SMTP_URL use this node's."""
     if cluster.quorum_size() < 2 or cluster.nodes_without("mail") or cluster.closed_because():
         return
-    name, own = identity.load().node_id, settings.RS3GW_MAIL
+    name, configured = identity.load().node_id, settings.RS3GW_MAIL
     offered = registers.read(MAIL_SCOPE, name)
-    if own.host and (offered is None or _server_of(offered) != own):
-        put_register(scope=MAIL_SCOPE, name=name, value=_value_of(own))
-    elif offered and not own.host:
+    if configured.host and (offered is None or _server_of(offered) != configured):
+        put_register(scope=MAIL_SCOPE, name=name, value=_value_of(configured))
+    elif offered and not configured.host:
         delete_register(scope=MAIL_SCOPE, name=name)
 
 
 def send(to: Sequence[str], subject: str, body: str, headers: dict[str, str]) -> None:
     """Send a mail now; raises `ChannelError` when it was not accepted."""
-    known, server = registers.read_all([MAIL_SCOPE]), settings.RS3GW_MAIL
-    if REGION in known:
-        server = _allowed(_server_of(known[REGION]))
+    stored, server = registers.read_all([MAIL_SCOPE]), settings.RS3GW_MAIL
+    if REGION in stored:
+        server = _allowed(_server_of(stored[REGION]))
     elif not server.host:
-        if not known:
+        if not stored:
             raise ChannelError(MISSING)
-        server = _server_of([*known.values()][-1])
+        server = _server_of([*stored.values()][-1])
     _send(server, to, subject, body, headers)
 
 

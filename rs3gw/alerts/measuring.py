@@ -1,8 +1,7 @@
-"""Reads what the alert rules watch. Everything is recorded by other packages already."""
+"""Measures what the alert rules watch, and keeps the values of the last days."""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping
-from datetime import timedelta
 from pathlib import Path
 
 from cryptography import x509
@@ -33,7 +32,7 @@ from rs3gw.common import clock
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import quota_usage
 
-FRESH = timedelta(minutes=3)
+KEPT_SECONDS = 8 * 86_400
 EVENTS_READ_MAX = 10_000
 CERTIFICATE_SECONDS = 14 * 86_400
 # Packages above this one add functions that yield their values.
@@ -46,48 +45,48 @@ _current_readings = prepared(Reading.objects.filter(is_current=True))
 def take() -> dict[Key, float]:
     """Return all values that are not 0, as they are now."""
     down = {node.node_id for node in cluster.registered() if node.state == NodeState.FAILED}
-    found = {
-        **{("node_failed", node): 1.0 for node in down},
-        **{("node_evicted", node): 1.0 for node in failures.evicted()},
-        **{
-            ("drill_failed", r): float(d.state == drills.FAILED) for r, d in drills.latest().items()
-        },
-        **_of_links(down),
-        **_of_node(),
-        **{key: value for source in sources for key, value in source()},
-        **{("class_fails", name): 1.0 for (name,) in _failing_classes()},
-        **{("channel_fails", name): 1.0 for name in failing_channels()},
-        **{
-            ("quota_used", f"The {one.kind} {one.name}"): 100 * one.used_ratio
-            for one in quota_usage.all_quotas()
-        },
-    }
-    values = {key: rounded(MEASURES[key[0]], value) for key, value in found.items()}
+    values = _of_links(down) | _of_node()
+    for measure, names in (
+        ("node_failed", down),
+        ("node_evicted", failures.evicted()),
+        (
+            "drill_failed",
+            [r for r, drill in drills.latest().items() if drill.state == drills.FAILED],
+        ),
+        ("class_fails", [name for (name,) in _failing_classes()]),
+        ("channel_fails", failing_channels()),
+    ):
+        values |= {(measure, name): 1.0 for name in names}
+    for quota in quota_usage.all_quotas():
+        values["quota_used", f"The {quota.kind} {quota.name}"] = 100 * quota.used_ratio
+    for source in sources:
+        values.update(source())
+    values = {key: rounded(MEASURES[key[0]], value) for key, value in values.items()}
     return {key: value for key, value in values.items() if value}
 
 
 def _of_links(down: Collection[str]) -> dict[Key, float]:
     """Return the problems of links. For a node that is down, its own alert is enough."""
-    found: dict[Key, float] = defaultdict(float)
+    values: dict[Key, float] = defaultdict(float)
     for status in selectors.lanes_overview(events_read_max=EVENTS_READ_MAX):
         name = status.lane.destination
-        found["parked", name] += status.parked
+        values["parked", name] += status.parked
         if status.lane.destination_kind != DestinationKind.MEMBER or name not in down:
-            found["oldest_waiting", name] = max(found["oldest_waiting", name], status.lag_seconds)
+            values["oldest_waiting", name] = max(values["oldest_waiting", name], status.lag_seconds)
     for (kind, name, _), state in failures.breaker_states().items():
         if state != LinkState.CLOSED and not (kind == DestinationKind.MEMBER and name in down):
-            found["left_alone", name] = 1.0
+            values["left_alone", name] = 1.0
     for name, count in failures.lanes_given_up().items():
-        found["lanes_given_up", name] = count
+        values["lanes_given_up", name] = count
     for late in link_history.late_rules(link_history.last_sample()):
-        found["target_missed", late.rule] = late.waiting_seconds - late.target_seconds
-    return found
+        values["target_missed", late.rule] = late.waiting_seconds - late.target_seconds
+    return values
 
 
 def _of_node() -> dict[Key, float]:
     bodies, scrubbed_at = report.summary(), report.last_scrub_at()
     ends = (certificates.expiry_seconds(), https_certificate_end())
-    found = {
+    values = {
         "certificate_ends": any(0 < end < clock.now() + CERTIFICATE_SECONDS for end in ends),
         "no_quorum": not cluster.is_quorum_available(),
         "held_deletes": failures.held_deletes(),
@@ -100,7 +99,7 @@ def _of_node() -> dict[Key, float]:
         "scrub_age": clock.now() - scrubbed_at if scrubbed_at else 0.0,
         "disk_used": 100.0 * disk_space.used_share(*disk_space.measure()),
     }
-    return {(name, ""): float(value) for name, value in found.items()}
+    return {(name, ""): float(value) for name, value in values.items()}
 
 
 def failing_channels() -> set[str]:
@@ -120,14 +119,10 @@ def failing_channels() -> set[str]:
 def https_certificate_end() -> float:
     """Return when RS3GW_TLS_CERT expires, in seconds since 1970; 0 if there is none to read."""
     try:
-        found = x509.load_pem_x509_certificate(Path(settings.RS3GW_TLS_CERT).read_bytes())
+        certificate = x509.load_pem_x509_certificate(Path(settings.RS3GW_TLS_CERT).read_bytes())
     except (OSError, ValueError):
         return 0.0
-    return found.not_valid_after_utc.timestamp()
-
-
-WEEK_SECONDS = 7 * 86_400
-KEPT_SECONDS = 8 * 86_400
+    return certificate.not_valid_after_utc.timestamp()
 
 
 def store(values: Mapping[Key, float], now: float) -> None:
@@ -162,11 +157,12 @@ def current() -> dict[Key, float]:
 
 def spans(measures: Collection[str], *, since: float) -> dict[Key, list[Span]]:
     """Return the values of some measures since a moment, the oldest first."""
-    found: dict[Key, list[Span]] = defaultdict(list)
-    if measures:
-        rows = Reading.objects.filter(measure__in=measures, until__gte=since).order_by(
-            "since", "pk"
+    if not measures:
+        return {}
+    by_key: dict[Key, list[Span]] = {}
+    rows = Reading.objects.filter(measure__in=measures, until__gte=since)
+    for row in rows.order_by("since", "pk"):
+        by_key.setdefault((row.measure, row.about), []).append(
+            Span(row.since, row.until, row.value)
         )
-        for row in rows:
-            found[row.measure, row.about].append(row.to_span())
-    return dict(found)
+    return by_key

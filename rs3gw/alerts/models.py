@@ -3,9 +3,7 @@
 from django.db import models
 
 from rs3gw.alerts.core.decisions import Standing
-from rs3gw.alerts.core.episodes import Span
-from rs3gw.alerts.core.measures import MEASURES
-from rs3gw.alerts.core.rules import Rule, Severity, make_rule
+from rs3gw.alerts.core.rules import Severity
 
 NAME_CHARS_MAX = 63
 ABOUT_CHARS_MAX = 120
@@ -32,12 +30,6 @@ class AlertRule(models.Model):
 
     def __str__(self) -> str:
         return self.name
-
-    def to_rule(self) -> Rule | None:
-        if self.measure not in MEASURES:
-            return None
-        fields = {name: getattr(self, name) for name in Rule.__dataclass_fields__}
-        return make_rule(self.name, fields)
 
 
 class ChannelKind(models.TextChoices):
@@ -110,9 +102,6 @@ class Reading(models.Model):
 
     def __str__(self) -> str:
         return f"{self.measure} {self.about}: {self.value:g}"
-
-    def to_span(self) -> Span:
-        return Span(self.since, self.until, self.value)
 
 
 class MessageState(models.TextChoices):

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from replication.log import registers
+from replication.log.publishing import put_register
 from rs3gw.alerts.core.decisions import Standing
 from rs3gw.alerts.core.rules import Rule
 from rs3gw.alerts.models import AlertChannel, AlertRule, AlertStanding
@@ -39,41 +40,44 @@ def apply_channel(name: str, value: registers.Value) -> None:
     if value is None:
         AlertChannel.objects.filter(name=name).delete()
         return
-    opened = secretbox.unseal_from_cluster(str(value["sealed"]), purpose=PURPOSE)
+    plaintext = secretbox.unseal_from_cluster(str(value["sealed"]), purpose=PURPOSE)
     fields = {field: value[field] for field in ("kind", "place", "is_enabled", "changed_by")}
-    sealed = secretbox.seal(opened, purpose=PURPOSE)
+    sealed = secretbox.seal(plaintext, purpose=PURPOSE)
     AlertChannel.objects.update_or_create(name=name, defaults={**fields, "sealed": sealed})
 
 
 def apply_standing(name: str, value: registers.Value) -> None:
     rule, node, about = name.split("/", 2)
-    found = AlertStanding.objects.filter(rule=rule, node=node, about=about)
     if value is None:
-        found.delete()
+        AlertStanding.objects.filter(rule=rule, node=node, about=about).delete()
         return
     fields = {field: value[field] for field in _STANDING_FIELDS}
     AlertStanding.objects.update_or_create(rule=rule, node=node, about=about, defaults=fields)
 
 
-def rule_value(rule: Rule) -> dict[str, object]:
+def put_rule(rule: Rule, author: str) -> None:
     value = {name: getattr(rule, name) for name in _RULE_FIELDS}
-    return {**value, "severity": str(rule.severity), "channels": list(rule.channels)}
+    value |= {"severity": str(rule.severity), "channels": list(rule.channels), "changed_by": author}
+    put_register(scope=RULE_SCOPE, name=rule.name, value=value, author=author)
 
 
-def standing_value(standing: Standing) -> dict[str, object]:
-    return {name: getattr(standing, name) for name in _STANDING_FIELDS}
+def put_channel(
+    name: str, fields: Mapping[str, object], secrets: Mapping[str, str], author: str
+) -> None:
+    """Replicate `kind`, `place` and `is_enabled` of a channel; its secrets are encrypted."""
+    sealed = secretbox.seal_for_cluster(json.dumps(secrets).encode(), purpose=PURPOSE)
+    value = {**fields, "sealed": sealed, "changed_by": author}
+    put_register(scope=CHANNEL_SCOPE, name=name, value=value, author=author)
 
 
-def standing_name(standing: Standing) -> str:
-    return f"{standing.rule}/{standing.node}/{standing.about}"
+def put_standing(standing: Standing) -> None:
+    value = {name: getattr(standing, name) for name in _STANDING_FIELDS}
+    put_register(
+        scope=STANDING_SCOPE, name=f"{standing.rule}/{standing.node}/{standing.about}", value=value
+    )
 
 
 def secrets_of(channel: AlertChannel) -> Mapping[str, Any]:
     """Return `url` and `secret` of a webhook; empty for other channels."""
-    opened: Mapping[str, Any] = json.loads(secretbox.unseal(channel.sealed, purpose=PURPOSE))
-    return opened
-
-
-def sealed(secrets: Mapping[str, str]) -> str:
-    """Encrypt secrets for the nodes of this region."""
-    return secretbox.seal_for_cluster(json.dumps(dict(secrets)).encode(), purpose=PURPOSE)
+    secrets: Mapping[str, Any] = json.loads(secretbox.unseal(channel.sealed, purpose=PURPOSE))
+    return secrets

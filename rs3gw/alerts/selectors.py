@@ -2,19 +2,18 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from django.db.models import Max
 
 from replication.log import link_history
 from rs3gw.alerts import mail, measuring
 from rs3gw.alerts.core.decisions import Standing
-from rs3gw.alerts.core.episodes import Episode, episodes
-from rs3gw.alerts.core.measures import written
+from rs3gw.alerts.core.episodes import episodes
+from rs3gw.alerts.core.measures import MEASURES, format_value
 from rs3gw.alerts.core.messages import sentence
-from rs3gw.alerts.core.rules import DEFAULTS, TONES, Rule
+from rs3gw.alerts.core.rules import DEFAULTS, TONES, Rule, make_rule
 from rs3gw.alerts.errors import NoSuchAlert
-from rs3gw.alerts.measuring import FRESH
 from rs3gw.alerts.models import (
     AlertChannel,
     AlertMessage,
@@ -24,7 +23,9 @@ from rs3gw.alerts.models import (
 )
 from rs3gw.common import clock, identity
 from rs3gw.common.prepared_query import prepared
+from rs3gw.common.units import format_duration
 
+FRESH = timedelta(minutes=3)
 ENDED_SHOWN = 10
 SHOWN_SECONDS = 7 * 86_400
 DEFAULT_NAMES = frozenset(rule.name for rule in DEFAULTS)
@@ -50,11 +51,11 @@ class Alert:
 
     @property
     def since(self) -> datetime:
-        return clock.from_ms(int(self.standing.since * 1000))
+        return _moment(self.standing.since)
 
     @property
     def ended_at(self) -> datetime:
-        return clock.from_ms(int(self.standing.ended_at * 1000))
+        return _moment(self.standing.ended_at)
 
     @property
     def is_muted(self) -> bool:
@@ -88,12 +89,12 @@ class RuleState:
 
     @property
     def value_text(self) -> str:
-        return written(self.rule.watched.unit, self.value)
+        return format_value(self.rule.watched.unit, self.value)
 
     @property
     def muted_until(self) -> datetime | None:
         until = self.rule.muted_until
-        return clock.from_ms(int(until * 1000)) if until > clock.now() else None
+        return _moment(until) if until > clock.now() else None
 
     @property
     def state(self) -> tuple[str, str]:
@@ -125,16 +126,33 @@ class ChannelState:
         return ("Works", "ok") if self.sent_at else ("Not used yet", "off")
 
 
+@dataclass(frozen=True, slots=True)
+class Period:
+    """A period in which a rule would have fired."""
+
+    about: str
+    since: datetime
+    ended_at: datetime | None  # None if the rule would still fire.
+
+    @property
+    def duration(self) -> str:
+        ended_at = self.ended_at or _moment(clock.now())
+        return format_duration((ended_at - self.since).total_seconds())
+
+
 def rules() -> list[Rule]:
     """Return the built-in rules, as they were changed, then all others."""
     changed = {rule.name: rule for rule in changed_rules()}
-    found = [changed.pop(rule.name, rule) for rule in DEFAULTS]
-    return [*found, *changed.values()]
+    return list(({rule.name: rule for rule in DEFAULTS} | changed).values())
 
 
 def changed_rules() -> list[Rule]:
-    found = [row.to_rule() for row in _rule_rows()]
-    return [rule for rule in found if rule is not None]
+    """Return the rules that have a row, except those of a later release's measures."""
+    return [
+        make_rule(row.name, {name: getattr(row, name) for name in Rule.__dataclass_fields__})
+        for row in _rule_rows()
+        if row.measure in MEASURES
+    ]
 
 
 def rule_of(name: str) -> Rule:
@@ -145,10 +163,10 @@ def rule_of(name: str) -> Rule:
 
 
 def channel_of(name: str) -> AlertChannel:
-    found = AlertChannel.objects.filter(name=name).first()
-    if found is None:
+    channel = AlertChannel.objects.filter(name=name).first()
+    if channel is None:
         raise NoSuchAlert(f"There is no channel {name!r}.")
-    return found
+    return channel
 
 
 def standings() -> list[Standing]:
@@ -161,14 +179,16 @@ def firing_count() -> int:
 
 def firing(known: Sequence[Rule] | None = None) -> list[Alert]:
     """Return the alerts that fire in the region, the most severe first."""
-    found = _with_rules(standings(), rules() if known is None else known)
-    values, own = measuring.current() if found else {}, ("", identity.load().node_id)
-    for index, alert in enumerate(found):
+    alerts = _with_rules(standings(), rules() if known is None else known)
+    values, measured_here = measuring.current() if alerts else {}, ("", identity.load().node_id)
+    for index, alert in enumerate(alerts):
         value = values.get((alert.rule.measure, alert.standing.about))
-        if value and alert.standing.node in own:
-            found[index] = replace(alert, standing=replace(alert.standing, value=value))
+        if value and alert.standing.node in measured_here:
+            alerts[index] = replace(alert, standing=replace(alert.standing, value=value))
     order = list(TONES)
-    return sorted(found, key=lambda alert: (order.index(alert.rule.severity), alert.standing.since))
+    return sorted(
+        alerts, key=lambda alert: (order.index(alert.rule.severity), alert.standing.since)
+    )
 
 
 def ended(known: Sequence[Rule]) -> list[Alert]:
@@ -177,11 +197,11 @@ def ended(known: Sequence[Rule]) -> list[Alert]:
     return _with_rules([row.to_standing() for row in rows], known)
 
 
-def _with_rules(found: Sequence[Standing], known: Sequence[Rule]) -> list[Alert]:
+def _with_rules(alerts: Sequence[Standing], known: Sequence[Rule]) -> list[Alert]:
     by_name = {rule.name: rule for rule in known}
     return [
         Alert(rule=by_name[standing.rule], standing=standing)
-        for standing in found
+        for standing in alerts
         if standing.rule in by_name
     ]
 
@@ -190,32 +210,32 @@ def states(known: Sequence[Rule], alerts: Sequence[Alert]) -> list[RuleState]:
     values = measuring.current()
     began = dict(AlertStanding.objects.values_list("rule").annotate(Max("since")))
     changed = set(AlertRule.objects.values_list("name", flat=True))
-    found = []
+    result = []
     for rule in known:
-        own = {about: value for (name, about), value in values.items() if name == rule.measure}
-        worst = max(own, key=lambda about: own[about], default="")
+        by_about = {about: value for (name, about), value in values.items() if name == rule.measure}
+        worst = max(by_about, key=lambda about: by_about[about], default="")
         state = RuleState(
             rule=rule,
-            value=own.get(worst, 0.0),
+            value=by_about.get(worst, 0.0),
             about=worst,
             firing=sum(alert.rule.name == rule.name for alert in alerts),
-            fired_at=clock.from_ms(int(began[rule.name] * 1000)) if rule.name in began else None,
+            fired_at=_moment(began[rule.name]) if rule.name in began else None,
             is_own=rule.name not in DEFAULT_NAMES,
             is_changed=rule.name in changed,
         )
-        found.append(state)
-    return sorted(found, key=lambda state: not (state.firing and state.rule.is_enabled))
+        result.append(state)
+    return sorted(result, key=lambda state: not (state.firing and state.rule.is_enabled))
 
 
-def would_have_fired(rule: Rule) -> list[tuple[str, Episode]]:
+def would_have_fired(rule: Rule) -> list[Period]:
+    """Return when a rule would have fired on this node in seven days, the latest first."""
     now = clock.now()
-    spans = measuring.spans([rule.measure], since=now - measuring.WEEK_SECONDS)
-    found = [
-        (about, episode)
-        for (_, about), values in spans.items()
-        for episode in episodes(rule, values, now)
+    periods = [
+        Period(about, _moment(one.since), _moment(one.ended_at) if one.ended_at else None)
+        for (_, about), spans in measuring.spans([rule.measure], since=now - SHOWN_SECONDS).items()
+        for one in episodes(rule, spans, now)
     ]
-    return sorted(found, key=lambda pair: -pair[1].since)
+    return sorted(periods, key=lambda period: period.since, reverse=True)
 
 
 def listeners(rule: Rule, known: Sequence[AlertChannel]) -> list[AlertChannel]:
@@ -227,11 +247,9 @@ def listeners(rule: Rule, known: Sequence[AlertChannel]) -> list[AlertChannel]:
 
 
 def channel_states() -> list[ChannelState]:
-    messages: dict[str, list[AlertMessage]] = {}
-    lately = AlertMessage.objects.filter(created_at__gt=clock.now() - SHOWN_SECONDS)
-    for message in lately.defer("document").order_by("pk"):
-        messages.setdefault(message.channel, []).append(message)
-    return [_channel_state(channel, messages.get(channel.name, ())) for channel in channels()]
+    recent = AlertMessage.objects.filter(created_at__gt=clock.now() - SHOWN_SECONDS)
+    rows = list(recent.defer("document").order_by("pk"))
+    return [_channel_state(c, [row for row in rows if row.channel == c.name]) for c in channels()]
 
 
 def _channel_state(channel: AlertChannel, messages: Sequence[AlertMessage]) -> ChannelState:
@@ -240,7 +258,7 @@ def _channel_state(channel: AlertChannel, messages: Sequence[AlertMessage]) -> C
     missing = mail.MISSING if channel.kind == "mail" and not mail.is_set_up() else ""
     return ChannelState(
         channel=channel,
-        sent_at=clock.from_ms(int(max(sent) * 1000)) if sent else None,
+        sent_at=_moment(max(sent)) if sent else None,
         waiting=len(waiting),
         given_up=sum(row.state == MessageState.GIVEN_UP for row in messages),
         error=next((row.last_error for row in waiting if row.last_error), missing),
@@ -251,3 +269,7 @@ def is_watching() -> bool:
     """Return whether this node's worker has measured lately."""
     sample = link_history.last_sample()
     return sample is not None and clock.utcnow() - sample.at <= FRESH
+
+
+def _moment(seconds: float) -> datetime:
+    return clock.from_ms(int(seconds * 1000))

@@ -11,7 +11,7 @@ from django.conf import settings
 from rs3gw.alerts import mail, replicated, selectors, webhook
 from rs3gw.alerts.core import messages as core
 from rs3gw.alerts.core.decisions import Step
-from rs3gw.alerts.core.messages import KEPT_SECONDS, Sender
+from rs3gw.alerts.core.messages import KEPT_SECONDS
 from rs3gw.alerts.core.rules import Rule
 from rs3gw.alerts.models import AlertChannel, AlertMessage, ChannelKind, MessageState
 from rs3gw.alerts.selectors import SHOWN_SECONDS
@@ -27,28 +27,25 @@ _any_waiting = prepared(
 )
 
 
-def sender() -> Sender:
-    page = f"{mail.admin_url()}alerts/"
-    return Sender(node=identity.load().node_id, region=settings.RS3GW_REGION, page=page)
+def _origin(now: float) -> dict[str, str]:
+    return {
+        "at": core.iso_time(now),
+        "node": identity.load().node_id,
+        "region": settings.RS3GW_REGION,
+        "page": f"{mail.admin_url()}alerts/",
+    }
 
 
 def queue(rule: Rule, step: Step, listeners: Sequence[AlertChannel], now: float) -> None:
     """Store a message for each channel; one that is stored already is not repeated."""
     old = AlertMessage.objects.filter(created_at__lt=now - SHOWN_SECONDS)
     old.exclude(state=MessageState.WAITING).delete()
-    document = core.document(rule, step, sender(), now)
-    AlertMessage.objects.bulk_create(
-        [
-            AlertMessage(
-                message_id=core.message_id(channel.name, step),
-                channel=channel.name,
-                document=document,
-                created_at=now,
-            )
-            for channel in listeners
-        ],
-        ignore_conflicts=True,
-    )
+    document = core.document(rule, step, _origin(now))
+    for channel in listeners:
+        AlertMessage.objects.get_or_create(
+            message_id=core.message_id(channel.name, step),
+            defaults={"channel": channel.name, "document": document, "created_at": now},
+        )
 
 
 def send_waiting(now: float) -> None:
@@ -93,29 +90,19 @@ def _send(channel: AlertChannel, message: AlertMessage) -> bool:
 def deliver(channel: AlertChannel, document: Mapping[str, Any], message_id: str) -> None:
     """Send a document to a channel now; raises `ChannelError` when it was not accepted."""
     if channel.kind == ChannelKind.MAIL:
-        mail.send(
-            channel.place.split(", "),
-            document["text"],
-            _mail_text(document),
-            {"X-Rs3gw-Alert": message_id},
-        )
-        return
-    known = replicated.secrets_of(channel)
-    body = json.dumps({"id": message_id, **document}, ensure_ascii=False).encode()
-    time = str(int(clock.now()))
-    headers = {
-        "Content-Type": "application/json",
-        "User-Agent": f"rs3gw/{settings.RS3GW_VERSION}",
-        "X-Rs3gw-Webhook-Time": time,
-        "X-Rs3gw-Webhook-Signature": core.signature(str(known["secret"]), time, body),
-    }
-    webhook.post(str(known["url"]), body, headers)
+        headers = {"X-Rs3gw-Alert": message_id}
+        mail.send(channel.place.split(", "), document["text"], _mail_text(document), headers)
+    else:
+        stored = replicated.secrets_of(channel)
+        body = json.dumps({"id": message_id, **document}, ensure_ascii=False).encode()
+        webhook.post(stored["url"], stored["secret"], body)
 
 
 def test(channel: AlertChannel) -> None:
     """Send a test to a channel now; raises `ChannelError` when it was not accepted."""
     now, message_id = clock.now(), secrets.token_hex(core.ID_DIGITS // 2)
-    document = core.test_document(sender(), now)
+    text = f"Test: {identity.load().node_id} reaches this channel"
+    document = {"kind": "test", "text": text, **_origin(now), "alert": None}
     deliver(channel, document, message_id)
     AlertMessage.objects.create(
         message_id=message_id,

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 
-from replication.log.publishing import delete_register, put_register
+from replication.log.publishing import delete_register
 from rs3gw.alerts import replicated, selectors, sending
 from rs3gw.alerts.core.rules import NAME, NAME_ALLOWED, Rule, check
 from rs3gw.alerts.errors import AlertError
@@ -34,8 +34,7 @@ def save_rule(rule: Rule, *, author: str) -> Rule:
     others = AlertRule.objects.exclude(name=rule.name).count()
     if others >= RULES_MAX:
         raise AlertError(f"There are {others} rules already. Delete one first.")
-    value = {**replicated.rule_value(rule), "changed_by": author}
-    put_register(scope=replicated.RULE_SCOPE, name=rule.name, value=value, author=author)
+    replicated.put_rule(rule, author)
     return rule
 
 
@@ -54,15 +53,15 @@ def mute(name: str, *, seconds: float, author: str) -> Rule:
     return save_rule(replace(selectors.rule_of(name), muted_until=until), author=author)
 
 
-def save_channel(name: str, kind: str, given: Mapping[str, Any], *, author: str) -> str:
+def save_channel(name: str, kind: str, fields: Mapping[str, Any], *, author: str) -> str:
     """Create or change a channel; return the secret that was generated for a webhook, else ""."""
-    options = {"is_enabled": given.get("is_enabled", True), "author": author}
+    options = {"is_enabled": fields.get("is_enabled", True), "author": author}
     if kind == ChannelKind.MAIL:
-        save_mail(name, recipients=given.get("recipients", ()), **options)
+        save_mail(name, recipients=fields.get("recipients", ()), **options)
         return ""
     if kind != ChannelKind.WEBHOOK:
         raise AlertError(f"A channel is one of {', '.join(ChannelKind.values)}.", "kind")
-    url, secret = given.get("url", ""), given.get("secret", "")
+    url, secret = fields.get("url", ""), fields.get("secret", "")
     return save_webhook(name, url=url, secret=secret, **options)
 
 
@@ -73,52 +72,46 @@ def save_webhook(
 
     Returns the secret that was generated for it, else "".
     """
-    found = _stored_channel(name, ChannelKind.WEBHOOK)
-    known = replicated.secrets_of(found) if found is not None else {}
-    made = "" if secret or known else secrets.token_urlsafe(32)
-    url, secret = url or known.get("url", ""), secret or made or known["secret"]
-    place, sealed = _check_webhook(url, secret), replicated.sealed({"url": url, "secret": secret})
-    value = {"kind": "webhook", "place": place, "sealed": sealed, "is_enabled": is_enabled}
-    _put_channel(name, value, author)
-    return made
+    channel = _stored_channel(name, ChannelKind.WEBHOOK)
+    stored = replicated.secrets_of(channel) if channel is not None else {}
+    generated = "" if secret or stored else secrets.token_urlsafe(32)
+    url, secret = url or stored.get("url", ""), secret or generated or stored["secret"]
+    fields = {"kind": "webhook", "place": _check_webhook(url, secret), "is_enabled": is_enabled}
+    replicated.put_channel(name, fields, {"url": url, "secret": secret}, author)
+    return generated
 
 
 def save_mail(
     name: str, *, recipients: Sequence[str] = (), is_enabled: bool = True, author: str
 ) -> None:
     """Create or change a list of mail addresses. Without `recipients` the stored ones stay."""
-    found = _stored_channel(name, ChannelKind.MAIL)
-    place = _check_recipients(recipients or (found.place.split(", ") if found else []))
-    value = {"kind": "mail", "place": place, "sealed": replicated.sealed({})}
-    _put_channel(name, {**value, "is_enabled": is_enabled}, author)
+    channel = _stored_channel(name, ChannelKind.MAIL)
+    place = _check_recipients(recipients or (channel.place.split(", ") if channel else []))
+    fields = {"kind": "mail", "place": place, "is_enabled": is_enabled}
+    replicated.put_channel(name, fields, {}, author)
 
 
 def _stored_channel(name: str, kind: ChannelKind) -> AlertChannel | None:
     """Return the stored channel of a name, None for a new one."""
     if not NAME.fullmatch(name):
         raise AlertError(NAME_ALLOWED, "name")
-    found = AlertChannel.objects.filter(name=name).first()
-    if found is None and AlertChannel.objects.count() >= CHANNELS_MAX:
+    channel = AlertChannel.objects.filter(name=name).first()
+    if channel is None and AlertChannel.objects.count() >= CHANNELS_MAX:
         raise AlertError(f"There are {CHANNELS_MAX} channels already. Delete one first.")
-    if found is not None and found.kind != kind:
+    if channel is not None and channel.kind != kind:
         raise AlertError(f"{name} is a channel of another type. Choose another name.", "name")
-    return found
+    return channel
 
 
-def _put_channel(name: str, value: Mapping[str, object], author: str) -> None:
-    value = {**value, "changed_by": author}
-    put_register(scope=replicated.CHANNEL_SCOPE, name=name, value=value, author=author)
-
-
-def _check_recipients(given: Sequence[str]) -> str:
-    if not 1 <= len(given) <= RECIPIENTS_MAX:
+def _check_recipients(recipients: Sequence[str]) -> str:
+    if not 1 <= len(recipients) <= RECIPIENTS_MAX:
         raise AlertError(f"Enter 1 to {RECIPIENTS_MAX} mail addresses.", "recipients")
-    for address in given:
+    for address in recipients:
         try:
             validate_email(address)
         except ValidationError:
             raise AlertError(f"{address!r} is not an e-mail address.", "recipients") from None
-    return ", ".join(given)
+    return ", ".join(recipients)
 
 
 def _check_webhook(url: str, secret: str) -> str:

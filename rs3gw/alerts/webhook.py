@@ -4,28 +4,43 @@ import http.client
 import socket
 import ssl
 import threading
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from urllib.parse import urlsplit
 
+from django.conf import settings
+
 from replication.regions import addresses
+from rs3gw.alerts.core.messages import signature
 from rs3gw.alerts.errors import ChannelError
+from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 
 CONNECT_SECONDS = 5.0
-WHOLE_SECONDS = 10.0
+REQUEST_SECONDS_MAX = 10.0
 ADDRESSES_MAX = 2
 
 
-def post(url: str, body: bytes, headers: Mapping[str, str]) -> None:
+def signed_headers(secret: str, body: bytes) -> dict[str, str]:
+    time = str(int(clock.now()))
+    return {
+        "Content-Type": "application/json",
+        "User-Agent": f"rs3gw/{settings.RS3GW_VERSION}",
+        "X-Rs3gw-Webhook-Time": time,
+        "X-Rs3gw-Webhook-Signature": signature(secret, time, body),
+    }
+
+
+def post(url: str, secret: str, body: bytes) -> None:
     """Send a document; a status from 200 to 299 is a success. Errors name only the host."""
     parts = urlsplit(url)
     host, is_secure = parts.hostname or "", parts.scheme == "https"
     port = parts.port or (443 if is_secure else 80)
     target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
+    headers = {"Connection": "close", **signed_headers(secret, body)}
     try:
         with connect(host, port, is_secure=is_secure) as connection:
-            connection.request("POST", target, body, {"Connection": "close", **headers})
+            connection.request("POST", target, body, headers)
             status = connection.getresponse().status
     except Rs3gwError as error:
         raise ChannelError(error.message) from None
@@ -41,15 +56,15 @@ def post(url: str, body: bytes, headers: Mapping[str, str]) -> None:
 @contextmanager
 def connect(host: str, port: int, *, is_secure: bool) -> Iterator[http.client.HTTPConnection]:
     """Connect to the address that was checked: the name may resolve to another one by now."""
-    sock = reach(addresses.allowed(host, port, called=host), port)
+    sock = connect_to_any(addresses.allowed(host, port, called=host), port)
     connection = http.client.HTTPConnection(host, port)
     if is_secure:
         context = ssl.create_default_context()
         sock = context.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)
         connection = http.client.HTTPSConnection(host, port, context=context)
     # The socket timeout limits each read; the timer stops a server that answers byte by byte.
-    sock.settimeout(WHOLE_SECONDS)
-    timer = threading.Timer(WHOLE_SECONDS, hang_up, [sock])
+    sock.settimeout(REQUEST_SECONDS_MAX)
+    timer = threading.Timer(REQUEST_SECONDS_MAX, hang_up, [sock])
     timer.daemon = True
     timer.start()
     try:
@@ -62,9 +77,9 @@ def connect(host: str, port: int, *, is_secure: bool) -> Iterator[http.client.HT
         sock.close()
 
 
-def reach(found: Sequence[str], port: int) -> socket.socket:
+def connect_to_any(ip_addresses: Sequence[str], port: int) -> socket.socket:
     failure = OSError("it has no address")
-    for address in found[:ADDRESSES_MAX]:
+    for address in ip_addresses[:ADDRESSES_MAX]:
         try:
             return socket.create_connection((address, port), CONNECT_SECONDS)
         except OSError as error:
@@ -73,8 +88,5 @@ def reach(found: Sequence[str], port: int) -> socket.socket:
 
 
 def hang_up(sock: socket.socket) -> None:
-    try:
+    with suppress(OSError):  # The connection is already closed.
         socket.socket.shutdown(sock, socket.SHUT_RDWR)
-    except OSError:
-        # The connection is already closed.
-        return

@@ -3,14 +3,13 @@
 from typing import Any
 
 from django import forms
-from django.contrib import admin, messages
+from django.contrib import messages
 from django.contrib.auth.decorators import permission_required
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import redirect
-from django.urls import reverse
 from django.views.decorators.http import require_POST, require_safe
 
-from rs3gw.common.admin import secret_page
+from rs3gw.alerts.admin.channels import after_saving
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import CountField
 from rs3gw.common.pages import page, respond
@@ -44,8 +43,8 @@ class TargetForm(forms.Form):
     is_enabled = forms.BooleanField(label="Send events", required=False)
 
     def __init__(self, data: Any, target: NotificationTarget | None) -> None:
-        now = target.to_fields() if target else DEFAULTS
-        super().__init__(data, initial={**now, "accounts": ", ".join(now["accounts"])})
+        fields = target.to_fields() if target else DEFAULTS
+        super().__init__(data, initial={**fields, "accounts": ", ".join(fields["accounts"])})
         for name, text in HELP.items():
             self.fields[name].help_text = text
         if target:
@@ -85,23 +84,10 @@ def edit(request: HttpRequest) -> HttpResponse:
         except Rs3gwError as error:
             form.add_error(getattr(error, "field", None), error.message)
         else:
-            return _saved(request, name, secret)
+            return after_saving(request, name, secret, "admin:notifications")
     title = f"Target {target}" if target else "New notification target"
     context = {"title": title, "form": form, "target": target and status.of(target)}
     return respond(request, "notifications/target.html", context)
-
-
-def _saved(request: HttpRequest, name: str, secret: str) -> HttpResponse:
-    if not secret:
-        messages.success(request, f"Saved {name}. Send a test to see whether it works.")
-        return redirect("admin:notifications")
-    context = {
-        "title": f"Secret of {name}",
-        "intro": "The receiver uses this secret to check the signature of messages.",
-        "values": [("Secret", secret)],
-        "continue_url": reverse("admin:notifications"),
-    }
-    return secret_page(request, admin.site, context)
 
 
 @page("notifications/target/<str:name>/<str:action>/", "notification-target-action")

@@ -13,11 +13,8 @@ from importlib.util import find_spec
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from django.conf import settings
-
 from replication.regions import addresses
 from rs3gw.alerts import webhook
-from rs3gw.alerts.core.messages import signature
 from rs3gw.common import clock, secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications.core.messages import Message
@@ -49,10 +46,10 @@ class _Endpoint:
 
     def checked_address(self) -> str:
         """Return `host:port` with an allowed IP address; with TLS, the name of the certificate."""
-        found = addresses.allowed(self.host, self.port, called=self.host)
-        host = self.host if self.has_tls else found[0]
-        if len(found) > 1 and not self.has_tls:
-            with webhook.reach(found, self.port) as sock:
+        allowed = addresses.allowed(self.host, self.port, called=self.host)
+        host = self.host if self.has_tls else allowed[0]
+        if len(allowed) > 1 and not self.has_tls:
+            with webhook.connect_to_any(allowed, self.port) as sock:
                 host = sock.getpeername()[0]
         return f"[{host}]:{self.port}" if ":" in host else f"{host}:{self.port}"
 
@@ -109,14 +106,8 @@ def _webhook(to: _Endpoint, stack: ExitStack) -> Send:
                 webhook.connect(to.host, to.port, is_secure=to.has_tls)
             )
             connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        time = str(int(clock.now()))
-        headers = {
-            "Content-Type": "application/json",
-            "User-Agent": f"rs3gw/{settings.RS3GW_VERSION}",
-            "X-Rs3gw-Webhook-Id": message.message_id,
-            "X-Rs3gw-Webhook-Time": time,
-            "X-Rs3gw-Webhook-Signature": signature(to.secret, time, message.body),
-        }
+        headers = webhook.signed_headers(to.secret, message.body)
+        headers["X-Rs3gw-Webhook-Id"] = message.message_id
         connection.request("POST", "/" + path_of(to.url).removeprefix("/"), message.body, headers)
         with connection.getresponse() as answer:
             if not 200 <= answer.status < 300:

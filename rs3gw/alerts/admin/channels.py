@@ -11,7 +11,7 @@ from django.urls import reverse
 from django.views.decorators.http import require_POST
 
 from rs3gw.alerts import mail, selectors, services
-from rs3gw.alerts.admin.forms import MailForm, MailServerForm, WebhookForm, refuse
+from rs3gw.alerts.admin.forms import MailForm, MailServerForm, WebhookForm, add_error
 from rs3gw.alerts.errors import AlertError, NoSuchAlert
 from rs3gw.alerts.models import AlertChannel, ChannelKind
 from rs3gw.common.admin import secret_page
@@ -25,7 +25,7 @@ TITLES = {ChannelKind.WEBHOOK: "New webhook", ChannelKind.MAIL: "New mail channe
 @page("alerts/channel/", "alert-channel")
 @permission_required(CHANGE, raise_exception=True)
 def edit(request: HttpRequest) -> HttpResponse:
-    channel = _asked(request)
+    channel = _channel_in_query(request)
     kind = channel.kind if channel else request.GET.get("kind", ChannelKind.WEBHOOK)
     if kind not in TITLES:
         raise Http404("There is no such channel type.")
@@ -38,18 +38,18 @@ def edit(request: HttpRequest) -> HttpResponse:
             author = request.user.get_username()
             secret = services.save_channel(name, kind, form.cleaned_data, author=author)
         except AlertError as error:
-            refuse(form, error)
+            add_error(form, error)
         else:
             if kind == ChannelKind.MAIL and not mail.is_set_up():
                 messages.info(request, f"Saved {name}. Now enter the server that sends the mail.")
                 return redirect("admin:mail-server")
-            return _saved(request, name, secret)
+            return after_saving(request, name, secret, "admin:alerts")
     title = channel.name if channel else TITLES[ChannelKind(kind)]
     context = {"title": title, "form": form, "channel": channel}
     return respond(request, "alerts/channel.html", context)
 
 
-def _asked(request: HttpRequest) -> AlertChannel | None:
+def _channel_in_query(request: HttpRequest) -> AlertChannel | None:
     if "channel" not in request.GET:
         return None
     try:
@@ -58,33 +58,31 @@ def _asked(request: HttpRequest) -> AlertChannel | None:
         raise Http404(error.message) from None
 
 
-def _form(given: Any, kind: str, channel: AlertChannel | None) -> forms.Form:
+def _form(data: Any, kind: str, channel: AlertChannel | None) -> forms.Form:
     """Return the form of a channel, without its stored address and secret."""
-    start: dict[str, Any] = {}
-    if channel is not None:
-        start = {"is_enabled": channel.is_enabled, "recipients": channel.place}
-    form = (MailForm if kind == ChannelKind.MAIL else WebhookForm)(given, initial=start)
+    form_class = MailForm if kind == ChannelKind.MAIL else WebhookForm
     if channel is None:
-        return form
+        return form_class(data)
+    form = form_class(data, initial={"is_enabled": channel.is_enabled, "recipients": channel.place})
     del form.fields["name"]
     if kind == ChannelKind.WEBHOOK:
-        form.fields["url"].required = False
-        form.fields["url"].help_text = f"Leave it empty to keep the stored one at {channel.place}."
-        form.fields[
-            "secret"
-        ].help_text = "Signs every message. Leave it empty to keep the stored one."
+        url, secret = form.fields["url"], form.fields["secret"]
+        url.required = False
+        url.help_text = f"Leave it empty to keep the stored one at {channel.place}."
+        secret.help_text = "Signs every message. Leave it empty to keep the stored one."
     return form
 
 
-def _saved(request: HttpRequest, name: str, secret: str) -> HttpResponse:
+def after_saving(request: HttpRequest, name: str, secret: str, next_page: str) -> HttpResponse:
+    """Go to the next page; show a secret first if one was generated."""
     if not secret:
         messages.success(request, f"Saved {name}. Send a test to see whether it works.")
-        return redirect("admin:alerts")
+        return redirect(next_page)
     context = {
         "title": f"Secret of {name}",
         "intro": "The receiver uses this secret to check the signature of messages.",
         "values": [("Secret", secret)],
-        "continue_url": reverse("admin:alerts"),
+        "continue_url": reverse(next_page),
     }
     return secret_page(request, admin.site, context)
 

@@ -1,5 +1,6 @@
 """Forms of alert rules and channels."""
 
+from dataclasses import asdict
 from typing import Any
 
 from django import forms
@@ -58,16 +59,15 @@ class RuleForm(forms.Form):
     )
     is_enabled = forms.BooleanField(label="Enabled", required=False)
 
-    def __init__(self, *args: Any, rule: Rule | None = None, **kwargs: Any) -> None:
-        start: dict[str, Any] = {"severity": "warning", "is_enabled": True}
-        start |= {"for_seconds": 300.0, "repeat_seconds": 86_400.0}
+    def __init__(self, data: Any, rule: Rule | None) -> None:
+        initial: dict[str, Any] = {"severity": "warning", "is_enabled": True}
+        initial |= {"for_seconds": 300.0, "repeat_seconds": 86_400.0}
         if rule is not None:
-            start = {field: getattr(rule, field) for field in Rule.__dataclass_fields__}
-        if rule is not None and rule.watched.unit is Unit.SECONDS:
-            times = ("threshold", "clears_at")
-            start |= {field: exact_duration(start[field]) for field in times}
-        kwargs["initial"] = start
-        super().__init__(*args, **kwargs)
+            initial = asdict(rule)
+            if rule.watched.unit is Unit.SECONDS:
+                initial["threshold"] = exact_duration(rule.threshold)
+                initial["clears_at"] = exact_duration(rule.clears_at)
+        super().__init__(data, initial=initial)
         self.rule = rule
         names = [channel.name for channel in selectors.channels()]
         self.fields["channels"].choices = [(name, name) for name in names]  # type: ignore[attr-defined]
@@ -110,8 +110,8 @@ class MailForm(forms.Form):
     is_enabled = forms.BooleanField(label="Enabled", required=False, initial=True)
 
     def clean_recipients(self) -> list[str]:
-        given = self.cleaned_data["recipients"].replace(";", ",").split(",")
-        return [address.strip() for address in given if address.strip()]
+        addresses = self.cleaned_data["recipients"].replace(";", ",").split(",")
+        return [address.strip() for address in addresses if address.strip()]
 
 
 class MailServerForm(forms.Form):
@@ -153,5 +153,5 @@ class MailServerForm(forms.Form):
     )
 
 
-def refuse(form: forms.Form, error: AlertError) -> None:
+def add_error(form: forms.Form, error: AlertError) -> None:
     form.add_error(error.field if error.field in form.fields else None, error.message)

@@ -13,8 +13,8 @@ from django.utils.http import urlencode
 from django.views.decorators.http import require_POST, require_safe
 
 from rs3gw.alerts import selectors, services
-from rs3gw.alerts.admin.forms import MUTES, RuleForm, refuse
-from rs3gw.alerts.core.measures import written
+from rs3gw.alerts.admin.forms import MUTES, RuleForm, add_error
+from rs3gw.alerts.core.measures import format_value
 from rs3gw.alerts.core.rules import Rule
 from rs3gw.alerts.errors import AlertError, NoSuchAlert
 from rs3gw.common import clock
@@ -46,7 +46,7 @@ def show(request: HttpRequest) -> HttpResponse:
 
 @page("alerts/rule/", "alert-rule")
 def edit(request: HttpRequest) -> HttpResponse:
-    rule = _asked(request)
+    rule = _rule_in_query(request)
     form = RuleForm(request.POST or None, rule=rule)
     if request.method == "POST":
         if not request.user.has_perm(CHANGE):
@@ -67,7 +67,7 @@ def edit(request: HttpRequest) -> HttpResponse:
     return respond(request, "alerts/rule.html", context)
 
 
-def _asked(request: HttpRequest) -> Rule | None:
+def _rule_in_query(request: HttpRequest) -> Rule | None:
     if "rule" not in request.GET:
         return None
     try:
@@ -83,7 +83,7 @@ def _save(request: HttpRequest, form: RuleForm) -> bool:
             raise AlertError("This name is taken. Open that rule to change it.", "name")
         services.save_rule(rule, author=request.user.get_username())
     except AlertError as error:
-        refuse(form, error)
+        add_error(form, error)
         return False
     messages.success(request, f"Saved “{rule.title}” on every node of the region.")
     return True
@@ -93,7 +93,7 @@ def _save(request: HttpRequest, form: RuleForm) -> bool:
 @require_POST
 def preview(request: HttpRequest) -> HttpResponse:
     """Show what the rule in a half-filled form would have done."""
-    form = RuleForm(request.POST, rule=_asked(request))
+    form = RuleForm(request.POST, rule=_rule_in_query(request))
     return render(request, "alerts/_preview.html", _preview(form))
 
 
@@ -109,19 +109,13 @@ def _preview(form: RuleForm) -> dict[str, Any]:
         rule = form.to_rule()
     if rule is None:
         return {"planned": None}
-    found = selectors.would_have_fired(rule)
-    now = clock.now()
-    episodes = [
-        {
-            "about": about,
-            "since": clock.from_ms(int(episode.since * 1000)),
-            "lasted": format_duration((episode.ended_at or now) - episode.since),
-            "goes_on": episode.ended_at is None,
-        }
-        for about, episode in found[:EPISODES_SHOWN]
-    ]
-    over = written(rule.watched.unit, rule.clears_at)
-    return {"planned": rule, "over": over, "times": len(found), "episodes": episodes}
+    periods = selectors.would_have_fired(rule)
+    return {
+        "planned": rule,
+        "clears_at": format_value(rule.watched.unit, rule.clears_at),
+        "times": len(periods),
+        "episodes": periods[:EPISODES_SHOWN],
+    }
 
 
 class MuteForm(forms.Form):
@@ -141,24 +135,28 @@ class MuteForm(forms.Form):
 @permission_required(CHANGE, raise_exception=True)
 def mute(request: HttpRequest) -> HttpResponse:
     """Mute a rule, or unmute it; the buttons send `mute=RULE:SECONDS`, the form its fields."""
-    named, _, seconds = request.POST.get("mute", "").partition(":")
-    form = MuteForm({"rule": named, "seconds": seconds} if named else request.POST)
+    name, _, seconds = request.POST.get("mute", "").partition(":")
+    form = MuteForm({"rule": name, "seconds": seconds} if name else request.POST)
     if not form.is_valid():
         messages.error(request, " ".join(str(errors[0]) for errors in form.errors.values()))
         return back(request, "admin:alerts")
-    given = form.cleaned_data
-    until = given["until"]
-    wanted = (until - clock.utcnow()).total_seconds() if until else given["seconds"] or 0
+    fields = form.cleaned_data
+    until = fields["until"]
+    mute_seconds = (until - clock.utcnow()).total_seconds() if until else fields["seconds"] or 0
     try:
-        rule = services.mute(given["rule"], seconds=wanted, author=request.user.get_username())
+        rule = services.mute(
+            fields["rule"], seconds=mute_seconds, author=request.user.get_username()
+        )
     except Rs3gwError as error:
         messages.error(request, error.message)
         return back(request, "admin:alerts")
-    if wanted:
-        said, undo = f"Muted “{rule.title}” for {format_duration(wanted)}.", 0
+    if mute_seconds:
+        text, undo_seconds = f"Muted “{rule.title}” for {format_duration(mute_seconds)}.", 0
     else:
-        said, undo = f"Unmuted “{rule.title}”.", services.MUTE_SECONDS_DEFAULT
-    show_success(request, said, Undo(reverse("admin:alert-mute"), "mute", f"{rule.name}:{undo}"))
+        text, undo_seconds = f"Unmuted “{rule.title}”.", services.MUTE_SECONDS_DEFAULT
+    show_success(
+        request, text, Undo(reverse("admin:alert-mute"), "mute", f"{rule.name}:{undo_seconds}")
+    )
     return back(request, "admin:alerts")
 
 
@@ -166,7 +164,7 @@ def mute(request: HttpRequest) -> HttpResponse:
 @require_POST
 @permission_required(CHANGE, raise_exception=True)
 def remove(request: HttpRequest) -> HttpResponse:
-    """Delete a rule of the operator's, or reset a built-in one to its default."""
+    """Delete a custom rule, or reset a built-in one to its default."""
     name = request.POST.get("rule", "")
     try:
         services.delete_rule(name, author=request.user.get_username())

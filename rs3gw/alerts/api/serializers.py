@@ -1,16 +1,17 @@
 """JSON of alerts, rules and channels."""
 
+from dataclasses import asdict
 from typing import Any
 
 from rest_framework import serializers
 
 from rs3gw.alerts import mail
 from rs3gw.alerts.core.measures import MEASURES
-from rs3gw.alerts.core.rules import Rule, Severity
+from rs3gw.alerts.core.rules import Severity
 from rs3gw.alerts.models import ChannelKind
-from rs3gw.alerts.selectors import RuleState
+from rs3gw.alerts.selectors import Period, RuleState
 from rs3gw.alerts.services import MUTE_SECONDS_DEFAULT, MUTE_SECONDS_MAX
-from rs3gw.common import clock
+from rs3gw.common.api_operations import serializer_of
 
 
 class AlertRuleSerializer(serializers.Serializer[Any]):
@@ -63,17 +64,10 @@ class AlertRuleStateSerializer(AlertRuleSerializer):
     is_own = serializers.BooleanField(help_text="Whether it is a custom rule.")
 
     def to_representation(self, instance: RuleState) -> dict[str, Any]:
-        rule = {name: getattr(instance.rule, name) for name in Rule.__dataclass_fields__}
-        own = {name: getattr(instance, name) for name in ("value", "about", "fired", "is_own")}
-        return super().to_representation(
-            {
-                **rule,
-                **own,
-                "muted_until": instance.muted_until,
-                "unit": str(instance.rule.watched.unit),
-                "state": instance.state[0].lower(),
-            }
-        )
+        names = ("value", "about", "fired", "is_own", "muted_until")
+        values = asdict(instance.rule) | {name: getattr(instance, name) for name in names}
+        values |= {"unit": instance.rule.watched.unit, "state": instance.state[0].lower()}
+        return super().to_representation(values)
 
 
 class AlertSerializer(serializers.Serializer[Any]):
@@ -98,19 +92,11 @@ class AlertsSerializer(serializers.Serializer[Any]):
     rules = AlertRuleStateSerializer(many=True)
 
 
-class AlertEpisodeSerializer(serializers.Serializer[Any]):
-    """A period in which a rule would have fired."""
-
-    about = serializers.CharField()
-    since = serializers.DateTimeField()
-    ended_at = serializers.DateTimeField(allow_null=True)
-
-
 class AlertPreviewSerializer(serializers.Serializer[Any]):
     """When a rule would have fired in the last seven days."""
 
     times = serializers.IntegerField()
-    episodes = AlertEpisodeSerializer(many=True)
+    episodes = serializer_of(Period, "AlertEpisode")(many=True)
 
 
 class AlertMuteSerializer(serializers.Serializer[Any]):
@@ -166,10 +152,6 @@ class SavedAlertChannelSerializer(AlertChannelStateSerializer):
     """A channel, with the secret that was generated for it."""
 
     secret = serializers.CharField(help_text='Cannot be read again; "" if none was generated.')
-
-
-def moment(at: float | None) -> Any:
-    return None if at is None else clock.from_ms(int(at * 1000))
 
 
 class MailServerSerializer(serializers.Serializer[Any]):

@@ -17,18 +17,15 @@ from rs3gw.alerts.api.serializers import (
     AlertsSerializer,
     MailServerSerializer,
     SavedAlertChannelSerializer,
-    moment,
 )
 from rs3gw.alerts.core.rules import check, make_rule
 from rs3gw.alerts.errors import NoSuchAlert
 from rs3gw.common.api_operations import Data, operation
 
 
-def _state_of(name: str) -> Response:
-    rules = selectors.rules()
-    found = selectors.states(rules, selectors.firing(rules))
-    state = next(state for state in found if state.rule.name == name)
-    return Response(AlertRuleStateSerializer(state).data)
+def _state_of(name: str) -> selectors.RuleState:
+    rule = selectors.rule_of(name)
+    return selectors.states([rule], selectors.firing([rule]))[0]
 
 
 class AlertsView(APIView):
@@ -46,29 +43,21 @@ class PreviewView(APIView):
         """Return when a rule would have fired on this node in the last seven days."""
         rule = make_rule("preview", data)
         check(rule)
-        found = [
-            {
-                "about": about,
-                "since": moment(episode.since),
-                "ended_at": moment(episode.ended_at),
-            }
-            for about, episode in selectors.would_have_fired(rule)
-        ]
-        return {"times": len(found), "episodes": found}
+        periods = selectors.would_have_fired(rule)
+        return {"times": len(periods), "episodes": periods}
 
 
 class RuleView(APIView):
     @operation("alerts_read", answer=AlertRuleStateSerializer)
-    def get(self, request: Request, name: str) -> Response:
+    def get(self, request: Request, name: str) -> object:
         """Return a rule with its value on this node."""
-        selectors.rule_of(name)
         return _state_of(name)
 
     @operation("alerts_save", body=AlertRuleSerializer, answer=AlertRuleStateSerializer)
-    def put(self, request: Request, data: Data, name: str) -> Response:
+    def put(self, request: Request, data: Data, name: str) -> object:
         """Create or change a rule on every node of the region."""
-        known = {rule.name: rule.muted_until for rule in selectors.rules()}
-        rule = make_rule(name, {**data, "muted_until": known.get(name, 0.0)})
+        muted_until = {rule.name: rule.muted_until for rule in selectors.rules()}
+        rule = make_rule(name, {**data, "muted_until": muted_until.get(name, 0.0)})
         services.save_rule(rule, author=request.user.get_username())
         return _state_of(name)
 
@@ -80,7 +69,7 @@ class RuleView(APIView):
 
 class MuteView(APIView):
     @operation("alerts_mute", body=AlertMuteSerializer, answer=AlertRuleStateSerializer)
-    def post(self, request: Request, data: Data, name: str) -> Response:
+    def post(self, request: Request, data: Data, name: str) -> object:
         """Notify nobody of a rule for a while; it is still watched."""
         services.mute(name, seconds=data["seconds"], author=request.user.get_username())
         return _state_of(name)
@@ -102,8 +91,8 @@ class ChannelView(APIView):
     def put(self, request: Request, data: Data, name: str) -> Response:
         """Create or change a channel on every node of the region."""
         secret = services.save_channel(name, data["kind"], data, author=request.user.get_username())
-        found = next(s for s in selectors.channel_states() if s.channel.name == name)
-        return Response({**AlertChannelStateSerializer(found).data, "secret": secret})
+        state = next(s for s in selectors.channel_states() if s.channel.name == name)
+        return Response({**AlertChannelStateSerializer(state).data, "secret": secret})
 
     @operation("alert_channels_delete", status=204)
     def delete(self, request: Request, name: str) -> None:

@@ -42,7 +42,7 @@ class Standing:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A change of an alert. `notification` is the notification that is due, None for none."""
+    """A change of an alert, and the notification that is due because of it, if any."""
 
     standing: Standing
     notification: Notification | None = None
@@ -80,28 +80,29 @@ def decide(facts: Facts, now: float) -> list[Step]:
         node = "" if rule.watched.is_of_region else facts.node
         if not rule.is_enabled or not (node or facts.reports_for_region):
             continue
-        seen = {about for measure, about in facts.spans if measure == rule.measure}
-        old = {about for name, where, about in firing if (name, where) == (rule.name, node)}
-        for about in sorted(seen | old):
+        measured = {about for measure, about in facts.spans if measure == rule.measure}
+        alerting = {about for name, where, about in firing if (name, where) == (rule.name, node)}
+        for about in sorted(measured | alerting):
             spans = facts.spans.get((rule.measure, about), ())
-            none = Standing(rule=rule.name, node=node, about=about, since=now, ended_at=now)
-            was = firing.get((rule.name, node, about), none)
-            step = _next(rule, spans, was, now, may_notify=rule.name in facts.with_channels)
-            steps += [step] if step else []
+            quiet = Standing(rule=rule.name, node=node, about=about, since=now, ended_at=now)
+            was = firing.get((rule.name, node, about), quiet)
+            step = _next_step(rule, spans, was, now, may_notify=rule.name in facts.with_channels)
+            if step is not None:
+                steps.append(step)
     return [*steps, *_orphans(facts, firing.values(), now)]
 
 
-def _next(
+def _next_step(
     rule: Rule, spans: Sequence[Span], was: Standing, now: float, *, may_notify: bool
 ) -> Step | None:
-    found = episodes(rule, spans, now, firing_since=was.since if was.fires else None)
+    periods = episodes(rule, spans, now, firing_since=was.since if was.fires else None)
     may_notify = may_notify and now >= rule.muted_until
-    if not found or found[-1].ended_at is not None:
+    if not periods or periods[-1].ended_at is not None:
         if not was.fires:
             return None
         notification = Notification.RESOLVED if may_notify and was.told_at else None
         return Step(replace(was, ended_at=now), notification, was.told_at)
-    standing = replace(was, since=found[-1].since, ended_at=0.0, value=spans[-1].value)
+    standing = replace(was, since=periods[-1].since, ended_at=0.0, value=spans[-1].value)
     notification = _due(rule, standing, now) if may_notify else None
     if notification is not None:
         return Step(replace(standing, told_at=now), notification, standing.told_at)
@@ -124,8 +125,8 @@ def _orphans(facts: Facts, firing: Collection[Standing], now: float) -> Iterator
     watched = {(rule.name, rule.watched.is_of_region) for rule in facts.rules if rule.is_enabled}
     for standing in firing:
         is_gone = bool(standing.node) and standing.node not in facts.nodes
-        is_mine = standing.node == facts.node or (
+        is_responsible = standing.node == facts.node or (
             facts.reports_for_region and (is_gone or not standing.node)
         )
-        if is_mine and (is_gone or (standing.rule, not standing.node) not in watched):
+        if is_responsible and (is_gone or (standing.rule, not standing.node) not in watched):
             yield Step(replace(standing, ended_at=now))

@@ -4,7 +4,7 @@ Alerts and the preview use the same function, so a rule does what its preview sh
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from rs3gw.alerts.core.rules import Rule
 
@@ -44,52 +44,26 @@ def episodes(
     """
     if not spans:
         return [] if firing_since is None else [Episode(firing_since, now)]
-    watch = _Watch(rule, firing_since)
+    ended = []
+    high: Span | None = None  # The values above the threshold that came last, without a gap.
+    ends_at: float | None = None  # When the alert ends if the value stays low.
     for span in spans:
-        watch.take(span)
-    watch.end(now)
-    return watch.found + ([] if watch.firing_since is None else [Episode(watch.firing_since)])
-
-
-class _Watch:
-    """State of a rule while the spans are read one after the other."""
-
-    def __init__(self, rule: Rule, firing_since: float | None) -> None:
-        self.found: list[Episode] = []
-        self.firing_since = firing_since
-        self._rule = rule
-        self._high_since = 0.0
-        self._high_until: float | None = None
-        self._calm_since: float | None = None
-
-    def take(self, span: Span) -> None:
-        if span.value <= self._rule.clears_at:
-            if self._calm_since is None:
-                self._calm_since = span.since
-            self.end(span.until)
+        if span.value <= rule.clears_at:
+            high, ends_at = None, ends_at or span.since + CALM_SECONDS
+            continue
+        if firing_since is not None and ends_at and ends_at < span.since:
+            ended.append(Episode(firing_since, ends_at))
+            firing_since = None
+        ends_at = None
+        if span.value <= rule.threshold:
+            high = None
+            continue
+        if high is not None and span.since - high.until <= GAP_SECONDS:
+            high = replace(high, until=span.until)
         else:
-            # The previous measurement was the last low one.
-            self.end(span.since, is_calm_then=False)
-            self._calm_since = None
-        self._begin(span)
-
-    def end(self, at: float, *, is_calm_then: bool = True) -> None:
-        """Stop firing if the value was low for long enough at this moment."""
-        if self.firing_since is None or self._calm_since is None:
-            return
-        calm_seconds = at - self._calm_since
-        if calm_seconds > CALM_SECONDS or (is_calm_then and calm_seconds == CALM_SECONDS):
-            self.found.append(Episode(self.firing_since, self._calm_since + CALM_SECONDS))
-            self.firing_since = None
-
-    def _begin(self, span: Span) -> None:
-        """Fire if the value was high for long enough without a gap."""
-        if span.value <= self._rule.threshold:
-            self._high_until = None
-            return
-        if self._high_until is None or span.since - self._high_until > GAP_SECONDS:
-            self._high_since = span.since
-        self._high_until = span.until
-        is_long = span.until - self._high_since >= self._rule.for_seconds
-        if self.firing_since is None and is_long:
-            self.firing_since = self._high_since
+            high = span
+        if firing_since is None and high.until - high.since >= rule.for_seconds:
+            firing_since = high.since
+    if firing_since is None:
+        return ended
+    return [*ended, Episode(firing_since, ends_at if ends_at and ends_at <= now else None)]

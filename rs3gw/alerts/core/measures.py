@@ -207,7 +207,7 @@ _ALL = (
 )
 MEASURES = {measure.name: measure for measure in _ALL}
 _TWO_DIGITS = 100.0
-_LEAST_SECONDS = 5.0
+_SECONDS_MIN = 5.0
 
 
 def rounded(measure: Measure, value: float) -> float:
@@ -215,7 +215,7 @@ def rounded(measure: Measure, value: float) -> float:
 
     Seconds below 5 become 0. Rounding down keeps rules from firing early.
     """
-    if measure.unit is Unit.SECONDS and value < _LEAST_SECONDS:
+    if measure.unit is Unit.SECONDS and value < _SECONDS_MIN:
         return 0.0
     grain = 1.0
     while value / grain >= _TWO_DIGITS:
@@ -223,7 +223,7 @@ def rounded(measure: Measure, value: float) -> float:
     return max(0.0, value // grain * grain)
 
 
-def written(unit: Unit, value: float) -> str:
+def format_value(unit: Unit, value: float) -> str:
     if unit is Unit.SECONDS:
         return format_duration(value) if value else "0 s"
     if unit is Unit.PERCENT:

@@ -2,12 +2,12 @@
 
 import hashlib
 import hmac
-from dataclasses import asdict, dataclass
+from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
 from rs3gw.alerts.core.decisions import Notification, Standing, Step
-from rs3gw.alerts.core.measures import written
+from rs3gw.alerts.core.measures import format_value
 from rs3gw.alerts.core.rules import Rule
 
 # A message that could not be delivered for so long is given up.
@@ -15,32 +15,25 @@ KEPT_SECONDS = 86_400.0
 RETRY_SECONDS = 15.0
 RETRY_SECONDS_MAX = 900.0
 ID_DIGITS = 32
-_OPENINGS = {
+_PREFIXES = {
     Notification.FIRES: "",
     Notification.STILL_FIRES: "Still: ",
     Notification.RESOLVED: "Resolved: ",
 }
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Sender:
-    node: str
-    region: str
-    page: str
-
-
 def sentence(rule: Rule, standing: Standing) -> str:
-    value = written(rule.watched.unit, standing.value)
+    value = format_value(rule.watched.unit, standing.value)
     return rule.watched.sentence.format(node=standing.node, about=standing.about, value=value)
 
 
-def document(rule: Rule, step: Step, sender: Sender, now: float) -> dict[str, Any]:
+def document(rule: Rule, step: Step, origin: Mapping[str, str]) -> dict[str, Any]:
+    """Return the message about a step; `origin` says when and where it was format_value."""
     standing, notification = step.standing, step.notification or Notification.FIRES
     return {
         "kind": str(notification),
-        "text": f"{_OPENINGS[notification]}{sentence(rule, standing)}",
-        "at": moment(now),
-        **asdict(sender),
+        "text": f"{_PREFIXES[notification]}{sentence(rule, standing)}",
+        **origin,
         "alert": {
             "rule": rule.name,
             "title": rule.title,
@@ -51,19 +44,9 @@ def document(rule: Rule, step: Step, sender: Sender, now: float) -> dict[str, An
             "value": standing.value,
             "unit": str(rule.watched.unit),
             "threshold": rule.threshold,
-            "since": moment(standing.since),
-            "ended_at": moment(standing.ended_at) if standing.ended_at else None,
+            "since": iso_time(standing.since),
+            "ended_at": iso_time(standing.ended_at) if standing.ended_at else None,
         },
-    }
-
-
-def test_document(sender: Sender, now: float) -> dict[str, Any]:
-    return {
-        "kind": "test",
-        "text": f"Test: {sender.node} reaches this channel",
-        "at": moment(now),
-        **asdict(sender),
-        "alert": None,
     }
 
 
@@ -75,7 +58,7 @@ def message_id(channel: str, step: Step) -> str:
     return hashlib.sha256("\n".join(parts).encode()).hexdigest()[:ID_DIGITS]
 
 
-def moment(at: float) -> str:
+def iso_time(at: float) -> str:
     return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%dT%H:%M:%SZ}"
 
 

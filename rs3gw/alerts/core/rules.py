@@ -7,7 +7,7 @@ from enum import StrEnum
 from functools import partial
 from typing import Any
 
-from rs3gw.alerts.core.measures import MEASURES, Measure, Unit, written
+from rs3gw.alerts.core.measures import MEASURES, Measure, Unit, format_value
 from rs3gw.alerts.errors import AlertError
 from rs3gw.common.units import exact_duration
 
@@ -71,14 +71,14 @@ class Rule:
         if unit is Unit.STATE:
             return f"after {exact_duration(self.for_seconds)}" if self.for_seconds else "at once"
         wait = f" for {exact_duration(self.for_seconds)}" if self.for_seconds else ""
-        limit = exact_duration if unit is Unit.SECONDS else partial(written, unit)
+        limit = exact_duration if unit is Unit.SECONDS else partial(format_value, unit)
         return f"above {limit(self.threshold)}{wait}"
 
 
-def make_rule(name: str, given: Mapping[str, Any]) -> Rule:
+def make_rule(name: str, values: Mapping[str, Any]) -> Rule:
     """Return a rule from the fields of a form, a request or a configuration file."""
-    fields = {**given, "name": name, "severity": Severity(given["severity"])}
-    fields["channels"] = tuple(given.get("channels", ()))
+    fields = {**values, "name": name, "severity": Severity(values["severity"])}
+    fields["channels"] = tuple(values.get("channels", ()))
     if fields["clears_at"] is None:
         fields["clears_at"] = fields["threshold"]
     return Rule(**fields)
