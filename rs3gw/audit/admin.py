@@ -3,7 +3,7 @@
 from django.contrib import admin
 from django.utils.safestring import SafeString
 
-from rs3gw.audit.core import words
+from rs3gw.audit.core import descriptions
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text, table
 
@@ -29,9 +29,9 @@ class AuditEntryAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="What")
     def what(self, entry: AuditEntry) -> SafeString | str:
-        return long_text(words.summary(entry.action, entry.changes))
+        return long_text(descriptions.summary(entry.action, entry.changes))
 
     @admin.display(description="What changed")
     def difference(self, entry: AuditEntry) -> SafeString:
-        rows = words.rows(entry.changes)
+        rows = descriptions.rows(entry.changes)
         return table(["What", "Field", "Before", "After"], rows, "no recorded value")

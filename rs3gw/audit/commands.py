@@ -10,7 +10,7 @@ from rs3gw.common import trail
 # Not audited: these run as long as the node does, or start their own nodes.
 SERVICES = frozenset({"serve", "worker", "devcluster", "demo"})
 # Django's own commands change people without reporting it to the audit trail.
-DJANGOS = frozenset({"changepassword", "createsuperuser"})
+ALWAYS_RECORDED = frozenset({"changepassword", "createsuperuser"})
 
 
 @contextmanager
@@ -22,7 +22,7 @@ def logged(arguments: Sequence[str]) -> Iterator[None]:
         try:
             yield
         finally:
-            if changes or arguments[0] in DJANGOS:
+            if changes or arguments[0] in ALWAYS_RECORDED:
                 _write(arguments, changes)
 
 

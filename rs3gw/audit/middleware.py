@@ -65,24 +65,23 @@ class AuditMiddleware:
         is_login = request.path == LOGIN
         status = response.status_code
         is_refused = status in (401, 403) or (is_login and status == 200)
+        entry = services.Doing(
+            who=name or (request.POST.get("username", "") if is_login else ""),
+            via="api" if request.path.startswith("/api/") else "page",
+            address=request.META.get("REMOTE_ADDR", ""),
+            action=f"{request.method} {request.path}",
+            outcome="refused" if is_refused else _outcome(response),
+            status=status,
+            changes=changes,
+        )
         try:
-            services.record(
-                services.Doing(
-                    who=name or (request.POST.get("username", "") if is_login else ""),
-                    via="api" if request.path.startswith("/api/") else "page",
-                    address=request.META.get("REMOTE_ADDR", ""),
-                    action=f"{request.method} {request.path}",
-                    outcome="refused" if is_refused else _outcome(response),
-                    status=status,
-                    changes=changes,
-                )
-            )
+            services.record(entry)
         except DatabaseError:
             # The change is already made, so record it in the node's log instead.
             log.exception("No entry in the audit log for %s %r", request.method, request.path)
 
 
 def _outcome(response: HttpResponse) -> str:
-    shown = getattr(response, "context_data", None) or {}
-    has_errors = shown.get("errors") or getattr(shown.get("form"), "errors", None)
+    context = getattr(response, "context_data", None) or {}
+    has_errors = context.get("errors") or getattr(context.get("form"), "errors", None)
     return "failed" if has_errors or response.status_code >= 400 else "done"

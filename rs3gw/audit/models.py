@@ -2,7 +2,7 @@
 
 from django.db import models
 
-from rs3gw.audit.core import words
+from rs3gw.audit.core import descriptions
 from rs3gw.audit.core.chain import BEGINNING
 
 
@@ -43,4 +43,4 @@ class AuditEntry(models.Model):
         ordering = ["-number"]
 
     def __str__(self) -> str:
-        return words.summary(self.action, self.changes)
+        return descriptions.summary(self.action, self.changes)

@@ -76,8 +76,7 @@ def record(entry: Doing) -> None:
         chain = AuditChain.objects.get(pk=1)
         key = key_of(chain)
         row.number = chain.count
-        # If the ends were tampered with, break the chain here, so that every later check reports
-        # it.
+        # If somebody changed the ends, break the chain here: every later check then reports it.
         chain.count -= 1
         previous = chain.code if ends_are_intact(key, chain) else "moved"
         row.code = code_of(key, previous, row.number, _content(row))
@@ -109,22 +108,12 @@ def _links() -> Iterator[Link]:
 
 
 def _content(row: AuditEntry) -> dict[str, Any]:
-    return {
-        "at": int(row.at.timestamp()),
-        "who": row.who,
-        "via": row.via,
-        "address": row.address,
-        "action": row.action,
-        "outcome": row.outcome,
-        "status": row.status,
-        "changes": row.changes,
-    }
+    names = ("who", "via", "address", "action", "outcome", "status", "changes")
+    return {"at": int(row.at.timestamp()), **{name: getattr(row, name) for name in names}}
 
 
 def _clean(text: str, chars_max: int) -> str:
     """Replace control characters, which could forge lines of an export."""
-    if text.isprintable():
-        return text[:chars_max]
     return "".join(char if char.isprintable() else "�" for char in text[:chars_max])
 
 

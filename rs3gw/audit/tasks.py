@@ -25,8 +25,8 @@ def trim() -> int:
             return 0
         chain = AuditChain.objects.get(pk=1)
         key = key_of(chain)
-        is_whole = ends_are_intact(key, chain)
+        was_intact = ends_are_intact(key, chain)
         chain.trimmed_count, chain.trimmed_code = last.number, last.code
-        chain.ends_code = ends_code(key, chain) if is_whole else ""
+        chain.ends_code = ends_code(key, chain) if was_intact else ""
         chain.save()
         return AuditEntry.objects.filter(number__lte=last.number).delete()[0]

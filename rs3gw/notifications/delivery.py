@@ -37,13 +37,13 @@ _turns: dict[str, Future[None]] = {}
 
 def wake() -> bool:
     """Start a turn for each target that is due; return whether any notification waits."""
-    found = database.fetch_all(_WAITING, ())
-    for name, next_attempt_at in found:
+    waiting = database.fetch_all(_WAITING, ())
+    for name, next_attempt_at in waiting:
         # A longer wait means that the clock was set back.
         is_due = not 0 < next_attempt_at - clock.now() <= RETRY_SECONDS_MAX
         if is_due and (name not in _turns or _turns[name].done()):
             _turns[name] = _threads.submit(_run, name)
-    return bool(found)
+    return bool(waiting)
 
 
 def _run(name: str) -> None:
@@ -91,8 +91,8 @@ def _send_rounds(target: NotificationTarget, seen: list[queue.Item]) -> None:
         while unchanged.update(sending_until=clock.now() + LEASE_SECONDS):
             region = peers.exchange(target.name)
             is_over = clock.monotonic() > ends_at or stopping.is_stopping()
-            gives_way = any(other < identity.load().node_id for other in region.senders)
-            if is_over or gives_way or not region.head or not region.is_complete:
+            must_yield = any(other < identity.load().node_id for other in region.senders)
+            if is_over or must_yield or not region.head or not region.is_complete:
                 return
             # Nodes answer at different moments. Only if the previous round saw an item, this round
             # has seen everything that was written before it.

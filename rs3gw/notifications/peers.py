@@ -44,14 +44,14 @@ class RegionQueue(NamedTuple):
 def answer(request: HttpRequest) -> JsonResponse:
     """Take what a member knows of a target's queue, and answer with this node's."""
     try:
-        asked = json.loads(request.peer_body)  # type: ignore[attr-defined]
-        name, items = str(asked["target"]), [Item(*item) for item in asked["items"]]
+        question = json.loads(request.peer_body)  # type: ignore[attr-defined]
+        name, items = str(question["target"]), [Item(*item) for item in question["items"]]
         if items:
             commit.run(partial(queue.add, name, items))
         # Read first: a sender saves what it has done before it gives up its lease.
         leased = NotificationTarget.objects.filter(name=name, sending_until__gt=clock.now())
         is_sending = leased.exists()
-        queue.merge(name, [dict(asked["done"])])
+        queue.merge(name, [dict(question["done"])])
     except (ValueError, KeyError, TypeError):
         return refuse(400, "MalformedRequest", "Send {'target': ..., 'done': {}, 'items': []}.")
     return JsonResponse({"sending": is_sending, "head": queue.head(name), "done": queue.done(name)})

@@ -66,13 +66,13 @@ def waiting(target: str) -> QuerySet[Notification]:
 
 
 def head(target: str) -> list[Item]:
-    found = waiting(target).order_by("hlc", "stream").values_list(*Item._fields)
-    return [Item(*row) for row in found[:HEAD_ROWS]]
+    rows = waiting(target).order_by("hlc", "stream").values_list(*Item._fields)
+    return [Item(*row) for row in rows[:HEAD_ROWS]]
 
 
 def done(target: str) -> Done:
-    found = Stream.objects.filter(target=target, done__isnull=False)
-    return {stream.name: stream.done for stream in found if stream.done}
+    streams = Stream.objects.filter(target=target, done__isnull=False)
+    return {stream.name: stream.done for stream in streams if stream.done}
 
 
 def finish(target: str, items: list[Item]) -> None:

@@ -76,14 +76,14 @@ def of_all() -> list[TargetStatus]:
 def measures() -> Iterator[tuple[tuple[str, str], float]]:
     """Yield the values that alert rules watch."""
     for target in NotificationTarget.objects.all():
-        found, name = of(target), target.name
-        yield ("notification_fails", name), bool(found.error)
-        yield ("notification_lag", name), found.lag_seconds
+        state, name = of(target), target.name
+        yield ("notification_fails", name), bool(state.error)
+        yield ("notification_lag", name), state.lag_seconds
         yield ("notification_drops", name), clock.now() < target.dropped_at + DROP_ALERT_SECONDS
 
 
 def metrics() -> Iterator[Metric]:
-    found = of_all()
+    states = of_all()
     for name, field, text in (
         ("rs3gw_notifications_waiting", "waiting", "Events that wait for a target."),
         ("rs3gw_notifications_lag_seconds", "lag_seconds", "Age of the oldest waiting event."),
@@ -93,7 +93,7 @@ def metrics() -> Iterator[Metric]:
     ):
         family = CounterMetricFamily if name.endswith("_total") else GaugeMetricFamily
         metric = family(name, text, labels=["target"])
-        for one in found:
+        for one in states:
             metric.add_metric(
                 [one.name], bool(one.error) if field == "error" else getattr(one, field)
             )

@@ -24,10 +24,10 @@ class NoSuchTarget(Rs3gwError):
 
 
 def get(name: str) -> NotificationTarget:
-    found = NotificationTarget.objects.filter(name=name).first() if name.isprintable() else None
-    if found is None:
+    target = NotificationTarget.objects.filter(name=name).first() if name.isprintable() else None
+    if target is None:
         raise NoSuchTarget(f"There is no notification target {name[:80]!a}.")
-    return found
+    return target
 
 
 def of_account(account: str) -> dict[str, NotificationTarget]:
@@ -35,7 +35,7 @@ def of_account(account: str) -> dict[str, NotificationTarget]:
     return {one.name: one for one in NotificationTarget.objects.all() if one.allows(account)}
 
 
-def save(name: str, given: Mapping[str, Any], *, author: str) -> str:
+def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
     """Create a target, or change the given fields; return its secret if one was generated."""
     if older := cluster.nodes_without("notifications"):
         raise BadTarget(f"Upgrade {', '.join(older)} first: all nodes take part in notifications.")
@@ -44,14 +44,14 @@ def save(name: str, given: Mapping[str, Any], *, author: str) -> str:
     if former is None and len(known) >= TARGETS_MAX:
         raise BadTarget(f"There are {TARGETS_MAX} targets already. Delete one first.")
     before = former.to_fields() if former else core.DEFAULTS
-    fields = core.checked(name, {field: given.get(field, before[field]) for field in before})
+    fields = core.checked(name, {field: changes.get(field, before[field]) for field in before})
     kind = core.kind_of(fields["endpoint"])
     clients.require_library(kind)
     for account in {*fields["accounts"]} - {*before["accounts"], "root", core.EVERY_ACCOUNT}:
         user = registers.read("s3_user", account)
         if user is None or user["account_id"] not in ("", account):
             raise BadTarget(f"There is no account {account}.", "accounts")
-    secret, generated = given.get("secret", ""), ""
+    secret, generated = changes.get("secret", ""), ""
     if not secret and former and core.kind_of(former.endpoint) == kind:
         secret = secretbox.unseal(former.sealed_secret, purpose=SECRET_PURPOSE).decode()
     if not secret and kind == "webhook":

@@ -51,7 +51,7 @@ class PasswordAuthentication(BaseAuthentication):
             return None
         try:
             name, _, password = base64.b64decode(given, validate=True).decode().partition(":")
-            return _person(request, name, password), None
+            return _check_password(request, name, password), None
         except (binascii.Error, UnicodeDecodeError):
             raise exceptions.AuthenticationFailed("The credentials are malformed.") from None
         except services.LoginRefusedError as error:
@@ -65,7 +65,7 @@ def has_right(request: Request, right: str) -> bool:
     return request.user.has_perm(right)
 
 
-def _recent(*parts: str) -> str:
+def _login_cache_key(*parts: str) -> str:
     """Return the name under which this process remembers that a password was right.
 
     Checking a password costs a third of a second of processor time, on purpose, and programs send
@@ -74,18 +74,18 @@ def _recent(*parts: str) -> str:
     return "login-" + hmac.new(_RECENT_KEY, "\0".join(parts).encode(), "sha256").hexdigest()
 
 
-def _person(request: Request, name: str, password: str) -> User:
+def _check_password(request: Request, name: str, password: str) -> User:
     known = User.objects.filter(username=name, is_active=True).first()
     if (
         known is not None
-        and cache.get(_recent(name, password, known.password))
+        and cache.get(_login_cache_key(name, password, known.password))
         and not services.has_second_factor(known)
         and not services.is_second_factor_due(known)
     ):
         return known
-    found = services.check_login(request._request, name, password)
-    cache.set(_recent(name, password, found.password), True, RECENT_SECONDS)
-    return found
+    user = services.check_login(request._request, name, password)
+    cache.set(_login_cache_key(name, password, user.password), True, RECENT_SECONDS)
+    return user
 
 
 class RolePermission(BasePermission):

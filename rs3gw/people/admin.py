@@ -33,9 +33,9 @@ else:
 
 admin.site.unregister(User)
 admin.site.unregister(Group)
-# What allauth keeps of logins is on the page of each person, and nothing in it is to be edited.
-for kept in (EmailAddress, Authenticator, SocialAccount, SocialApp, SocialToken):
-    admin.site.unregister(kept)
+# The page of each person shows allauth's data, and nobody should edit it.
+for model in (EmailAddress, Authenticator, SocialAccount, SocialApp, SocialToken):
+    admin.site.unregister(model)
 
 ROLE_TONES = {Role.ADMIN: "info", Role.OPERATOR: "ok", Role.VIEWER: "off"}
 CHOICES = [(role.value, f"{role.capitalize()}: {MEANINGS[role]}") for role in Role]
@@ -62,8 +62,8 @@ class PersonForm(_ChangeForm, RightsForm):
 
     def clean(self) -> dict[str, Any]:
         cleaned: dict[str, Any] = super().clean() or self.cleaned_data
-        is_less = cleaned.get("role") != Role.ADMIN or not cleaned.get("is_active")
-        if is_less:
+        loses_admin_rights = cleaned.get("role") != Role.ADMIN or not cleaned.get("is_active")
+        if loses_admin_rights:
             try:
                 services.check_not_last_admin(User.objects.get(pk=self.instance.pk))
             except services.LastAdminError as error:
@@ -101,8 +101,8 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
 
     @admin.display(description="Role")
     def role(self, user: User) -> SafeString:
-        found = services.role_of(user)
-        return badge(found.capitalize(), ROLE_TONES[found]) if found else badge("None", "off")
+        role = services.role_of(user)
+        return badge(role.capitalize(), ROLE_TONES[role]) if role else badge("None", "off")
 
     @admin.display(description="Second factor")
     def second_factor(self, user: User) -> SafeString:
@@ -165,7 +165,7 @@ class ApiTokenAdmin(ReadOnlyModelAdmin):
 
 @finder("People", icon="people", right="auth.view_user", rank=70)
 def people(text: str) -> Iterator[Hit]:
-    found = User.objects.filter(Q(username__icontains=text) | Q(email__icontains=text))
-    for user in found.order_by("username")[:HITS_MAX]:
+    users = User.objects.filter(Q(username__icontains=text) | Q(email__icontains=text))
+    for user in users.order_by("username")[:HITS_MAX]:
         url = reverse("admin:auth_user_change", args=[user.pk])
         yield Hit(title=user.username, url=url, note=user.email)

@@ -16,12 +16,12 @@ def second_factor(
     get_response: Callable[[HttpRequest], HttpResponse],
 ) -> Callable[[HttpRequest], HttpResponse]:
     def respond(request: HttpRequest) -> HttpResponse:
-        is_asked = (
+        is_checked = (
             request.path.startswith(("/admin/", "/api/"))
             and not request.path.startswith(OPEN_PREFIXES)
             and request.user.is_authenticated
         )
-        if not is_asked or not services.is_second_factor_due(request.user):  # type: ignore[arg-type]
+        if not is_checked or not services.is_second_factor_due(request.user):  # type: ignore[arg-type]
             return get_response(request)
         if request.path.startswith("/api/"):
             return JsonResponse({"code": "SecondFactorDue", "message": DUE}, status=403)

@@ -5,12 +5,12 @@ from django.db import models
 
 
 class Person(models.Model):
-    """More about a user. The row outlives its user until other nodes know of the removal.
+    """Additional fields of a user. The row outlives its user until other nodes know of the removal.
 
     Attributes:
         shared_name: The name under which all nodes know the person; "" for one of this node only.
         origin: Tells apart people of the same name who were created on different nodes.
-        digest: Of what was last shared, to notice changes.
+        digest: Hash of the data that was shared last, to notice changes.
         is_copy: Whether the person came from another node.
         replaces: Whether an admin has just chosen this one to replace others of the name.
     """

@@ -9,7 +9,6 @@ from allauth.account.adapter import get_adapter
 from allauth.mfa.base.forms import AuthenticateForm
 from allauth.mfa.models import Authenticator
 from django.conf import settings
-from django.contrib.auth import get_user_model
 from django.contrib.auth.models import Group, Permission, User
 from django.core.exceptions import ValidationError
 from django.http import HttpRequest
@@ -21,7 +20,7 @@ from rs3gw.people.models import ApiToken, Person
 
 TOKEN_BYTES = 32
 TOKENS_MAX = 100
-# The time of the last use is for people; one write a minute is enough.
+# Only people read the time of the last use, so one write a minute is enough.
 USE_NOTED_SECONDS = 60
 
 
@@ -60,26 +59,26 @@ def check_login(request: HttpRequest, username: str, password: str, code: str = 
     `LoginRefusedError`.
     """
     try:
-        found = get_adapter().authenticate(request, username=username, password=password)
+        user = get_adapter().authenticate(request, username=username, password=password)
     except ValidationError as error:
         raise LoginRefusedError(" ".join(error.messages)) from None
-    if not isinstance(found, User) or not found.is_active:
+    if not isinstance(user, User) or not user.is_active:
         raise LoginRefusedError
-    if has_second_factor(found):
-        if not code or not AuthenticateForm(user=found, data={"code": code}).is_valid():
+    if has_second_factor(user):
+        if not code or not AuthenticateForm(user=user, data={"code": code}).is_valid():
             raise CodeNeededError
-    elif is_second_factor_due(found):
+    elif is_second_factor_due(user):
         raise LoginRefusedError("You need a second factor. Log in to the admin and set one up.")
-    return found
+    return user
 
 
 def is_second_factor_due(user: User) -> bool:
     """Return whether a person must set up a second factor first."""
-    wanted = settings.RS3GW_SECOND_FACTOR
-    is_asked = wanted == "all" or (wanted == "admins" and user.is_superuser)
-    is_asked = is_asked or person_of(user).needs_second_factor
+    policy = settings.RS3GW_SECOND_FACTOR
+    is_required = policy == "all" or (policy == "admins" and user.is_superuser)
+    is_required = is_required or person_of(user).needs_second_factor
     # Users of single sign-on have no password here; their provider asks for a second factor.
-    return is_asked and user.has_usable_password() and not has_second_factor(user)
+    return is_required and user.has_usable_password() and not has_second_factor(user)
 
 
 def person_of(user: User) -> Person:
@@ -89,9 +88,9 @@ def person_of(user: User) -> Person:
 
 def demand_second_factor(user: User, *, is_needed: bool) -> None:
     if person_of(user).needs_second_factor != is_needed:
-        wanted = {"needs_second_factor": is_needed}
-        trail.note("person", user.username, {"needs_second_factor": not is_needed}, wanted)
-        user.person, _ = Person.objects.update_or_create(user=user, defaults=wanted)
+        fields = {"needs_second_factor": is_needed}
+        trail.note("person", user.username, {"needs_second_factor": not is_needed}, fields)
+        user.person, _ = Person.objects.update_or_create(user=user, defaults=fields)
 
 
 def can_be_shared(user: Any) -> bool:
@@ -126,8 +125,8 @@ def set_role(user: User, role: Role | None) -> None:
     user.is_staff = role is not None
     user.is_superuser = role == Role.ADMIN
     user.save(update_fields=["is_staff", "is_superuser"])
-    named = Group.objects.filter(name__in=[Role.VIEWER, Role.OPERATOR])
-    user.groups.remove(*named)
+    role_groups = Group.objects.filter(name__in=[Role.VIEWER, Role.OPERATOR])
+    user.groups.remove(*role_groups)
     if role in (Role.VIEWER, Role.OPERATOR):
         user.groups.add(Group.objects.get(name=role))
 
@@ -148,7 +147,7 @@ def make_token(
 ) -> tuple[ApiToken, str]:
     """Create a token for a person; return its row and its text, which cannot be read again.
 
-    `role` limits what the token may do; it never may more than its person.
+    `role` limits what the token may do; it never has more rights than its person.
     """
     now = clock.utcnow()
     user_tokens = ApiToken.objects.filter(user=user)
@@ -156,21 +155,21 @@ def make_token(
     if user_tokens.count() >= TOKENS_MAX:
         raise TooManyTokensError
     trail.note("token", name or user.get_username(), None, {"for": user.username, "role": role})
-    clear = secrets.token_hex(TOKEN_BYTES)
+    text = secrets.token_hex(TOKEN_BYTES)
     row = ApiToken.objects.create(
         user=user,
         name=name,
         role=role,
-        digest=_digest(clear),
+        digest=_digest(text),
         created_at=now,
         expires_at=now + timedelta(seconds=lifetime_seconds) if lifetime_seconds else None,
     )
-    return row, clear
+    return row, text
 
 
-def token_for(clear: str) -> ApiToken | None:
+def token_for(text: str) -> ApiToken | None:
     """Return a valid token, and note its use."""
-    row = ApiToken.objects.select_related("user").filter(digest=_digest(clear)).first()
+    row = ApiToken.objects.select_related("user").filter(digest=_digest(text)).first()
     now = clock.utcnow()
     if row is None or not row.user.is_active or (row.expires_at and row.expires_at <= now):
         return None
@@ -180,13 +179,13 @@ def token_for(clear: str) -> ApiToken | None:
     return row
 
 
-def _digest(clear: str) -> str:
-    return hashlib.sha256(clear.encode()).hexdigest()
+def _digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()
 
 
 def make_person(*, username: str, role: Role, password: str = "", email: str = "") -> User:
     """Create a person; without a password they can only use single sign-on."""
-    user = get_user_model().objects.create_user(username, email, password or None)
+    user = User.objects.create_user(username, email, password or None)
     set_role(user, role)
     return user
 
@@ -224,7 +223,7 @@ def remove_person(user: User) -> None:
 
 
 def check_not_last_admin(user: User) -> None:
-    admins = get_user_model().objects.filter(is_superuser=True, is_active=True)
+    admins = User.objects.filter(is_superuser=True, is_active=True)
     if user.is_superuser and not admins.exclude(pk=user.pk).exists():
         raise LastAdminError
 

@@ -4,7 +4,7 @@ from dataclasses import asdict
 from datetime import timedelta
 from typing import Any
 
-from django.core.exceptions import PermissionDenied
+from django.contrib.auth.decorators import permission_required
 from django.http import HttpRequest, HttpResponse
 from django.utils.http import urlencode
 
@@ -26,31 +26,30 @@ COLUMNS = {
 
 
 @page("usage/", "usage")
+@permission_required("storage.view_bucket", raise_exception=True)
 def show(request: HttpRequest) -> HttpResponse:
-    if not request.user.has_perm("storage.view_bucket"):
-        raise PermissionDenied
-    asked, today = request.GET.dict(), clock.utcnow().date()
-    days = str(asked["days"]) if asked.get("days") in PERIODS else "30"
-    shown = str(asked["show"]) if asked.get("show") in COLUMNS else "size_bytes"
+    query, today = request.GET.dict(), clock.utcnow().date()
+    days = str(query["days"]) if query.get("days") in PERIODS else "30"
+    column = str(query["show"]) if query.get("show") in COLUMNS else "size_bytes"
     report = Report(
         since=today - timedelta(int(days) - 1),
         until=today,
-        by="user" if asked.get("by") == "user" else "bucket",
+        by="user" if query.get("by") == "user" else "bucket",
         bucket=request.GET.get("bucket"),
         user=request.GET.get("user"),
     )
-    rows = sorted(report.rows(), key=lambda row: (-row[shown], -row["requests"]))
+    rows = sorted(report.rows(), key=lambda row: (-row[column], -row["requests"]))
     context = {
         "title": "Usage",
         "report": report,
         "days": days,
-        "shown": shown,
+        "shown": column,
         "periods": PERIODS,
         "columns": COLUMNS,
         "rows": [(row[report.by], _cells(row)) for row in rows[:ROWS_SHOWN]],
         "hidden_count": max(0, len(rows) - ROWS_SHOWN),
         "totals": _cells({name: sum(row[name] for row in rows) for name in COLUMNS}),
-        "chart": _chart(report, shown),
+        "chart": _chart(report, column),
         "csv_query": urlencode({k: v for k, v in asdict(report).items() if v is not None}),
     }
     return respond(request, "usage/usage.html", context)

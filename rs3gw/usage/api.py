@@ -49,7 +49,7 @@ class UsageRowSerializer(serializers.Serializer[Any]):
     bytes_out = serializers.IntegerField(help_text="Downloaded by S3 clients.")
 
 
-def _asked(request: Request) -> tuple[Report, str]:
+def _report_and_step(request: Request) -> tuple[Report, str]:
     query = UsageQuerySerializer(data=request.query_params)
     query.is_valid(raise_exception=True)
     step = query.validated_data.pop("step")
@@ -66,7 +66,7 @@ class UsageView(APIView):
     )
     def get(self, request: Request) -> Response:
         """Return size, growth and traffic by bucket or user."""
-        report, step = _asked(request)
+        report, step = _report_and_step(request)
         return Response(report.rows(step))
 
 
@@ -80,7 +80,7 @@ class UsageCsvView(APIView):
     )
     def get(self, request: Request) -> HttpResponse:
         """Return size, growth and traffic by bucket or user as CSV."""
-        report, step = _asked(request)
+        report, step = _report_and_step(request)
         return report.csv(step)
 
 

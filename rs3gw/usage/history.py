@@ -86,13 +86,13 @@ def _changed_sizes(today: date) -> list[dict[str, Any]]:
         # What a bucket held before the history began is no growth.
         is_new = bucket.created_at.date() >= (last_day or today)
         before.setdefault(name, 0 if is_new else usage.size_bytes)
-    rows = (
-        dict(
-            zip(_FIELDS, (today, SIZES, *name, 0, 0, 0, n, size, size - before[name]), strict=True)
-        )
-        for name, (n, size) in now.items()
-    )
-    return [row for row in rows if row != known.get((row["bucket"], row["user"]))]
+    changed = []
+    for name, (object_count, size_bytes) in now.items():
+        numbers = (0, 0, 0, object_count, size_bytes, size_bytes - before[name])
+        row = dict(zip(_FIELDS, (today, SIZES, *name, *numbers), strict=True))
+        if row != known.get(name):
+            changed.append(row)
+    return changed
 
 
 @signed(body="hash", scopes=("cluster",))
@@ -120,13 +120,13 @@ def _fetch(peer: NodeInfo, today: date) -> None:
         if not page["rows"]:
             return
         for row in page["rows"]:
-            if _is_news(row, today):
+            if _is_newer(row, today):
                 commit.run(partial(_replace, {name: row[name] for name in _FIELDS}))
         cursor.source, cursor.row_id = page["source"], page["rows"][-1]["id"]
         commit.run(cursor.save)
 
 
-def _is_news(row: dict[str, Any], today: date) -> bool:
+def _is_newer(row: dict[str, Any], today: date) -> bool:
     if row["source"] == SIZES:
         # Each node measures sizes itself, and takes those of days that it has missed.
         return row["day"] < today.isoformat() and not _stored(row).exists()

@@ -33,21 +33,29 @@ class Report:
         for day in days.order_by("day").values_list("day", flat=True).distinct():
             names = {"day": str(day), "month": f"{day:%Y-%m}", "all": f"{self.since}/{self.until}"}
             periods.setdefault(names[step], []).append(day)
-        measured, found = self.measured_days(), []
-        for period, inside in periods.items():
-            last = Q(day=max(measured.intersection(inside), default=inside[-1]))
+        measured, result = self.measured_days(), []
+        for period, period_days in periods.items():
+            last = Q(day=max(measured.intersection(period_days), default=period_days[-1]))
             sums = {
                 f"sum_{n}": Sum(n, filter=last if n in LEVELS else None, default=0) for n in NUMBERS
             }
-            rows = self._chosen().filter(day__range=(inside[0], inside[-1])).values_list(self.by)
+            rows = (
+                self._matching_rows()
+                .filter(day__range=(period_days[0], period_days[-1]))
+                .values_list(self.by)
+            )
             for name, *numbers in rows.annotate(**sums).order_by(self.by):
                 named = dict(zip(NUMBERS, map(int, numbers), strict=True))
-                found.append({"period": period, self.by: name, **named})
-        return found
+                result.append({"period": period, self.by: name, **named})
+        return result
 
     def by_day(self, number: str) -> dict[date, int]:
         """Return the total of a number for each day on which it was measured."""
-        rows = self._chosen().filter(source=SIZES) if number in SIZE_FIELDS else self._chosen()
+        rows = (
+            self._matching_rows().filter(source=SIZES)
+            if number in SIZE_FIELDS
+            else self._matching_rows()
+        )
         return {day: int(total) for day, total in rows.values_list("day").annotate(Sum(number))}
 
     def measured_days(self) -> set[date]:
@@ -67,6 +75,6 @@ class Report:
             writer.writerow(row)
         return response
 
-    def _chosen(self) -> QuerySet[UsageDay]:
+    def _matching_rows(self) -> QuerySet[UsageDay]:
         only = {name: v for name in ("bucket", "user") if (v := getattr(self, name)) is not None}
         return UsageDay.objects.filter(day__range=(self.since, self.until), **only)

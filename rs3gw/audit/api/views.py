@@ -17,18 +17,7 @@ class AuditSerializer(serializers.ModelSerializer[AuditEntry]):
 
     class Meta:
         model = AuditEntry
-        fields = [
-            "number",
-            "at",
-            "who",
-            "via",
-            "address",
-            "action",
-            "outcome",
-            "status",
-            "changes",
-            "code",
-        ]
+        exclude = ["id"]
 
 
 class FindingSerializer(serializers.Serializer[Any]):

@@ -14,25 +14,22 @@ def differences(
     """Return each field that changed, with its old and new value; secrets are replaced."""
     old, new = before or {}, after or {}
     return {
-        name: [
-            _shown(name, old.get(name), sealed_prefix),
-            _shown(name, new.get(name), sealed_prefix),
-        ]
+        name: [_redacted(name, side.get(name), sealed_prefix) for side in (old, new)]
         for name in sorted({*old, *new})
         if old.get(name) != new.get(name)
     }
 
 
-def _shown(name: str, value: Any, sealed_prefix: str) -> Any:
+def _redacted(name: str, value: Any, sealed_prefix: str) -> Any:
     if value in (None, ""):
         return value
     is_secret = _SECRET_NAME.search(name)
     if is_secret or (isinstance(value, str) and value.startswith(sealed_prefix)):
         return "(secret)"
     if isinstance(value, Mapping):
-        return {key: _shown(str(key), content, sealed_prefix) for key, content in value.items()}
+        return {key: _redacted(str(key), content, sealed_prefix) for key, content in value.items()}
     if isinstance(value, list):
-        return [_shown("", content, sealed_prefix) for content in value]
+        return [_redacted("", content, sealed_prefix) for content in value]
     if isinstance(value, str) and len(value) > TEXT_MAX:
         return value[: TEXT_MAX - 1] + "…"
     return value

@@ -46,8 +46,8 @@ class Rule:
     @cached_property
     def ends(self) -> tuple[str, str]:
         """The prefix and the suffix."""
-        found = {name.lower(): value for name, value in self.filters.items()}
-        return found.get("prefix", ""), found.get("suffix", "")
+        filters = {name.lower(): value for name, value in self.filters.items()}
+        return filters.get("prefix", ""), filters.get("suffix", "")
 
     def matches(self, event_name: str, key: str) -> bool:
         prefix, suffix = self.ends

@@ -7,11 +7,10 @@ from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.db.models import QuerySet
 from drf_spectacular.extensions import OpenApiAuthenticationExtension
-from rest_framework import exceptions, mixins, serializers, status, viewsets
+from rest_framework import exceptions, mixins, serializers, viewsets
 from rest_framework.decorators import action
 from rest_framework.permissions import AllowAny
 from rest_framework.request import Request
-from rest_framework.response import Response
 from rest_framework.throttling import AnonRateThrottle
 from rest_framework.views import APIView
 
@@ -70,13 +69,13 @@ class TokenSerializer(serializers.ModelSerializer[ApiToken]):
         read_only_fields = fields
 
 
-def _wish(given: dict[str, Any]) -> dict[str, Any]:
-    days = given.get("lifetime_days")
-    return {
-        "name": given["name"],
-        "role": Role(given["role"]),
-        "lifetime_seconds": days * DAY_SECONDS if days else None,
-    }
+def _new_token(user: User, data: Data) -> dict[str, str]:
+    days = data.get("lifetime_days")
+    lifetime_seconds = days * DAY_SECONDS if days else None
+    _, text = services.make_token(
+        user, name=data["name"], role=Role(data["role"]), lifetime_seconds=lifetime_seconds
+    )
+    return {"token": text}
 
 
 class LoginView(APIView):
@@ -85,7 +84,7 @@ class LoginView(APIView):
     throttle_classes = (LoginThrottle,)
 
     @operation("token_create", body=CredentialsSerializer, answer=SecretTokenSerializer)
-    def post(self, request: Request, data: Data) -> Response:
+    def post(self, request: Request, data: Data) -> object:
         """Exchange a staff user's name and password for a new token."""
         try:
             user = services.check_login(
@@ -95,8 +94,7 @@ class LoginView(APIView):
             raise exceptions.AuthenticationFailed(error.message, code=error.code) from None
         if not user.is_staff:
             raise exceptions.AuthenticationFailed(services.LoginRefusedError.default_message)
-        _, clear = services.make_token(user, **_wish(data))
-        return Response({"token": clear})
+        return _new_token(user, data)
 
 
 class TokenViewSet(
@@ -113,11 +111,9 @@ class TokenViewSet(
         return ApiToken.objects.filter(user=cast(User, self.request.user))
 
     @operation(body=TokenWishSerializer, answer=SecretTokenSerializer, status=201)
-    def create(self, request: Request, data: Data) -> Response:
+    def create(self, request: Request, data: Data) -> object:
         """Create another token."""
-        wish = _wish(data)
-        _, clear = services.make_token(cast(User, request.user), **wish)
-        return Response({"token": clear}, status=status.HTTP_201_CREATED)
+        return _new_token(cast(User, request.user), data)
 
 
 class PersonSerializer(serializers.ModelSerializer[User]):

@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Any
 
 APPS = frozenset({"alerts", "cluster", "console", "notifications", "replication", "storage", "s3"})
-# Whoever may change these could give rights or reach data beyond an operator's.
+# Only admins change these models: they grant rights, or access to data.
 ADMIN_MODELS = frozenset(
     {
         "accesskey",
@@ -57,14 +57,14 @@ def rights_of(role: Role, rights: Iterable[str]) -> frozenset[str]:
     return frozenset(right for right in rights if is_allowed(role, right))
 
 
-# For changes by REST: the right that an address below /api/ asks for; the first that fits.
-# An address that is not here is for admins only. What a viewer may ask for ends in `$`: a rule may
-# be called `preview`, too, and to pause it is no preview.
+# The permission that a change below /api/ needs; the first match counts. Other paths are for admins
+# only. Patterns that viewers may use end in `$`: a rule may be called `preview`, and a viewer must
+# not pause it.
 _CHANGES = tuple(
     (re.compile(pattern), right)
     for pattern, right in (
         (r"people(/|$)", "auth.change_user"),
-        # Their own ones, which never may more than they themselves.
+        # People manage their own tokens, which never have more rights than their owners.
         (r"tokens(/|$)", ""),
         (r"alerts/preview/?$", "alerts.view_alertrule"),
         (r"alerts(/|$)", "alerts.change_alertrule"),
@@ -82,11 +82,11 @@ _CHANGES = tuple(
         (r"cluster/join-tokens(/|$)", "cluster.change_jointoken"),
         (r"cluster/links(/|$)", "replication.change_peerlink"),
         (r"cluster/nodes(/|$)", "cluster.change_node"),
-        # Whoever replaces the cluster's secret decides who is a member, as a join token does.
+        # The cluster secret decides who is a member, as a join token does.
         (r"cluster/secret(/|$)", "cluster.change_jointoken"),
         (r"comparisons(/|$)", "replication.change_comparison"),
         (r"config/plan/?$", "storage.view_bucket"),
-        # And for each change the right that the same change has at its own address.
+        # Each change in the file also needs the permission of its own path.
         (r"config/apply(/|$)", "storage.change_bucket"),
         (r"conflicts(/|$)", "storage.change_conflictrecord"),
         (r"deliveries(/|$)", "replication.change_delivery"),
@@ -103,7 +103,7 @@ _CHANGES = tuple(
         (r"quarantine(/|$)", "replication.change_quarantinedversion"),
         (r"(regions/[^/]+|replication)/(pause|resume)(/|$)", "replication.change_lane"),
         (r"regions(/|$)", "replication.change_replicationregion"),
-        # Each kind of work asks for its own right, too.
+        # Each kind of work also needs its own permission.
         (r"work(/|$)", "replication.change_copyjob"),
         (r"rules/preview/?$", "replication.view_bucketreplicationconfig"),
         (r"rules(/|$)", "replication.change_bucketreplicationconfig"),
@@ -111,7 +111,7 @@ _CHANGES = tuple(
         (r"trace/copy(/|$)", "replication.change_copyjob"),
     )
 )
-# Reading is for everybody who may log in, but for what these say.
+# Everybody who can log in may read, except at these paths.
 _READS = tuple(
     (re.compile(pattern), right)
     for pattern, right in (
@@ -136,9 +136,6 @@ def right_for(path: str, *, is_change: bool) -> str:
     return ADMIN_ONLY if is_change else ""
 
 
-ORDER = (Role.ADMIN, Role.OPERATOR, Role.VIEWER)
-
-
 def role_from(claims: Mapping[str, Any], claim: str, roles: Mapping[str, Role]) -> Role | None:
     """Return the highest role of a person's groups, None if none has a role.
 
@@ -148,5 +145,5 @@ def role_from(claims: Mapping[str, Any], claim: str, roles: Mapping[str, Role]) 
     groups = {claimed} if isinstance(claimed, str) else set()
     if isinstance(claimed, list):
         groups = {name for name in claimed if isinstance(name, str)}
-    found = {roles[name] for name in {*groups, "*"} if name in roles}
-    return next((role for role in ORDER if role in found), None)
+    granted = {roles[name] for name in {*groups, "*"} if name in roles}
+    return next((role for role in reversed(Role) if role in granted), None)

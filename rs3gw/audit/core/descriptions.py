@@ -28,10 +28,12 @@ _UNITS = {"bytes_per_second": exact_rate, "_bytes": exact_size, "_seconds": exac
 
 
 def summary(action: str, changes: Sequence[Change]) -> str:
-    said = list(dict.fromkeys(f"{_verb(one)} {thing(one)}" for one in changes if one["fields"]))
-    if said:
-        more = f" and {len(said) - SHOWN_MAX} more" if len(said) > SHOWN_MAX else ""
-        return "; ".join(said[:SHOWN_MAX]) + more
+    sentences = list(
+        dict.fromkeys(f"{_verb(one)} {_subject(one)}" for one in changes if one["fields"])
+    )
+    if sentences:
+        more = f" and {len(sentences) - SHOWN_MAX} more" if len(sentences) > SHOWN_MAX else ""
+        return "; ".join(sentences[:SHOWN_MAX]) + more
     method, _, path = action.partition(" ")
     if not path:
         return f"Ran the command {action}"
@@ -41,7 +43,7 @@ def summary(action: str, changes: Sequence[Change]) -> str:
     return _STEPS.get(text, text[:1].upper() + text[1:]) or action
 
 
-def thing(change: Change) -> str:
+def _subject(change: Change) -> str:
     kind, _, inside = change["what"].partition(":")
     return f"{kind}{' setting' if inside else ''} “{change['name'].rstrip('/')}”"
 
@@ -54,9 +56,9 @@ def _verb(change: Change) -> str:
 
 
 def rows(changes: Sequence[Change]) -> list[tuple[str, ...]]:
-    """Return thing, field, old and new value of all that changed."""
+    """Return the subject, field, old and new value of all that changed."""
     return [
-        (thing(change), _label(field), *(_text(field, value) for value in values))
+        (_subject(change), _label(field), *(_text(field, value) for value in values))
         for change in changes
         for field, values in change["fields"].items()
         if not field.endswith(_BOOKKEEPING)
