@@ -1,4 +1,4 @@
-"""The command `rs3gw`, which `manage.py` is as well: every command starts here."""
+"""The entry point of `rs3gw` and `manage.py`."""
 
 import gc
 import os
@@ -8,11 +8,11 @@ import sys
 from rs3gw.common import systemd_node
 from rs3gw.common.build_info import commit, release
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.remote.operations import SHARED, is_remote
+from rs3gw.remote.operations import ALSO_LOCAL, is_remote
 
 
 def main() -> None:
-    """Run the command named on the command line: of a node elsewhere, or a management command."""
+    """Run a command for another node, or a management command of this one."""
     if is_remote(sys.argv[1:], os.environ):
         from rs3gw.remote.commands import run
 
@@ -20,7 +20,7 @@ def main() -> None:
         return
     if os.getpid() == 1:
         # In a container the kernel drops signals that this process does not handle, and it takes
-        # seconds until the command handles them. Elsewhere the kernel would end it just so.
+        # seconds until the command handles them. So exit as the kernel would elsewhere.
         signal.signal(signal.SIGTERM, lambda *_: os._exit(128 + signal.SIGTERM))
     if sys.argv[1:] in (["version"], ["--version"]):
         from rs3gw.version import VERSION
@@ -41,7 +41,7 @@ def main() -> None:
         with logged(sys.argv[1:]):
             execute_from_command_line(sys.argv)
     except Rs3gwError as error:
-        hint = "\nTo ask a node elsewhere, give --url." if sys.argv[1] in SHARED else ""
+        hint = "\nTo ask a node elsewhere, give --url." if sys.argv[1] in ALSO_LOCAL else ""
         sys.exit(f"rs3gw: {error.message}{hint}")
     if sys.argv[1:] in ([], ["help"], ["--help"]):
         sys.stdout.write("\nFor a node elsewhere: rs3gw --url https://node:9000 --help\n")

@@ -1,4 +1,4 @@
-"""HTTP client for the REST API of another node, by the standard library: it starts fastest."""
+"""HTTP client for the REST API of another node, with the standard library, which loads fastest."""
 
 import json
 import ssl
@@ -60,12 +60,12 @@ class Client:
         *,
         query: Mapping[str, Any] | None = None,
         body: Any = None,
-        is_any: bool = False,
+        allows_bytes: bool = False,
     ) -> Any:
         """Send a request; return the JSON value of its answer, or None if it is empty.
 
-        `path` must be quoted. A `body` of bytes is sent unchanged. With `is_any`, an answer that is
-        not JSON is returned as bytes.
+        `path` must be quoted. A `body` of bytes is sent unchanged. With `allows_bytes`, an answer
+        that is not JSON is returned as bytes.
         """
         target = f"{self.url}{path}" + (f"?{urlencode(query)}" if query else "")
         headers = {"Accept": "application/json, */*;q=0.5", "User-Agent": "rs3gw"}
@@ -91,7 +91,7 @@ class Client:
         except (URLError, HTTPException, OSError) as error:
             reason = getattr(error, "reason", error)
             raise RemoteError(f"{self.url} cannot be reached: {reason}") from None
-        if not text or (is_any and not is_json):
+        if not text or (allows_bytes and not is_json):
             return text or None
         try:
             return json.loads(text)
@@ -121,13 +121,13 @@ def _trust(ca_file: str) -> ssl.SSLContext:
 
 def _refusal(status: int, text: bytes) -> RemoteError:
     try:
-        said = json.loads(text)
-        lines = [said["message"], *_reasons(said.get("fields") or {})]
+        problem = json.loads(text)
+        lines = [problem["message"], *_reasons(problem.get("fields") or {})]
     except (ValueError, KeyError, TypeError):
         return RemoteError(
             f"The server answered with status {status}, but not like an rs3gw node. {HINT}"
         )
-    return RemoteError("\n  ".join(lines), code=str(said.get("code")))
+    return RemoteError("\n  ".join(lines), code=str(problem.get("code")))
 
 
 def _reasons(fields: Any, path: str = "") -> list[str]:
@@ -138,4 +138,4 @@ def _reasons(fields: Any, path: str = "") -> list[str]:
             inner = [_reasons(value, path) for value in fields]
         case _:
             return [f"{path}{fields}"]
-    return [reason for found in inner for reason in found]
+    return [reason for reasons in inner for reason in reasons]

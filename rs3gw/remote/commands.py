@@ -19,7 +19,6 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.private_file import write_durably
 from rs3gw.remote import printing
 from rs3gw.remote.client import Client, RemoteError
-from rs3gw.remote.credentials import make_client
 from rs3gw.remote.operations import COMPLETING, OPERATIONS, URL, Operation
 
 ROWS = 1000
@@ -39,10 +38,10 @@ class _Commands(click.Group):
         ]
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        found = super().get_command(ctx, cmd_name)
-        if found is None and ctx.resilient_parsing and cmd_name in management_commands():
+        command = super().get_command(ctx, cmd_name)
+        if command is None and ctx.resilient_parsing and cmd_name in management_commands():
             return click.Command(cmd_name, help="Run on this machine's node.")
-        return found
+        return command
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run a command; an expected error ends it with status 1."""
@@ -69,16 +68,20 @@ def management_commands() -> list[str]:
     return sorted(file.stem for file in files)
 
 
-def _note(ctx: click.Context, param: click.Parameter, value: Any) -> None:
-    """Store an option for all commands, wherever it is on the line."""
+def _options() -> dict[str, Any]:
+    """Return the options that all commands have, wherever they are on the line."""
+    return click.get_current_context().find_root().ensure_object(dict)
+
+
+def _store_option(ctx: click.Context, param: click.Parameter, value: Any) -> None:
     if value is not None and value is not False:
         ctx.find_root().ensure_object(dict)[param.name] = value
 
 
-def _common(*, hidden: bool) -> list[click.Parameter]:
+def _common_options(*, hidden: bool) -> list[click.Parameter]:
     def option(name: str, text: str, **more: Any) -> click.Option:
         return click.Option(
-            [name], help=text, hidden=hidden, expose_value=False, callback=_note, **more
+            [name], help=text, hidden=hidden, expose_value=False, callback=_store_option, **more
         )
 
     return [
@@ -88,20 +91,45 @@ def _common(*, hidden: bool) -> list[click.Parameter]:
         option("--ca-file", "CA certificate to trust, if the node's is not from a public CA."),
         option("--timeout", "Seconds to wait for an answer.", type=click.FloatRange(1, 3600)),
         click.Option(
-            ["--json"], is_flag=True, help="Print JSON.", expose_value=False, callback=_note
+            ["--json"], is_flag=True, help="Print JSON.", expose_value=False, callback=_store_option
         ),
     ]
 
 
-def _say(answer: Any, lines: Callable[[Any], Iterable[str]]) -> None:
+def _is_json() -> bool:
+    return bool(_options().get("json"))
+
+
+def _client(*, needs_token: bool = True, seconds: float = 60) -> Client:
+    """Return a client with the address and token from options, files or the environment."""
+    options, token = _options(), ""
+    url = options.get("url") or env.raw(URL)
+    if not url:
+        raise click.UsageError(f"Say which node: --url https://node:9000, or set {URL}.")
+    if needs_token:
+        token = options.get("token") or _token_in_file() or env.raw("RS3GW_TOKEN") or ""
+        if not token:
+            raise click.UsageError("Set RS3GW_TOKEN_FILE; `rs3gw login` puts a token there.")
+    seconds = options.get("timeout", seconds)
+    return Client(url, token=token, ca_file=options.get("ca_file", ""), timeout_seconds=seconds)
+
+
+def _token_in_file() -> str:
+    file = _options().get("token_file")
+    try:
+        return Path(file).read_text(encoding="utf-8").strip() if file else ""
+    except (OSError, UnicodeDecodeError) as error:
+        raise RemoteError(f"The token file cannot be read: {error}") from None
+
+
+def _print(answer: Any, lines: Callable[[Any], Iterable[str]]) -> None:
     if _is_json():
         click.echo(json.dumps(answer, indent=2, ensure_ascii=False))
     elif answer is not None:
         click.echo("\n".join(lines(answer)))
 
 
-def _rows(client: Client, operation: Operation) -> Any:
-    """Return all rows of a list, page by page."""
+def _all_pages(client: Client, operation: Operation) -> Any:
     query: Mapping[str, Any] = {"limit": ROWS}
     answer = client.ask("GET", operation.path, query=query)
     if not isinstance(answer, Mapping) or "next" not in answer:
@@ -115,11 +143,11 @@ def _rows(client: Client, operation: Operation) -> Any:
 
 
 def _run(operation: Operation, given: Mapping[str, Any]) -> None:
-    client = make_client(seconds=operation.seconds)
+    client = _client(seconds=operation.seconds)
     if operation.columns:
         columns = operation.columns.split()
-        answer = _rows(client, operation)
-        _say(answer, lambda found: printing.table(_in(found, operation.rows), columns))
+        answer = _all_pages(client, operation)
+        _print(answer, lambda rows: printing.table(_rows_in(rows, operation.rows), columns))
         return
     fields = {name: value for name, value in given.items() if value is not None}
     for name in fields.keys() & operation.files.split():
@@ -133,26 +161,25 @@ def _run(operation: Operation, given: Mapping[str, Any]) -> None:
         answer = client.ask("GET", path, query=fields)
     else:
         answer = client.ask(operation.method, path, body=fields)
-    _say(answer, printing.trace if operation.command == "trace" else printing.facts)
+    _print(answer, printing.trace if operation.command == "trace" else printing.facts)
 
 
-def _in(answer: Any, name: str) -> Any:
+def _rows_in(answer: Any, name: str) -> Any:
     return answer if isinstance(answer, list) else answer[name]
+
+
+def _flag(field: str) -> str:
+    return "--" + field.replace("_", "-")
 
 
 def _command(operation: Operation, name: str) -> click.Command:
     """Return the command of an operation, or a group if other commands begin with it."""
-    params: list[click.Parameter] = [
-        click.Argument([argument]) for argument in [*operation.in_path(), *operation.needs.split()]
+    params = [
+        *(click.Argument([field]) for field in [*operation.in_path(), *operation.needs.split()]),
+        *(click.Option([_flag(field)]) for field in operation.takes.split()),
+        *(click.Option([_flag(field)], type=click.File("rb")) for field in operation.files.split()),
+        *_common_options(hidden=True),
     ]
-    params += [
-        click.Option([f"--{option.replace('_', '-')}"]) for option in operation.takes.split()
-    ]
-    params += [
-        click.Option([f"--{option.replace('_', '-')}"], type=click.File("rb"))
-        for option in operation.files.split()
-    ]
-    params += _common(hidden=True)
 
     def run(**given: Any) -> None:
         if not click.get_current_context().invoked_subcommand:
@@ -164,25 +191,19 @@ def _command(operation: Operation, name: str) -> click.Command:
     return click.Command(name, **more)
 
 
-def _own(parent: click.Group, *params: click.Parameter) -> Callable[[Callable[..., None]], None]:
+def _add_to(parent: click.Group, *params: click.Parameter) -> Callable[[Callable[..., None]], None]:
     """Add a function as a command; its docstring is the help text."""
 
     def add(function: Callable[..., None]) -> None:
-        parent.add_command(
-            click.Command(
-                function.__name__.removeprefix("_").split("_")[-1],
-                callback=function,
-                params=[*params, *_common(hidden=True)],
-                help=function.__doc__,
-            )
-        )
+        name = function.__name__.removeprefix("_")
+        parent.command(name, params=[*params, *_common_options(hidden=True)])(function)
 
     return add
 
 
 remote = _Commands(
     "rs3gw",
-    params=_common(hidden=False),
+    params=_common_options(hidden=False),
     help=(
         "Manage a remote node through its REST API. Without --url, `rs3gw help` lists the local "
         "commands."
@@ -200,35 +221,35 @@ _FILE = click.Argument(["file"], type=click.File(encoding="utf-8"))
 _PRUNE = click.Option(["--prune"], is_flag=True, help="Remove what the file does not name.")
 
 
-@_own(config, click.Option(["-o", "--output"], type=click.Path(dir_okay=False, writable=True)))
+@_add_to(config, click.Option(["-o", "--output"], type=click.Path(dir_okay=False, writable=True)))
 def _export(output: str | None) -> None:
     """Write the configuration as YAML, without secrets."""
     if _is_json():
-        _say(make_client().ask("GET", "/api/config/"), printing.facts)
+        _print(_client().ask("GET", "/api/config/"), printing.facts)
         return
-    text = make_client().ask("GET", "/api/config/", query={"format": "yaml"}, is_any=True)
+    text = _client().ask("GET", "/api/config/", query={"format": "yaml"}, allows_bytes=True)
     with click.open_file(output or "-", "wb") as target:
         target.write(text)
 
 
-@_own(config, _FILE, _PRUNE)
+@_add_to(config, _FILE, _PRUNE)
 def _plan(file: TextIO, *, prune: bool) -> None:
     """Show what a file would change; the exit status is 2 if there are changes."""
     wanted = {"configuration": _text_of(file), "prune": prune}
-    answer = make_client().ask("POST", "/api/config/plan/", body=wanted)
-    _say(answer, printing.plan)
+    answer = _client().ask("POST", "/api/config/plan/", body=wanted)
+    _print(answer, printing.plan)
     if answer["changes"]:
         click.get_current_context().exit(DIFFERS_STATUS)
 
 
-@_own(config, _FILE, _PRUNE, click.Option(["--yes"], is_flag=True, help="Do not ask."))
+@_add_to(config, _FILE, _PRUNE, click.Option(["--yes"], is_flag=True, help="Do not ask."))
 def _apply(file: TextIO, *, prune: bool, yes: bool) -> None:
     """Show what a file would change, ask, and apply it."""
-    client = make_client()
+    client = _client()
     wanted = {"configuration": _text_of(file), "prune": prune}
     plan = client.ask("POST", "/api/config/plan/", body=wanted)
     if not _is_json():
-        _say(plan, printing.plan)
+        _print(plan, printing.plan)
     if plan["changes"] and not yes:
         if _is_json() or file is sys.stdin or not sys.stdin.isatty():
             raise RemoteError("Cannot ask for confirmation. Check `config plan`, then add --yes.")
@@ -236,32 +257,31 @@ def _apply(file: TextIO, *, prune: bool, yes: bool) -> None:
             raise RemoteError("Nothing was changed.")
     named = [change["values"].get("secret_from_env") for change in plan["changes"]]
     names = [value["after"] for value in named if value and value["after"]]
-    secrets = {name: found for name in names if (found := env.raw(name))}
+    secrets = {name: secret for name in names if (secret := env.raw(name))}
     answer = client.ask("POST", "/api/config/apply/", body={**wanted, "secrets": secrets})
     if not _is_json() and answer["changes"] != plan["changes"]:
         click.echo("The region changed meanwhile. This was done:")
-        _say(answer, printing.plan)
+        _print(answer, printing.plan)
     else:
-        _say(answer, lambda done: [f"Done: {len(done['changes'])} changed."])
+        _print(answer, lambda done: [f"Done: {len(done['changes'])} changed."])
 
 
-@_own(remote, click.Option(["--user"], prompt="Name", help="A staff user of the node."))
+@_add_to(remote, click.Option(["--user"], prompt="Name", help="A staff user of the node."))
 def _login(user: str) -> None:
     """Get a token for a name and password, and store it in the token file."""
-    given = click.get_current_context().find_root().ensure_object(dict)
-    file = given.get("token_file") or os.environ.get("RS3GW_TOKEN_FILE")
+    file = _options().get("token_file") or os.environ.get("RS3GW_TOKEN_FILE")
     if not file:
         raise click.UsageError("Say where to keep the token: --token-file, or RS3GW_TOKEN_FILE.")
-    client = make_client(needs_token=False)
+    client = _client(needs_token=False)
     label = f"rs3gw on {platform.node()}"[:LABEL_CHARS_MAX]
-    wish = {"username": user, "password": _hidden("Password"), "name": label}
+    body = {"username": user, "password": _read_secret("Password"), "name": label}
     try:
-        answer = client.ask("POST", "/api/token/", body=wish)
+        answer = client.ask("POST", "/api/token/", body=body)
     except RemoteError as error:
         if error.code != "SecondFactorNeeded":
             raise
-        wish["code"] = _hidden("Code of the second factor")
-        answer = client.ask("POST", "/api/token/", body=wish)
+        body["code"] = _read_secret("Code of the second factor")
+        answer = client.ask("POST", "/api/token/", body=body)
     try:
         write_durably(Path(file), answer["token"])
     except OSError as error:
@@ -269,12 +289,11 @@ def _login(user: str) -> None:
     click.echo(f"{file} has a token for {client.url}.", err=True)
 
 
-def _hidden(what: str) -> str:
-    """Read a secret from a person, or from standard input."""
+def _read_secret(what: str) -> str:
     return str(click.prompt(what, hide_input=sys.stdin.isatty(), err=True))
 
 
-@_own(
+@_add_to(
     remote,
     click.Argument(["method"], type=click.Choice(METHODS, case_sensitive=False)),
     click.Argument(["path"]),
@@ -283,14 +302,14 @@ def _hidden(what: str) -> str:
 )
 def _api(method: str, path: str, fields: tuple[str, ...], data: BinaryIO | None) -> None:
     """Send any request; `rs3gw routes` lists them. Fields of a GET become its query."""
-    said = dict(_pair(field) for field in fields)
+    values = dict(_pair(field) for field in fields)
     is_query = method == "GET" or data is not None
-    answer = make_client().ask(
+    answer = _client().ask(
         method,
         quote(path if path.startswith("/") else f"/api/{path}", safe="/%?&=+,:;@~"),
-        query=said if is_query else None,
-        body=data.read() if data else None if is_query else said,
-        is_any=True,
+        query=values if is_query else None,
+        body=data.read() if data else None if is_query else values,
+        allows_bytes=True,
     )
     if isinstance(answer, bytes):
         click.echo(answer, nl=False)
@@ -298,30 +317,26 @@ def _api(method: str, path: str, fields: tuple[str, ...], data: BinaryIO | None)
         click.echo(json.dumps(answer, indent=2, ensure_ascii=False))
 
 
-@_own(remote, click.Argument(["word"], default=""))
+@_add_to(remote, click.Argument(["word"], default=""))
 def _routes(word: str) -> None:
     """List the requests for `rs3gw api`; with a word, only those that contain it."""
-    paths = make_client().ask("GET", "/api/schema/", query={"format": "json"})["paths"]
+    paths = _client().ask("GET", "/api/schema/", query={"format": "json"})["paths"]
     rows = [
-        {"method": method.upper(), "path": path, "does": said.get("description", "").split("\n")[0]}
+        {"method": method.upper(), "path": path, "does": spec.get("description", "").split("\n")[0]}
         for path, methods in paths.items()
-        for method, said in methods.items()
+        for method, spec in methods.items()
         if method.upper() in METHODS
     ]
-    found = [row for row in rows if word.lower() in " ".join(row.values()).lower()]
-    _say(found, lambda lines: printing.table(lines, ("method", "path", "does")))
+    matching = [row for row in rows if word.lower() in " ".join(row.values()).lower()]
+    _print(matching, lambda lines: printing.table(lines, ("method", "path", "does")))
 
 
-@_own(remote, click.Argument(["shell"], type=click.Choice(["bash", "zsh", "fish"])))
+@_add_to(remote, click.Argument(["shell"], type=click.Choice(["bash", "zsh", "fish"])))
 def _completion(shell: str) -> None:
     """Print the shell completion; `docs/command-line.md` says where it goes."""
     completion = get_completion_class(shell)
     assert completion is not None
     click.echo(completion(remote, {}, "rs3gw", COMPLETING).source())
-
-
-def _is_json() -> bool:
-    return bool(click.get_current_context().find_root().ensure_object(dict).get("json"))
 
 
 def _text_of(file: TextIO) -> str:
@@ -344,5 +359,5 @@ def _pair(field: str) -> tuple[str, Any]:
         raise click.UsageError(f"{text!r} is not JSON; FIELD=TEXT takes any text.") from None
 
 
-def run(words: Sequence[str]) -> None:
-    remote.main(args=list(words), prog_name="rs3gw", complete_var=COMPLETING)
+def run(args: Sequence[str]) -> None:
+    remote.main(args=list(args), prog_name="rs3gw", complete_var=COMPLETING)

@@ -1,4 +1,8 @@
-"""The table of commands that the REST API of another node answers."""
+"""The commands for another node: each names a REST operation and the fields that it sends.
+
+They work without Django, so they cannot read the serializers. A test compares this table with the
+OpenAPI description instead.
+"""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -56,25 +60,26 @@ _PAUSE = {
 _CLASSES = "/api/storage-classes/"
 _CLASS = _CLASSES + "{name}/"
 
+# fmt: off
 OPERATIONS: Sequence[Operation] = (
     Operation("status", "GET", "/api/cluster/status", "Show the region and its health."),
     Operation(
-        *("nodes", "GET", "/api/cluster/nodes", "List the nodes of the region."),
+        "nodes", "GET", "/api/cluster/nodes", "List the nodes of the region.",
         columns="node_id state liveness version address last_seen",
         rows="nodes",
     ),
     Operation(
-        *("sync", "GET", "/api/cluster/sync", "Show which destinations are in sync."),
+        "sync", "GET", "/api/cluster/sync", "Show which destinations are in sync.",
         columns="kind destination is_in_sync reasons",
         rows="links",
     ),
     Operation(
-        *("trace", "GET", "/api/trace", "Show where an object is, and why it is not elsewhere."),
+        "trace", "GET", "/api/trace", "Show where an object is, and why it is not elsewhere.",
         needs="bucket key",
         takes="version_id",
     ),
     Operation(
-        *("buckets", "GET", "/api/buckets/", "List buckets."),
+        "buckets", "GET", "/api/buckets/", "List buckets.",
         columns="name owner versioning usage.objects usage.bytes created_at",
     ),
     Operation("buckets show", "GET", "/api/buckets/{name}/", "Show a bucket."),
@@ -84,23 +89,23 @@ OPERATIONS: Sequence[Operation] = (
         "buckets history", "GET", "/api/buckets/{name}/history/", "Show the history setting."
     ),
     Operation(
-        *("buckets keep-history", "PUT", "/api/buckets/{name}/history/", "Protect old versions."),
+        "buckets keep-history", "PUT", "/api/buckets/{name}/history/", "Protect old versions.",
         needs="days",
         takes="delete_older",
     ),
     Operation(
-        *("buckets restore", "POST", "/api/buckets/{name}/restore/", "Restore an earlier state."),
+        "buckets restore", "POST", "/api/buckets/{name}/restore/", "Restore an earlier state.",
         takes="as_of since prefix delete_newer",
     ),
     Operation(
-        *("buckets health", "GET", "/api/cluster/bucket-health", "Show what load balancers see."),
+        "buckets health", "GET", "/api/cluster/bucket-health", "Show what load balancers see.",
         columns="bucket is_fresh is_writable reasons",
         rows="buckets",
     ),
     Operation("rules", "GET", "/api/rules/", "List replication rules.", columns=_RULE),
     Operation("rules show", "GET", "/api/rules/{name}/", "Show a rule."),
     Operation(
-        *("rules create", "POST", "/api/rules/", "Copy a bucket to another region."),
+        "rules create", "POST", "/api/rules/", "Copy a bucket to another region.",
         needs="name bucket region",
         takes="destination_bucket priority read_through",
     ),
@@ -109,20 +114,20 @@ OPERATIONS: Sequence[Operation] = (
     Operation("regions", "GET", "/api/regions/", "List remote regions.", columns=_REGION),
     Operation("regions show", "GET", "/api/regions/{name}/", "Show a remote region."),
     Operation(
-        *("regions test", "POST", "/api/regions/{name}/test/", "Test the connection to a region."),
+        "regions test", "POST", "/api/regions/{name}/test/", "Test the connection to a region.",
         seconds=180,
     ),
     Operation(
-        *("regions pause", "POST", "/api/regions/{name}/pause/", _PAUSE["pause"]),
+        "regions pause", "POST", "/api/regions/{name}/pause/", _PAUSE["pause"],
         takes="until reason",
     ),
     Operation("regions resume", "POST", "/api/regions/{name}/resume/", _PAUSE["resume"]),
     Operation(
-        *("failover", "GET", "/api/failover", "Show main sites, and what a fail-over would lose."),
+        "failover", "GET", "/api/failover", "Show main sites, and what a fail-over would lose.",
         takes="other_region",
     ),
     Operation(
-        *("failover promote", "POST", "/api/failover/promote", "Make this region the main site."),
+        "failover promote", "POST", "/api/failover/promote", "Make this region the main site.",
         needs="region",
         takes="other_region buckets force hold_seconds",
     ),
@@ -137,28 +142,28 @@ OPERATIONS: Sequence[Operation] = (
         )
     ),
     Operation(
-        *("drill list", "GET", "/api/drills", "List the reports of drills."),
+        "drill list", "GET", "/api/drills", "List the reports of drills.",
         columns="name other_region started_at state rpo_seconds rto_seconds problem",
         rows="drills",
     ),
     Operation("drill show", "GET", "/api/drills/{name}", "Show the report of a drill."),
     Operation(
-        *("drill schedule", "PUT", "/api/drills/schedule", "Set how often drills run; 0: never."),
+        "drill schedule", "PUT", "/api/drills/schedule", "Set how often drills run; 0: never.",
         needs="interval_seconds",
         takes="other_region rpo_seconds rto_seconds",
     ),
     Operation(
-        *("storage-classes", "GET", _CLASSES, "List storage classes with their cost in bytes."),
+        "storage-classes", "GET", _CLASSES, "List storage classes with their cost in bytes.",
         columns="name endpoint bucket cost.stored_bytes cost.moved_bytes cost.read_bytes "
         "cost.freed_bytes cost.problems",
     ),
     Operation(
-        *("storage-classes create", "POST", _CLASSES, "Map a storage class to an S3 endpoint."),
+        "storage-classes create", "POST", _CLASSES, "Map a storage class to an S3 endpoint.",
         needs="name endpoint bucket",
         takes="prefix",
     ),
     Operation(
-        *("storage-classes change", "PATCH", _CLASS, "Start or stop bringing objects back."),
+        "storage-classes change", "PATCH", _CLASS, "Start or stop bringing objects back.",
         takes="brings_back",
     ),
     Operation("storage-classes delete", "DELETE", _CLASS, "Remove an empty storage class."),
@@ -166,22 +171,22 @@ OPERATIONS: Sequence[Operation] = (
     Operation("jobs", "GET", "/api/jobs/", "List copying and comparing jobs.", columns=_JOB),
     Operation("jobs show", "GET", "/api/jobs/{name}/", "Show a job."),
     Operation(
-        *("jobs start", "POST", "/api/jobs/", "Start a job: backfill, verify or resync."),
+        "jobs start", "POST", "/api/jobs/", "Start a job: backfill, verify or resync.",
         needs="kind region",
         takes="bucket rule",
     ),
     *_steps(
-        *("jobs", "/api/jobs/{name}/"),
+        "jobs", "/api/jobs/{name}/",
         {"pause": "Pause a job.", "resume": "Resume a job.", "cancel": "Cancel a job."},
     ),
     Operation(
-        *("imports", "GET", "/api/imports/", "List imports of buckets from other S3 servers."),
+        "imports", "GET", "/api/imports/", "List imports of buckets from other S3 servers.",
         columns="bucket region state phase percent differing last_error advice",
     ),
     *_steps("imports", "/api/imports/{bucket}/", {"finish": "Copy the last changes, and end."}),
     *(
         Operation(
-            *(f"imports {command}", "POST", f"/api/minio/{path}/", help),
+            f"imports {command}", "POST", f"/api/minio/{path}/", help,
             needs="endpoint",
             takes="access_key name prefix signing_region with_root_key bytes_per_second",
             files="secret_key_file bucket_export iam_export",
@@ -193,52 +198,52 @@ OPERATIONS: Sequence[Operation] = (
         )
     ),
     Operation(
-        *("work", "GET", "/api/work", "List long-running jobs."),
+        "work", "GET", "/api/work", "List long-running jobs.",
         columns="work_id title state done total unit seconds_left problem",
     ),
     Operation(
-        *("failures", "GET", "/api/failures", "List changes that do not arrive, and why."),
+        "failures", "GET", "/api/failures", "List changes that do not arrive, and why.",
         columns="destination title count since fix",
         rows="failures",
     ),
     Operation(
-        *("conflicts", "GET", "/api/conflicts/", "List concurrent writes of one key."),
+        "conflicts", "GET", "/api/conflicts/", "List concurrent writes of one key.",
         columns="identity bucket key state strategy",
     ),
     Operation("conflicts show", "GET", "/api/conflicts/{identity}/", "Show a conflict."),
     Operation(
-        *("targets", "GET", "/api/notification-targets/", "List targets of bucket notifications."),
+        "targets", "GET", "/api/notification-targets/", "List targets of bucket notifications.",
         columns="name arn state waiting lag_seconds error",
     ),
     Operation("targets show", "GET", _TARGET, "Show a target."),
     Operation(
-        *("targets set", "PUT", _TARGET, "Create or change a target."),
+        "targets set", "PUT", _TARGET, "Create or change a target.",
         takes="endpoint topic exchange secret accounts is_enabled retention_days queue_limit",
     ),
     Operation("targets delete", "DELETE", _TARGET, "Delete a target and its waiting events."),
     *_steps(
-        *("targets", _TARGET),
+        "targets", _TARGET,
         {"test": "Send a test message.", "skip": "Give up the oldest event of a failing target."},
     ),
     Operation(
-        *("alerts", "GET", "/api/alerts/", "List alert rules and their state."),
+        "alerts", "GET", "/api/alerts/", "List alert rules and their state.",
         columns="name severity state value unit muted_until",
         rows="rules",
     ),
     Operation(
-        *("alerts mute", "POST", "/api/alerts/{name}/mute/", "Mute an alert rule."),
+        "alerts mute", "POST", "/api/alerts/{name}/mute/", "Mute an alert rule.",
         needs="seconds",
     ),
     Operation(
-        *("users", "GET", "/api/s3-users/", "List S3 accounts and users."),
+        "users", "GET", "/api/s3-users/", "List S3 accounts and users.",
         columns="user_id account_id display_name email is_enabled",
     ),
     Operation(
-        *("keys", "GET", "/api/access-keys/", "List S3 access keys."),
+        "keys", "GET", "/api/access-keys/", "List S3 access keys.",
         columns="access_key_id owner name is_enabled last_used_at",
     ),
     Operation(
-        *("keys create", "POST", "/api/access-keys/", "Make an access key; shows its secret once."),
+        "keys create", "POST", "/api/access-keys/", "Make an access key; shows its secret once.",
         needs="owner",
         takes="name policy",
     ),
@@ -250,7 +255,7 @@ OPERATIONS: Sequence[Operation] = (
     Operation("policies attach", "POST", f"{_POLICY}attach/", "Attach it.", takes="user group"),
     Operation("policies detach", "POST", f"{_POLICY}detach/", "Detach it.", takes="user group"),
     Operation(
-        *("groups", "GET", "/api/s3-groups/", "List groups of S3 users."),
+        "groups", "GET", "/api/s3-groups/", "List groups of S3 users.",
         columns="name attached_policies members is_enabled",
     ),
     Operation("groups put", "PUT", _GROUP, "Create or change a group.", takes="is_enabled"),
@@ -259,30 +264,30 @@ OPERATIONS: Sequence[Operation] = (
     Operation("groups remove", "POST", f"{_GROUP}remove/", "Remove a member.", needs="user"),
     Operation("sessions", "GET", "/api/s3-sessions/", "List temporary credentials.", takes="find"),
     Operation(
-        *("sessions end", "POST", "/api/s3-sessions/end/", "End one session, or all of a user."),
+        "sessions end", "POST", "/api/s3-sessions/end/", "End one session, or all of a user.",
         takes="access_key_id user",
     ),
     Operation(
-        *("tokens", "GET", "/api/tokens/", "List your tokens for this API."),
+        "tokens", "GET", "/api/tokens/", "List your tokens for this API.",
         columns="id name role created_at expires_at last_used_at",
     ),
     Operation("tokens delete", "DELETE", "/api/tokens/{id}/", "Delete a token."),
 )
-
+# fmt: on
 
 COMPLETING = "_RS3GW_COMPLETE"
 URL = "RS3GW_URL"
 OPTIONS = frozenset({"--url", "--token", "--token-file", "--ca-file", "--timeout", "--json"})
-OWN = frozenset({"api", "completion", "config", "login", "routes"})
-# These are management commands too: without an address they are about this machine's node.
-SHARED = frozenset({"alerts", "config", "conflicts", "drill", "failover", "jobs", "trace"})
-COMMANDS = OWN | {operation.command.split()[0] for operation in OPERATIONS}
+WITHOUT_OPERATION = frozenset({"api", "completion", "config", "login", "routes"})
+# These are management commands too: without an address they run on this machine's node.
+ALSO_LOCAL = frozenset({"alerts", "config", "conflicts", "drill", "failover", "jobs", "trace"})
+COMMANDS = WITHOUT_OPERATION | {operation.command.split()[0] for operation in OPERATIONS}
 
 
-def is_remote(words: Sequence[str], environment: Mapping[str, str]) -> bool:
-    if COMPLETING in environment or any(word.split("=")[0] == "--url" for word in words):
+def is_remote(args: Sequence[str], environment: Mapping[str, str]) -> bool:
+    if COMPLETING in environment or any(word.split("=")[0] == "--url" for word in args):
         return True
-    first = words[0].split("=")[0] if words else ""
+    first = args[0].split("=")[0] if args else ""
     if environment.get(URL):
         return first in COMMANDS | OPTIONS | {"--help"}
-    return first in (COMMANDS | OPTIONS) - SHARED
+    return first in (COMMANDS | OPTIONS) - ALSO_LOCAL

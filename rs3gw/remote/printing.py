@@ -38,13 +38,13 @@ def trace(answer: Mapping[str, Any]) -> Iterator[str]:
     yield cell(answer["verdict"])
     for place in [*answer["members"], *answer["regions"]]:
         served = place["served"] or {"kind": "nothing"}
-        what = served["kind"].replace("_", " ")
+        kind = served["kind"].replace("_", " ")
         version = f", version {served['version_id']}" if served.get("version_id") else ""
-        yield cell(f"  {place['name']}: {place['problem'] or what + version}")
+        yield cell(f"  {place['name']}: {place['problem'] or kind + version}")
     for rule in answer["rules"]:
-        word = "sends it" if rule["is_chosen"] else "does not send it"
+        verb = "sends it" if rule["is_chosen"] else "does not send it"
         reason = f": {rule['reason']}" if rule["reason"] else ""
-        yield cell(f"  rule {rule['rule']} to {rule['region']} {word}{reason}")
+        yield cell(f"  rule {rule['rule']} to {rule['region']} {verb}{reason}")
 
 
 def plan(answer: Mapping[str, Any]) -> Iterator[str]:

@@ -1,7 +1,7 @@
 import pytest
 
 import rs3gw.remote.commands as app
-from rs3gw.remote.operations import COMMANDS, SHARED, is_remote
+from rs3gw.remote.operations import ALSO_LOCAL, COMMANDS, is_remote
 
 NODE = {"RS3GW_URL": "https://node:9000"}
 
@@ -35,4 +35,4 @@ def test_every_command_is_known_before_it_is_loaded():
 
 
 def test_what_is_a_management_command_stays_one_without_an_address():
-    assert COMMANDS & set(app.management_commands()) == SHARED
+    assert COMMANDS & set(app.management_commands()) == ALSO_LOCAL
