@@ -96,14 +96,14 @@ def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[byt
         raise BackupError("The key is wrong, or the beginning of the backup is damaged.") from None
 
 
-def _derived_key(begun: Iterator[bytes], key: BackupKey, salt: bytes) -> bytes:
+def _derived_key(chunks: Iterator[bytes], key: BackupKey, salt: bytes) -> bytes:
     """Return the derived key of a backup.
 
     Releases before 0.2 used the byte order mark of a key file as a part of the key.
     """
-    begun, again = tee(begun)
+    chunks, again = tee(chunks)
     with_mark = replace(key, secret=MARK + key.secret)
-    for candidate, start in ((key, begun), (with_mark, again)):
+    for candidate, start in ((key, chunks), (with_mark, again)):
         derived = candidate.derive(salt)
         with suppress(sealed.SealedBodyBroken):
             next(sealed.open_stream(start, derived))

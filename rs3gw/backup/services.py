@@ -13,7 +13,7 @@ from django.db import DatabaseError, transaction
 
 from replication.repair import writer_ids
 from rs3gw.backup import keys, tables
-from rs3gw.backup.core.records import BackupBroken, BackupError, Totals, Writer, read
+from rs3gw.backup.core.records import BackupBroken, BackupError, Consumer, Totals, Writer, read
 from rs3gw.backup.keys import BackupKey
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.identity import Identity
@@ -50,7 +50,7 @@ def create(file: IO[bytes], key: BackupKey, *, has_bodies: bool, has_moved: bool
         "release": settings.RS3GW_VERSION,
         "created_at": clock.utcnow().isoformat(timespec="seconds"),
         "has_bodies": has_bodies,
-        "tables": tables.release_of_tables(),
+        "tables": tables.last_migrations(),
     }
     secrets = {name: getattr(settings, setting) for name, setting in _SECRETS.items()}
 
@@ -135,82 +135,55 @@ def _private(name: str, flags: int) -> int:
     return os.open(name, flags, 0o600)
 
 
-class _ManifestReader:
-    """Reads a backup and keeps only its manifest."""
-
-    def __init__(self) -> None:
-        self.manifest: Mapping[str, Any] = {}
-
-    def take_manifest(self, manifest: Mapping[str, Any]) -> None:
-        self.manifest = manifest
-
-    def take_rows(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
-        pass
-
-    def take_body(self, sha256: str, chunks: Iterator[bytes]) -> None:
-        for _ in chunks:
-            pass
-
-
 def verify(file: IO[bytes], key: BackupKey) -> Summary:
     """Read and check a whole backup."""
-    reader = _ManifestReader()
-    totals = _read(file, key, reader)
-    return Summary(_without_secrets(reader), totals)
+    return _read(file, key, Consumer())
 
 
 def secrets_in(file: IO[bytes], key: BackupKey) -> dict[str, str]:
     """Return the secrets of the node in a backup, by the names of their settings."""
-    reader = _ManifestReader()
+    reader = Consumer()
     _read(file, key, reader)
     return {name: str(text) for name, text in reader.manifest["secrets"].items() if text}
 
 
-def keep_secrets(found: Mapping[str, str], directory: Path) -> list[Path]:
-    made = []
-    for name in _SECRETS:
-        if found.get(name):
-            made.append(directory / name.removeprefix("RS3GW_").lower())
-            write_durably(made[-1], found[name])
-    return made
+def write_secrets(secrets: Mapping[str, str], directory: Path) -> list[Path]:
+    paths = []
+    for name in filter(secrets.get, _SECRETS):
+        paths.append(directory / name.removeprefix("RS3GW_").lower())
+        write_durably(paths[-1], secrets[name])
+    return paths
 
 
-def _without_secrets(reader: _ManifestReader) -> Mapping[str, Any]:
-    return {name: value for name, value in reader.manifest.items() if name != "secrets"}
-
-
-def _read(file: IO[bytes], key: BackupKey, consumer: Any) -> Totals:
+def _read(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Summary:
     head = file.read(keys.HEAD_BYTES)
     try:
-        return read(keys.unseal(head, _chunks(file), key), consumer)
+        totals = read(keys.unseal(head, _chunks(file), key), consumer)
     except BackupBroken as error:
         raise BackupError(f"The backup is damaged: {error}. Use another one.") from None
+    manifest = {name: value for name, value in consumer.manifest.items() if name != "secrets"}
+    return Summary(manifest, totals)
 
 
-class _Restorer(_ManifestReader):
+class _Restorer(Consumer):
     """Restores a backup into this node, inside a transaction."""
 
-    def __init__(self) -> None:
-        super().__init__()
-        self._loader = tables.Loader(has_bodies=True)
+    loader: tables.Loader
 
     def take_manifest(self, manifest: Mapping[str, Any]) -> None:
-        super().take_manifest(manifest)
+        self.manifest = manifest
         _require_compatible(manifest)
-        self._loader = tables.Loader(has_bodies=bool(manifest["has_bodies"]))
-        self._loader.clear()
+        self.loader = tables.Loader(has_bodies=bool(manifest["has_bodies"]))
+        self.loader.clear()
 
     def take_rows(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
-        self._loader.take(table, columns, rows)
+        self.loader.take(table, columns, rows)
 
     def take_body(self, sha256: str, chunks: Iterable[bytes]) -> None:
         body = blobs.stage_stored(chunks)
         if body.inline is not None:
             rows.upsert_inline(sha256, body.inline)
         body.install()
-
-    def reset_sequences(self) -> None:
-        self._loader.reset_sequences()
 
 
 def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
@@ -231,8 +204,8 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
     consumer = _Restorer()
     try:
         with transaction.atomic():
-            totals = _read(file, key, consumer)
-            consumer.reset_sequences()
+            summary = _read(file, key, consumer)
+            consumer.loader.reset_sequences()
             node = Identity(node_id=str(consumer.manifest["node_id"]), actor=ids.new_actor())
             # Should this process die after the commit, the next start completes the change.
             identity.propose(node)
@@ -241,7 +214,7 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
         raise BackupError(f"The backup is inconsistent: {error}") from None
     identity.adopt_proposed()
     clock_shards.shard_count.cache_clear()
-    return Summary(_without_secrets(consumer), totals)
+    return summary
 
 
 def _require_stopped() -> None:
@@ -258,7 +231,7 @@ def _require_stopped() -> None:
 
 
 def _require_compatible(manifest: Mapping[str, Any]) -> None:
-    if manifest.get("tables") != tables.release_of_tables():
+    if manifest.get("tables") != tables.last_migrations():
         raise BackupError(
             f"The backup was made by release {manifest.get('release')} and this is "
             f"{settings.RS3GW_VERSION}, whose tables differ. Restore it with that release, then "
@@ -272,10 +245,10 @@ def _require_compatible(manifest: Mapping[str, Any]) -> None:
         )
     # The backup's secret key may be one of the fallback keys by now.
     known = set().union(*(_lines(getattr(settings, setting)) for setting in _SECRETS.values()))
-    lacking = [name for name in _SECRETS if not _lines(manifest["secrets"].get(name)) <= known]
-    if lacking:
+    missing = [name for name in _SECRETS if not _lines(manifest["secrets"].get(name)) <= known]
+    if missing:
         raise BackupError(
-            f"The backup was made with a different {' and '.join(lacking)}, and its secrets "
+            f"The backup was made with a different {' and '.join(missing)}, and its secrets "
             "cannot be decrypted without that. `rs3gw backup secrets` writes the original values "
             "to files: use those."
         )

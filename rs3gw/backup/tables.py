@@ -87,10 +87,10 @@ _WITH_BODIES = frozenset(
 
 def tables(*, has_bodies: bool) -> dict[str, Model]:
     left_out = _NOT_BACKED_UP if has_bodies else _NOT_BACKED_UP | _WITH_BODIES
-    found = apps.get_models(include_auto_created=True)
+    all_models = apps.get_models(include_auto_created=True)
     return {
         model._meta.label_lower: model
-        for model in found
+        for model in all_models
         if model._meta.managed and model._meta.label_lower not in left_out
     }
 
@@ -101,7 +101,7 @@ def are_missing() -> bool:
     return bool(executor.migration_plan(executor.loader.graph.leaf_nodes()))
 
 
-def release_of_tables() -> list[list[str]]:
+def last_migrations() -> list[list[str]]:
     """Return the last migration of each app; rows can only be restored into the same tables."""
     return sorted(
         [app, name] for app, name in MigrationExecutor(connection).loader.graph.leaf_nodes()
@@ -131,8 +131,8 @@ def dump(writer: Writer, *, has_bodies: bool) -> Iterator[bytes]:
     for name, model in tables(has_bodies=has_bodies).items():
         columns = [field.attname for field in model._meta.concrete_fields]
         rows, size_bytes = [], 0
-        found = model._base_manager.order_by("pk").values_list(*columns)
-        for values in found.iterator(chunk_size=CHUNK_ROWS):
+        query = model._base_manager.order_by("pk").values_list(*columns)
+        for values in query.iterator(chunk_size=CHUNK_ROWS):
             rows.append(json.dumps(values, default=_plain))
             size_bytes += len(rows[-1])
             if size_bytes >= ROWS_BYTES:
@@ -194,8 +194,8 @@ class Loader:
 def _stored(field: Any, value: Any) -> Any:
     if isinstance(field, models.JSONField):
         # In a column that is not nullable, None is JSON's null, not SQL's NULL.
-        is_lacking = value is None and field.null
-        return None if is_lacking else connection.ops.adapt_json_value(value, field.encoder)
+        is_sql_null = value is None and field.null
+        return None if is_sql_null else connection.ops.adapt_json_value(value, field.encoder)
     return field.get_db_prep_save(field.to_python(value), connection)
 
 

@@ -39,7 +39,7 @@ def operation(
     The method gets the validated `body` or `query` after the request. It returns the value that
     `answer` serializes, or a finished `Response`.
     """
-    takes = body or query
+    request_serializer = body or query
     describe = extend_schema(
         operation_id=name,
         request=body,
@@ -50,10 +50,10 @@ def operation(
     def decorate(method: Callable[..., Any]) -> Callable[..., Response]:
         @functools.wraps(method)
         def respond(view: object, request: Request, **path: Any) -> Response:
-            if takes is None:
+            if request_serializer is None:
                 result = method(view, request, **path)
             else:
-                form = takes(data=request.data if body else request.query_params)
+                form = request_serializer(data=request.data if body else request.query_params)
                 form.is_valid(raise_exception=True)
                 result = method(view, request, dict(form.validated_data), **path)
             if isinstance(result, Response):
@@ -79,8 +79,8 @@ def serializer_of(kind: type, name: str = "", /, **help_texts: str) -> type[Seri
     summary = (inspect.getdoc(kind) or "").partition("\n")[0]
     # A dataclass without a docstring has its signature as one.
     fields["__doc__"] = "" if summary.startswith(f"{kind.__name__}(") else summary
-    made = _FIELDS[kind] = type(f"{name or kind.__name__}Serializer", (Serializer,), fields)
-    return made
+    serializer = _FIELDS[kind] = type(f"{name or kind.__name__}Serializer", (Serializer,), fields)
+    return serializer
 
 
 def _field(hint: Any, **options: Any) -> Any:

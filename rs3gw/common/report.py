@@ -1,13 +1,13 @@
-"""Output of management commands, as tables or JSON."""
+"""The base of management commands, which print text for people or JSON for programs."""
 
 import argparse
 import json
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError
+from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.text_files import text_of
@@ -29,26 +29,48 @@ def secret_in(name: str) -> str:
         raise CommandError(f"{name} cannot be read: {error}") from None
 
 
+def confirm(question: str) -> None:
+    """Ask at the terminal, and end the command unless the answer is yes."""
+    if input(f"{question} [y/N] ").strip().lower() not in ("y", "yes"):
+        raise CommandError("Nothing was changed.")
+
+
+def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> Iterator[str]:
+    """Yield the lines of a table with aligned columns."""
+    lines = [head, *rows]
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+    for line in lines:
+        yield "  ".join(map(str.ljust, line, widths)).rstrip()
+
+
 class ReportCommand(BaseCommand):
-    """A command that prints tables or JSON, and expected errors without a traceback."""
+    """A command that prints text or JSON, and expected errors without a traceback."""
 
     # Only checks of settings: Django's own import every page, a third of a command's start.
     requires_system_checks = ["cluster", "server", "storage"]
+    is_json = False
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        """Take only `--json`; a command with more arguments replaces this."""
+        add_json(parser)
 
     def execute(self, *args: Any, **options: Any) -> Any:
+        self.is_json = options.get("json", False)
         try:
             return super().execute(*args, **options)
         except Rs3gwError as error:
             raise CommandError(error.message) from None
 
-    def write_json(self, value: object) -> None:
-        """Print a value as JSON; dates and other such values become strings."""
-        self.stdout.write(json.dumps(value, indent=2, default=str))
+    def show(self, value: object, lines: Iterable[str]) -> None:
+        """Print the result: with `--json` the value, with dates as strings, or else the lines."""
+        if self.is_json:
+            lines = [json.dumps(value, indent=2, default=str)]
+        for line in lines:
+            self.stdout.write(line)
 
-    def write_table(self, head: Sequence[str], lines: Iterable[Sequence[str]]) -> None:
-        """Print a table with aligned columns."""
-        rows = [head, *lines]
-        widths = [max(len(cell) for cell in column) for column in zip(*rows, strict=True)]
-        for row in rows:
-            cells = (cell.ljust(width) for cell, width in zip(row, widths, strict=True))
-            self.stdout.write("  ".join(cells).rstrip())
+    def progress(self, *lines: str) -> None:
+        """Print lines at once, unless the output is JSON."""
+        if not self.is_json:
+            for line in lines:
+                self.stdout.write(line)
+            self.stdout.flush()

@@ -70,12 +70,12 @@ def number(text: str) -> Decimal:
 
 def size(text: str) -> int:
     """Read bytes. As in settings, `1 GB` and `1 GiB` both mean 1024 MiB."""
-    found = re.fullmatch(rf"({_NUMBER}) ?(?:([kmgtp])i?)?(?:b|o|bytes?)?", plain(text).lower())
-    if not found:
+    match = re.fullmatch(rf"({_NUMBER}) ?(?:([kmgtp])i?)?(?:b|o|bytes?)?", plain(text).lower())
+    if not match:
         raise Unreadable("Write a size such as 500 GiB or 1.5 TiB.")
-    if not found[2]:
-        return count(found[1])
-    return int(number(found[1]) * 1024 ** ("kmgtp".index(found[2]) + 1))
+    if not match[2]:
+        return count(match[1])
+    return int(number(match[1]) * 1024 ** ("kmgtp".index(match[2]) + 1))
 
 
 def rate(text: str) -> int:
@@ -160,12 +160,12 @@ def moment(text: str, *, now: datetime, where: tzinfo = UTC) -> datetime:
         rest, _, last = text.rpartition(" ")
         if rest and (last == "utc" or re.match(r"[a-z]+/", last)):
             text, where = rest, zone(last)
-        found = _wall_clock(text, today=now.astimezone(where).date())
-        if found.tzinfo is None:
-            found = found.replace(tzinfo=where)
-        if found.utcoffset() != found.replace(fold=1).utcoffset():
+        local = _wall_clock(text, today=now.astimezone(where).date())
+        if local.tzinfo is None:
+            local = local.replace(tzinfo=where)
+        if local.utcoffset() != local.replace(fold=1).utcoffset():
             raise Unreadable(f"Clocks in {where} change at that hour. Write the time in UTC.")
-        return found.astimezone(UTC)
+        return local.astimezone(UTC)
     except OverflowError:
         raise Unreadable(_MOMENT_HINT) from None
 
@@ -175,8 +175,8 @@ def _wall_clock(text: str, *, today: date) -> datetime:
         with suppress(ValueError):
             return datetime.fromisoformat(text.upper())
     # A time has more than digits; "31.03" and "2 h" could be a date and a duration.
-    found = re.fullmatch(rf"(?:(.*?),? (?:at )?|(?=.*(?:[:mu]|h\d)))(?!\d+$)({TIME_OF_DAY})", text)
-    named, at = (found[1] or "today", time_of_day(found[2])) if found else (text, time())
+    match = re.fullmatch(rf"(?:(.*?),? (?:at )?|(?=.*(?:[:mu]|h\d)))(?!\d+$)({TIME_OF_DAY})", text)
+    named, at = (match[1] or "today", time_of_day(match[2])) if match else (text, time())
     days = {"yesterday": -1, "today": 0, "tomorrow": 1}.get(named)
     if days is None and not re.search(r"\d{4}", named):
         raise Unreadable(_MOMENT_HINT)

@@ -5,6 +5,7 @@ the earlier ones stay, and the next run continues from there.
 """
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
 from django.conf import settings
@@ -14,7 +15,8 @@ from replication.log.errors import ControlError
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config.core.document import BadConfiguration, Fields, read_document, write_document
 from rs3gw.config.core.plan import Action, Change, Plan, make_plan
-from rs3gw.config.sections import SECRET, SECTIONS, Order
+from rs3gw.config.sections import SECTIONS
+from rs3gw.config.sections.section import SECRET
 
 KINDS = tuple(section.kind for section in SECTIONS)
 REGION = "region"
@@ -33,43 +35,38 @@ class ApplyStopped(Rs3gwError):
 
 
 def export() -> dict[str, Any]:
-    """Return the configuration, without secrets and without what is at its default."""
+    """Return the configuration, without secrets and default values."""
     return {REGION: settings.RS3GW_REGION, **write_document(_current(), KINDS)}
 
 
 def plan(given: object, *, is_pruning: bool = False) -> Plan:
-    """Return what must change so that this region is as a configuration says.
-
-    Args:
-        given: The configuration, as `export` returns one; it need not have all sections.
-        is_pruning: Whether objects of its sections that it does not name are removed.
+    """Return the changes that make this region match a configuration, or some of its sections.
 
     Raises:
         BadConfiguration: It is for another region, or is invalid; the message has all reasons.
     """
-    said = dict(given) if isinstance(given, Mapping) else given
-    region = said.pop(REGION, settings.RS3GW_REGION) if isinstance(said, dict) else ""
-    if isinstance(said, dict) and region != settings.RS3GW_REGION:
-        raise BadConfiguration(
-            [
+    if isinstance(given, Mapping):
+        given = dict(given)
+        region = given.pop(REGION, settings.RS3GW_REGION)
+        if region != settings.RS3GW_REGION:
+            problem = (
                 f"This is the configuration of {region}, and this node is in "
                 f"{settings.RS3GW_REGION}. Remove the line `region` to use it here."
-            ]
-        )
-    wanted = read_document(said, KINDS)
-    others = {section.kind.section: section.others() for section in SECTIONS}
-    found = make_plan(_current(), wanted, KINDS, is_pruning=is_pruning, others=others)
-    nameless = [change for change in found.changes if _needs_secret(change)]
-    if nameless:
+            )
+            raise BadConfiguration([problem])
+    wanted = read_document(given, KINDS)
+    homes = {name: section.homes() for name, section in _SECTIONS.items()}
+    result = make_plan(_current(), wanted, KINDS, is_pruning=is_pruning, homes=homes)
+    if incomplete := [change for change in result.changes if _lacks_secret_name(change)]:
         raise BadConfiguration(
             f"{change}: it is new and needs {SECRET}, the name of a variable with its secret."
-            for change in nameless
+            for change in incomplete
         )
-    return found
+    return result
 
 
 def rights_for(wanted: Plan) -> dict[str, str]:
-    """Return the rights that the changes of a plan need, by the sections that they are in."""
+    """Return the rights that a plan needs, by section."""
     sections = [_SECTIONS[change.kind.section] for change in wanted.changes]
     return {section.kind.section: section.right for section in sections}
 
@@ -81,12 +78,7 @@ def apply(
     author: str,
     report: Callable[[Change], None] = lambda change: None,
 ) -> None:
-    """Make the changes of a plan.
-
-    Args:
-        wanted: What `plan` returned just now.
-        secret_of: Returns the secret of a name that the configuration gives, None without one.
-        report: Called after each change.
+    """Make the changes of a fresh plan, and call `report` after each.
 
     Raises:
         BadConfiguration: A secret is missing; nothing was changed.
@@ -100,26 +92,26 @@ def apply(
             f"The secret {name} is not given; nothing was changed." for name in missing
         )
     for done, change in enumerate(wanted.changes):
-        order = Order(change=change, secret=secrets.get(_secret_name(change), ""), author=author)
         try:
-            _carry_out(order)
+            _apply_change(replace(change, secret=secrets.get(_secret_name(change), "")), author)
         except Rs3gwError as error:
-            total = len(wanted.changes)
-            raise ApplyStopped(change, error, done=done, total=total) from error
+            raise ApplyStopped(change, error, done=done, total=len(wanted.changes)) from error
         report(change)
 
 
-def _carry_out(order: Order) -> None:
-    section = _SECTIONS[order.change.kind.section]
-    step = section.remove if order.change.action == Action.DELETE else section.save
+def _apply_change(change: Change, author: str) -> None:
+    section = _SECTIONS[change.kind.section]
     try:
-        step(order)
+        if change.action == Action.DELETE:
+            section.remove(change.name, author)
+        else:
+            section.save(change, author)
     except ObjectDoesNotExist:
         raise ControlError("Somebody removed it meanwhile.") from None
 
 
 def _current() -> dict[str, Mapping[str, Fields]]:
-    return {section.kind.section: section.read() for section in SECTIONS}
+    return {name: section.read() for name, section in _SECTIONS.items()}
 
 
 def _secret_name(change: Change) -> str:
@@ -127,7 +119,7 @@ def _secret_name(change: Change) -> str:
     return str(change.after.get(SECRET, "")) if change.action == Action.CREATE else ""
 
 
-def _needs_secret(change: Change) -> bool:
+def _lacks_secret_name(change: Change) -> bool:
     has_one = SECRET in change.kind.defaults and change.action == Action.CREATE
     section = _SECTIONS[change.kind.section]
     return has_one and section.needs_secret(change.after) and not _secret_name(change)

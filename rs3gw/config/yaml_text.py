@@ -18,7 +18,7 @@ from rs3gw.config.core.document import BadConfiguration
 TEXT_CHARS_MAX = 2**20
 DEPTH_MAX = 40
 _TAG = "tag:yaml.org,2002:"
-_ODD_ENDS = frozenset("\x85\u2028\u2029")
+_UNICODE_LINE_BREAKS = frozenset("\x85\u2028\u2029")
 _DIGITS = list("-0123456789")
 # Unquoted values that are not strings, with their possible first characters.
 _PLAIN = {
@@ -71,8 +71,8 @@ class _Loader(yaml.SafeLoader):
         return node
 
 
-for _kind, (_pattern, _beginnings) in _PLAIN.items():
-    _Loader.add_implicit_resolver(_TAG + _kind, re.compile(rf"(?:{_pattern})\Z"), _beginnings)
+for _kind, (_pattern, _first_chars) in _PLAIN.items():
+    _Loader.add_implicit_resolver(_TAG + _kind, re.compile(rf"(?:{_pattern})\Z"), _first_chars)
 
 
 class _Dumper(yaml.SafeDumper):
@@ -81,7 +81,7 @@ class _Dumper(yaml.SafeDumper):
 
 def _write_text(dumper: yaml.SafeDumper, text: str) -> ScalarNode:
     # Unquoted, these line breaks would be read as spaces.
-    style = '"' if _ODD_ENDS & set(text) else None
+    style = '"' if _UNICODE_LINE_BREAKS & set(text) else None
     return dumper.represent_scalar(f"{_TAG}str", text, style=style)
 
 
@@ -89,11 +89,7 @@ _Dumper.add_representer(str, _write_text)
 
 
 def read_yaml(text: str) -> Any:
-    """Parse YAML.
-
-    Raises:
-        BadConfiguration: The YAML is invalid or unsupported; the message says where.
-    """
+    """Parse YAML; raise `BadConfiguration` with the line and column of an error."""
     if len(text) > TEXT_CHARS_MAX:
         raise BadConfiguration([f"A configuration has at most {TEXT_CHARS_MAX} characters."])
     try:

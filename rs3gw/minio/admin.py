@@ -7,6 +7,7 @@ from typing import Any
 from django import forms
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
+from rest_framework.fields import empty
 
 from replication.models import CopyJob, CopyKind
 from replication.regions.importing import imports
@@ -15,7 +16,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import RateField
 from rs3gw.common.pages import page, respond
 from rs3gw.minio import services
-from rs3gw.minio.order import DEFAULT_NAME, HELP, Order
+from rs3gw.minio.order import FIELDS, Order
 from rs3gw.people.core.roles import ADMIN_ONLY
 
 PURPOSE = "minio-order"
@@ -24,30 +25,37 @@ ARCHIVES = ("bucket_export", "iam_export")
 ARCHIVE_BYTES_MAX = 2**20
 
 
+def _text_field(name: str, **options: Any) -> forms.CharField:
+    """Return a field with the limit, default and help text that it has in the REST API."""
+    rest = FIELDS[name]
+    initial = None if rest.default is empty else rest.default
+    options.setdefault("help_text", rest.help_text or "")
+    return forms.CharField(max_length=rest.max_length, initial=initial, **options)
+
+
 class OrderForm(forms.Form):
-    endpoint = forms.CharField(
+    endpoint = _text_field(
+        "endpoint",
         label="MinIO's address",
-        max_length=255,
-        help_text=HELP["endpoint"],
         widget=forms.TextInput({"placeholder": "https://minio-1.example.com:9000"}),
     )
-    access_key = forms.CharField(label="Root user", max_length=128)
-    secret_key = forms.CharField(
+    access_key = _text_field("access_key", label="Root user", help_text="")
+    secret_key = _text_field(
+        "secret_key",
         label="Root password",
-        max_length=256,
         widget=forms.PasswordInput({"autocomplete": "new-password"}),
     )
     bucket_export = forms.FileField(help_text="ALIAS-bucket-metadata.zip")
     iam_export = forms.FileField(
         label="IAM export",
         required=False,
-        help_text="ALIAS-iam-info.zip; without it no users come.",
+        help_text="ALIAS-iam-info.zip; without it, no users are imported.",
     )
-    with_root_key = forms.BooleanField(label=HELP["with_root_key"], required=False)
-    name = forms.CharField(max_length=63, initial=DEFAULT_NAME, help_text=HELP["name"])
+    with_root_key = forms.BooleanField(label=FIELDS["with_root_key"].help_text, required=False)
+    name = _text_field("name")
     # Django takes fields out of the class, so this does not hide `Form.prefix`.
-    prefix = forms.CharField(max_length=63, required=False, help_text=HELP["prefix"])  # type: ignore[assignment]
-    signing_region = forms.CharField(label="MinIO's region", max_length=63, initial="us-east-1")
+    prefix = _text_field("prefix", required=False)  # type: ignore[assignment]
+    signing_region = _text_field("signing_region", label="MinIO's region")
     bytes_per_second = RateField(label="Speed limit for each bucket", required=False)
 
     def __init__(self, request: HttpRequest) -> None:

@@ -11,7 +11,7 @@ from typing import Any
 
 from replication.log import registers
 from rs3gw.common import clock
-from rs3gw.minio.core.exports import Holder, Iam, Key
+from rs3gw.minio.core.exports import Iam, Key, Principal
 from rs3gw.minio.core.policies import convert
 from rs3gw.minio.order import Order
 from rs3gw.minio.report import Item, Report, Result, Skipped
@@ -63,13 +63,13 @@ class IdentityImport:
 
     def _must_create(self, item: Item, scope: str, **wanted: object) -> bool:
         """Compare an item with its register; raise `Skipped` if that has other values."""
-        found = registers.read(scope, item.name)
-        if found is None:
+        stored = registers.read(scope, item.name)
+        if stored is None:
             if registers.hlc_of(scope, item.name):
                 raise Skipped("It was deleted here.")
             return not self.report.is_dry_run
-        found = {**found, "account_id": users.account_in(found)}
-        if any((found.get(name) or None) != (value or None) for name, value in wanted.items()):
+        stored = {**stored, "account_id": users.account_in(stored)}
+        if any((stored.get(name) or None) != (value or None) for name, value in wanted.items()):
             advice = " Choose a prefix to import both." if item.kind in ("policy", "group") else ""
             raise Skipped(f"The {item.kind} of this name here is different, and stays.{advice}")
         item.result = Result.EXISTS
@@ -80,32 +80,32 @@ class IdentityImport:
         if self._must_create(item, policies.POLICY_SCOPE, document=document):
             policies.put_policy(item.name, document, author=self.order.author)
 
-    def _group(self, item: Item, group: Holder, attached: list[str]) -> None:
+    def _group(self, item: Item, group: Principal, attached: list[str]) -> None:
         users.refuse(checks.group_name_problem(item.name))
         values: dict[str, Any] = {"attached_policies": attached, "is_enabled": group.is_enabled}
         if self._must_create(item, policies.GROUP_SCOPE, **values):
             policies.put_group(item.name, **values, author=self.order.author)
 
-    def _user(self, item: Item, user: Holder, attached: list[str], groups: list[str]) -> None:
+    def _user(self, item: Item, user: Principal, attached: list[str], groups: list[str]) -> None:
         name, account, author = item.name, self.order.name, self.order.author
         users.refuse(checks.user_id_problem(name))
         if name in (account, checks.ROOT):
             raise Skipped("An account has this name here.")
-        off = [group for group in user.groups if not self.iam.groups[group].is_enabled]
-        if off and user.is_enabled:
+        disabled = [group for group in user.groups if not self.iam.groups[group].is_enabled]
+        if disabled and user.is_enabled:
             item.notes.append(
                 f"It is disabled here: MinIO can deny everything to members of the disabled group "
-                f"{off[0]}. Enable it if it is in use."
+                f"{disabled[0]}. Enable it if it is in use."
             )
         values: dict[str, Any] = {
             "attached_policies": attached,
             "groups": groups,
-            "is_enabled": user.is_enabled and not off,
+            "is_enabled": user.is_enabled and not disabled,
         }
-        found = registers.read(users.USER_SCOPE, name) or {}
+        stored = registers.read(users.USER_SCOPE, name) or {}
         label = f"{name} (MinIO)"
         # An import may have stopped between the two steps below.
-        is_begun = (users.account_in(found), found.get("display_name")) == (account, label)
+        is_begun = (users.account_in(stored), stored.get("display_name")) == (account, label)
         if not is_begun and self._must_create(
             item, users.USER_SCOPE, account_id=account, policies={}, **values
         ):
@@ -121,9 +121,9 @@ class IdentityImport:
         if key.ends_at and key.ends_at <= clock.utcnow():
             raise Skipped("It has expired.")
         policy = "" if key.policy is None else convert(key.policy, item.notes)
-        if found := access_keys.find_key(item.name):
-            is_same = hmac.compare_digest(access_keys.secret_of(found), key.secret)
-            if not is_same or found.owner != owner:
+        if stored := access_keys.find_key(item.name):
+            is_same = hmac.compare_digest(access_keys.secret_of(stored), key.secret)
+            if not is_same or stored.owner != owner:
                 raise Skipped("The key of this name here has another user or secret, and stays.")
         ends_at_ms = key.ends_at and clock.to_ms(key.ends_at)
         values: dict[str, Any] = {"policy": policy, "is_enabled": key.is_enabled}

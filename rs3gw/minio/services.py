@@ -22,8 +22,8 @@ def run(order: Order, *, is_dry_run: bool) -> Report:
     """Create what MinIO has, and start to copy its objects.
 
     Raises:
-        BadExport, ControlError: The order cannot be carried out; nothing was changed.
-        Rs3gwError: The region takes no writes now; another run goes on.
+        BadExport, ControlError: The import is not possible; nothing was changed.
+        Rs3gwError: The region takes no writes now; a second run continues.
     """
     if older := cluster.nodes_without("minio"):
         raise ControlError(f"Upgrade {', '.join(older)} first: its release cannot import MinIO.")

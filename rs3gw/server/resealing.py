@@ -26,7 +26,7 @@ LOST_MAX = 100
 Purposes = Mapping[str, str]
 
 # Columns with this node's own secrets, and their purposes; in JSON, by field name.
-OWN: Mapping[str, Purposes] = {
+NODE_SECRETS: Mapping[str, Purposes] = {
     "s3.accesskey.sealed_secret": {"": "access-key"},
     "replication.replicationregion.sealed_pairing_key": {"": "pairing"},
     "replication.replicationregion.sealed_credentials": {"": "s3-credentials"},
@@ -38,7 +38,7 @@ OWN: Mapping[str, Purposes] = {
     "mfa.authenticator.data": dict.fromkeys(("secret", "seed", "migrated_codes"), "second-factor"),
 }
 # Secret fields of registers and events; without a cluster secret they use this node's key too.
-SHARED: Purposes = {
+SHARED_SECRETS: Purposes = {
     "secret": "access-key",
     "pairing_key": "pairing",
     "next_key": "pairing",
@@ -49,7 +49,7 @@ SHARED: Purposes = {
 }
 INDEX = "storage.objectversion.headers"
 # Columns with those fields, or with the wrapped keys of encrypted objects.
-SHARING = (
+SHARED_COLUMNS = (
     "replication.register.value",
     "replication.registerrevision.value",
     "replication.replicationeventrecord.payload",
@@ -68,9 +68,9 @@ class Outcome:
     """The result of resealing.
 
     Attributes:
-        resealed: How many were sealed again.
-        lost: How many no secret of this node opens.
-        lost_rows: The first `LOST_MAX` of them, as `application.model.field` and primary key.
+        resealed: Rows that were encrypted again.
+        lost: Rows that no key of this node decrypts.
+        lost_rows: The first `LOST_MAX` of those, as `application.model.field` and primary key.
     """
 
     resealed: int = 0
@@ -85,7 +85,7 @@ class Outcome:
 
 
 def reseal(report: Callable[[str, int], None]) -> Outcome:
-    """Seal everything again that a former secret key has sealed.
+    """Re-encrypt everything that a former secret key has encrypted.
 
     Args:
         report: Called after each batch with the column and the number of rows read.
@@ -95,22 +95,22 @@ def reseal(report: Callable[[str, int], None]) -> Outcome:
         grant.renew(settings.RS3GW_DATA_DIR)
     except SealError:
         outcome.lose(grant.FILE_NAME)
-    shared = {} if settings.RS3GW_CLUSTER_SECRET else SHARED
-    for place, purposes in [*OWN.items(), *((place, shared) for place in SHARING)]:
-        seen = 0
-        for rows in _batches(place):
-            _reseal_rows(place, purposes, rows, outcome)
-            seen += len(rows)
-            report(place, seen)
+    shared = {} if settings.RS3GW_CLUSTER_SECRET else SHARED_SECRETS
+    for column, purposes in {**NODE_SECRETS, **dict.fromkeys(SHARED_COLUMNS, shared)}.items():
+        rows_read = 0
+        for rows in _batches(column):
+            _reseal_rows(column, purposes, rows, outcome)
+            rows_read += len(rows)
+            report(column, rows_read)
     return outcome
 
 
 def find_lost() -> list[str]:
     """Return the rows that this node cannot decrypt, among the first ones of each table."""
     outcome = Outcome()
-    for place, purposes in OWN.items():
-        rows = _rows(place).order_by("pk")[:CHECKED_ROWS_MAX]
-        _renewed(place, purposes, rows, outcome)
+    for column, purposes in NODE_SECRETS.items():
+        rows = _rows(column).order_by("pk")[:CHECKED_ROWS_MAX]
+        _renewed(column, purposes, rows, outcome)
     return outcome.lost_rows
 
 
@@ -133,44 +133,44 @@ def check(databases: Iterable[str] | None = None, **_: Any) -> list[CheckMessage
     ]
 
 
-def _rows(place: str) -> models.QuerySet[Any, Any]:
+def _rows(column: str) -> models.QuerySet[Any, Any]:
     """Return primary keys and sealed texts, JSON as the database writes it."""
-    model, _, name = place.rpartition(".")
+    model, _, name = column.rpartition(".")
     rows: models.QuerySet[Any, Any] = apps.get_model(model)._base_manager.annotate(
         text=Cast(name, models.TextField())
     )
     return rows.exclude(text=None).exclude(text="").values_list("pk", "text")
 
 
-def _batches(place: str) -> Iterator[list[tuple[Any, str]]]:
-    rows = list(_rows(place).order_by("pk")[:BATCH_ROWS])
+def _batches(column: str) -> Iterator[list[tuple[Any, str]]]:
+    rows = list(_rows(column).order_by("pk")[:BATCH_ROWS])
     while rows:
         yield rows
-        rows = list(_rows(place).filter(pk__gt=rows[-1][0]).order_by("pk")[:BATCH_ROWS])
+        rows = list(_rows(column).filter(pk__gt=rows[-1][0]).order_by("pk")[:BATCH_ROWS])
 
 
-def _exchange(place: str) -> str:
+def _update_statement(column: str) -> str:
     """Return a compare-and-swap UPDATE; it is raw SQL because writers wait for hundreds of them."""
-    model, _, name = place.rpartition(".")
+    model, _, name = column.rpartition(".")
     meta = apps.get_model(model)._meta
     assert meta.pk is not None
-    table, key, column = (
+    table, key, value = (
         connection.ops.quote_name(text)
         for text in (meta.db_table, meta.pk.column, meta.get_field(name).column)
     )
-    return f"UPDATE {table} SET {column} = %s WHERE {key} = %s AND CAST({column} AS text) = %s"  # noqa: S608
+    return f"UPDATE {table} SET {value} = %s WHERE {key} = %s AND CAST({value} AS text) = %s"  # noqa: S608
 
 
 def _reseal_rows(
-    place: str, purposes: Purposes, rows: Iterable[tuple[Any, str]], outcome: Outcome
+    column: str, purposes: Purposes, rows: Iterable[tuple[Any, str]], outcome: Outcome
 ) -> None:
-    statement = _exchange(place)
-    while changes := _renewed(place, purposes, rows, outcome):
+    statement = _update_statement(column)
+    while changes := _renewed(column, purposes, rows, outcome):
         missed = []
         with transaction.atomic(), connection.cursor() as cursor:
             for pk, text, renewed in changes:
-                if place == INDEX:
-                    is_done = _exchange_headers(pk, text, renewed, outcome)
+                if column == INDEX:
+                    is_done = _replace_headers(pk, text, renewed, outcome)
                 else:
                     cursor.execute(statement, (renewed, pk, text))
                     is_done = bool(cursor.rowcount)
@@ -178,10 +178,10 @@ def _reseal_rows(
                     missed.append(pk)
         outcome.resealed += len(changes) - len(missed)
         # Somebody else changed them meanwhile.
-        rows = list(_rows(place).filter(pk__in=missed))
+        rows = list(_rows(column).filter(pk__in=missed))
 
 
-def _exchange_headers(row_id: int, text: str, renewed: str, outcome: Outcome) -> bool:
+def _replace_headers(row_id: int, text: str, renewed: str, outcome: Outcome) -> bool:
     """Replace the headers of a version; return False if they have changed meanwhile."""
     try:
         return row_sums.exchange_headers(row_id, text, renewed)
@@ -191,7 +191,7 @@ def _exchange_headers(row_id: int, text: str, renewed: str, outcome: Outcome) ->
 
 
 def _renewed(
-    place: str, purposes: Purposes, rows: Iterable[tuple[Any, str]], outcome: Outcome
+    column: str, purposes: Purposes, rows: Iterable[tuple[Any, str]], outcome: Outcome
 ) -> list[tuple[Any, str, str]]:
     """Return those rows that are to be changed, with their new texts."""
     changes = []
@@ -203,7 +203,7 @@ def _renewed(
         try:
             renewed = _renew(value, purposes)
         except SealError:
-            outcome.lose(f"{place} {pk}")
+            outcome.lose(f"{column} {pk}")
             continue
         if renewed != value:
             changes.append((pk, text, renewed if is_plain else json.dumps(renewed)))

@@ -6,7 +6,7 @@ restarts itself with the same process id.
 
 import os
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, NoReturn
 
 from django.conf import settings
@@ -35,7 +35,7 @@ def must_join() -> bool:
     return bool(settings.RS3GW_JOIN_TOKEN and not settings.RS3GW_CLUSTER_SECRET)
 
 
-def join(certificate: Certificate | None, report: Any) -> NoReturn:
+def join(certificate: Certificate | None, report: Callable[[str], object]) -> NoReturn:
     """Join with the token, answer health checks meanwhile, and restart.
 
     Args:
@@ -47,27 +47,24 @@ def join(certificate: Certificate | None, report: Any) -> NoReturn:
     """
     waiting = _NotReadyApp()
 
-    def say(text: str) -> None:
+    def show_progress(text: str) -> None:
         waiting.reason = text
         report(text)
 
     host, _, port = settings.RS3GW_BIND_ADDR.rpartition(":")
-    server = HttpServer(
-        [
-            ListenerConfig(
-                host=host.strip("[]"),
-                port=int(port),
-                app=waiting,
-                threads=THREADS,
-                name="waiting",
-                certificate=certificate,
-            )
-        ]
+    listener = ListenerConfig(
+        host=host.strip("[]"),
+        port=int(port),
+        app=waiting,
+        threads=THREADS,
+        name="waiting",
+        certificate=certificate,
     )
+    server = HttpServer([listener])
     server.start()
     try:
         seeds = settings.RS3GW_CLUSTER_SEED_NODES
-        token_join.enter(settings.RS3GW_JOIN_TOKEN, seeds, report=say)
+        token_join.enter(settings.RS3GW_JOIN_TOKEN, seeds, report=show_progress)
     finally:
         server.stop(0)
     _restart_process()

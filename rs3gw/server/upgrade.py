@@ -39,10 +39,8 @@ BACKLOG_MIN = 1000
 def checks() -> list[Check]:
     """Return the checks to read before starting this release on this node's data."""
     if _is_new():
-        found = (
-            f"{release(VERSION, commit())}; there is no data yet, the first start makes the tables"
-        )
-        return [*_settings(), _release(found)]
+        text = "there is no data yet, the first start makes the tables"
+        return [*_settings(), _release(f"{release(VERSION, commit())}; {text}")]
     return [*_settings(), *_data(), *_region()]
 
 
@@ -61,13 +59,12 @@ def _settings() -> Iterator[Check]:
     for message in run_checks():
         if not message.is_silenced():
             verdict = Verdict.FAILED if message.is_serious() else Verdict.WARNING
-            hint = message.hint or ""
             yield Check(
                 name=message.id or "settings",
                 title="Settings",
                 verdict=verdict,
                 found=message.msg,
-                advice=hint,
+                advice=message.hint or "",
             )
 
 
@@ -80,9 +77,8 @@ def _data() -> list[Check]:
         advice = "Start the database, or correct RS3GW_DATABASE_URL."
         return [_release(f"the database does not answer: {error}", Verdict.FAILED, advice)]
     rows = {migration: _rows(migration) for migration in pending}
-    found = [_release(_releases(pending))]
-    found += [_migration(migration, count) for migration, count in rows.items()]
-    return [*found, _disk(sum(rows.values()))]
+    migrations = [_migration(migration, count) for migration, count in rows.items()]
+    return [_release(_releases(pending)), *migrations, _disk(sum(rows.values()))]
 
 
 def _release(found: str, verdict: Verdict = Verdict.OK, advice: str = "") -> Check:
@@ -101,10 +97,10 @@ def _releases(pending: list[Migration]) -> str:
 
 def _migration(migration: Migration, rows: int) -> Check:
     """Describe a migration and estimate its downtime."""
-    words = "; ".join(map(_describe, migration.operations))
+    steps = "; ".join(map(_describe, migration.operations))
     time = f" ({rows} rows, at most {format_duration(rows / ROWS_PER_SECOND)})" if rows else ""
     title = f"Migration {migration.app_label}.{migration.name}"
-    return Check(name="migration", title=title, verdict=Verdict.OK, found=words + time)
+    return Check(name="migration", title=title, verdict=Verdict.OK, found=steps + time)
 
 
 def _describe(operation: Operation) -> str:
@@ -116,14 +112,12 @@ def _describe(operation: Operation) -> str:
 def _rows(migration: Migration) -> int:
     """Return how many rows a migration may rewrite."""
     label = migration.app_label
-    there = {
-        name for name in connection.introspection.table_names() if name.startswith(f"{label}_")
-    }
+    affected = {t for t in connection.introspection.table_names() if t.startswith(f"{label}_")}
     changes = [o for o in migration.operations if not isinstance(o, CreateModel)]
     if not any(isinstance(change, RunPython | RunSQL) for change in changes):
         names = {getattr(change, "model_name", getattr(change, "name", "")) for change in changes}
-        there &= {f"{label}_{name}".lower() for name in names}
-    return sum(map(_count, there))
+        affected &= {f"{label}_{name}".lower() for name in names}
+    return sum(map(_count, affected))
 
 
 def _count(table: str) -> int:
@@ -165,14 +159,13 @@ def _region() -> Iterator[Check]:
         yield _unknown("this release cannot read the older tables")
 
 
+def _absence(verdict: Verdict, found: str, **texts: str) -> Check:
+    return Check(name="absence", title="Without this node", verdict=verdict, found=found, **texts)
+
+
 def _unknown(why: str) -> Check:
-    return Check(
-        name="absence",
-        title="Without this node",
-        verdict=Verdict.WARNING,
-        found=f"not known: {why}",
-        advice="Ask a node that runs: rs3gw cluster_status, and rs3gw outage.",
-    )
+    advice = "Ask a node that runs: rs3gw cluster_status, and rs3gw outage."
+    return _absence(Verdict.WARNING, f"not known: {why}", advice=advice)
 
 
 def _compatibility(peer: NodeInfo) -> Check:
@@ -191,28 +184,22 @@ def _compatibility(peer: NodeInfo) -> Check:
 
 def _downtime(peers: list[NodeInfo]) -> Check:
     """Check what would be unavailable while this node restarts."""
-    title = "Without this node"
-    away = [peer for peer in peers if not peer.is_routable]
-    if away:
-        return Check(
-            name="absence",
-            title=title,
-            verdict=Verdict.FAILED,
-            found="; ".join(f"{peer.node_id} is {peer.state_in_words} as well" for peer in away),
-            meaning=" ".join(peer.waits_because for peer in away).strip(),
+    down = [peer for peer in peers if not peer.is_routable]
+    if down:
+        return _absence(
+            Verdict.FAILED,
+            "; ".join(f"{peer.node_id} is {peer.state_in_words} as well" for peer in down),
+            meaning=" ".join(peer.waits_because for peer in down).strip(),
             advice="Wait until that node is active, or remove it if it is lost.",
         )
     outage = simulate(nodes=[selectors.self_info().node_id]).region
-    lacking = [f"{name} refuses writes" for name in (*outage.refusing, *outage.degrading)[:5]]
+    effects = [f"{name} refuses writes" for name in (*outage.refusing, *outage.degrading)[:5]]
     if outage.unreadable.bodies:
-        lacking.append(f"{outage.unreadable.bodies} large objects cannot be read")
+        effects.append(f"{outage.unreadable.bodies} large objects cannot be read")
     backlog = sum(outage.only_there.values())
     if backlog >= BACKLOG_MIN:
-        lacking.append(f"the {backlog} newest changes are missing, which only this node has")
-    return Check(
-        name="absence",
-        title=title,
-        verdict=Verdict.WARNING if lacking else Verdict.OK,
-        found="; ".join(lacking) or "the other nodes serve all requests",
-        meaning="That ends when this node is back." if lacking else "",
-    )
+        effects.append(f"the {backlog} newest changes are missing, which only this node has")
+    if effects:
+        meaning = "That ends when this node is back."
+        return _absence(Verdict.WARNING, "; ".join(effects), meaning=meaning)
+    return _absence(Verdict.OK, "the other nodes serve all requests")

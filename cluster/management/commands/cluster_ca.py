@@ -11,9 +11,8 @@ from django.core.management.base import CommandError
 from cluster import authority
 from cluster.core import certificate_names
 from cluster.core.config import NODE_ID
-from cluster.errors import AuthorityError
 from rs3gw.common import clock
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import ReportCommand, add_json, table
 
 DAYS = 365
 DAYS_MAX = 3650
@@ -25,14 +24,14 @@ class Command(ReportCommand):
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
-        for name, words in (
+        for name, help_text in (
             ("init", "create the authority"),
             ("issue", "create or renew the certificate of a node"),
             ("rotate", "replace the authority; nodes trust the old one too until it is retired"),
             ("retire", "stop trusting the previous authority"),
             ("show", "show when the authority expires"),
         ):
-            action = actions.add_parser(name, help=words)
+            action = actions.add_parser(name, help=help_text)
             action.add_argument(
                 "--dir",
                 type=Path,
@@ -47,7 +46,7 @@ class Command(ReportCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         try:
             getattr(self, f"_{options['action']}")(options["dir"].resolve(), options)
-        except (AuthorityError, OSError) as error:
+        except OSError as error:
             raise CommandError(str(error)) from None
 
     def _init(self, directory: Path, options: dict[str, Any]) -> None:
@@ -65,13 +64,13 @@ class Command(ReportCommand):
         if not NODE_ID.fullmatch(node_id) or not 1 <= days <= DAYS_MAX:
             raise CommandError(f"Enter the name of a node, and 1 to {DAYS_MAX} days.")
         uri = certificate_names.uri_of(options["region"], node_id)
-        made = authority.load(directory).issue(
+        issued = authority.load(directory).issue(
             [uri], options["host"], days=days, now=clock.utcnow()
         )
         target = (options["out"] or directory / node_id).resolve()
-        made.write(target)
+        issued.write(target)
         self.stdout.write(
-            f"{uri} until {made.expires_at:%Y-%m-%d}: {target}\n"
+            f"{uri} until {issued.expires_at:%Y-%m-%d}: {target}\n"
             f"Copy the files to RS3GW_CLUSTER_TLS_DIR of {node_id}. It reads them within seconds, "
             "without a restart."
         )
@@ -91,14 +90,11 @@ class Command(ReportCommand):
         )
 
     def _show(self, directory: Path, options: dict[str, Any]) -> None:
-        found = authority.load(directory)
-        rows = [_facts("authority", found.certificate)]
-        if found.former is not None:
-            rows.append(_facts("former authority", found.former))
-        if options["json"]:
-            self.write_json(rows)
-            return
-        self.write_table(("WHAT", "NAME", "ENDS"), [tuple(row.values()) for row in rows])
+        current = authority.load(directory)
+        rows = [_row("authority", current.certificate)]
+        if current.former is not None:
+            rows.append(_row("former authority", current.former))
+        self.show(rows, table(("WHAT", "NAME", "ENDS"), [tuple(row.values()) for row in rows]))
 
 
 def _add_issue(parser: argparse.ArgumentParser) -> None:
@@ -114,6 +110,6 @@ def _add_issue(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--out", type=Path, help="folder for its files; default DIR/NODE")
 
 
-def _facts(what: str, certificate: x509.Certificate) -> dict[str, str]:
+def _row(what: str, certificate: x509.Certificate) -> dict[str, str]:
     ends = f"{certificate.not_valid_after_utc:%Y-%m-%d}"
     return {"what": what, "name": certificate.subject.rfc4514_string(), "ends": ends}

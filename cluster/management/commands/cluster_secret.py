@@ -3,12 +3,13 @@
 import argparse
 import json
 import sys
+from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
 from cluster.services import secret_rotation
 from cluster.services.secret_rotation import MemberUse, Progress
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import ReportCommand, add_json, table
 
 AUTHOR = "rs3gw cluster_secret"
 COLUMNS = ("NODE", "HAS NEW SECRET", "SIGNS WITH")
@@ -27,24 +28,23 @@ class Command(ReportCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         action = options["action"]
         if action == "rotate":
-            made = secret_rotation.rotate(author=AUTHOR)
-            self.stdout.write(f"Created the secret {made.name}. The members are changing to it.")
+            secret = secret_rotation.rotate(author=AUTHOR)
+            self.stdout.write(f"Created the secret {secret.name}. The members are changing to it.")
         elif action == "export":
             self.stdout.write(json.dumps(secret_rotation.export()))
         else:
             progress = secret_rotation.take(sys.stdin.read()) if action == "take" else None
-            self._show(progress or secret_rotation.progress(), is_json=options.get("json", False))
+            progress = progress or secret_rotation.progress()
+            self.show(asdict(progress), _lines(progress))
 
-    def _show(self, progress: Progress, *, is_json: bool) -> None:
-        if is_json:
-            self.write_json(asdict(progress))
-            return
-        if not progress.newest:
-            self.stdout.write("All members sign with RS3GW_CLUSTER_SECRET.")
-            return
-        self.write_table(COLUMNS, map(_cells, progress.members))
-        self.stdout.write(f"\nThis node accepts {' and '.join(progress.accepted)}.")
-        self.stdout.write(secret_rotation.news() or "The rotation is finished.")
+
+def _lines(progress: Progress) -> Iterator[str]:
+    if not progress.newest:
+        yield "All members sign with RS3GW_CLUSTER_SECRET."
+        return
+    yield from table(COLUMNS, map(_cells, progress.members))
+    yield f"\nThis node accepts {' and '.join(progress.accepted)}."
+    yield secret_rotation.news() or "The rotation is finished."
 
 
 def _cells(use: MemberUse) -> tuple[str, ...]:

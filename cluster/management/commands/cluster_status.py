@@ -1,6 +1,5 @@
 """`rs3gw cluster_status`: shows the nodes of the region as this node knows them."""
 
-import argparse
 from dataclasses import asdict
 from typing import Any
 
@@ -9,7 +8,7 @@ from cluster.core import shared_settings
 from cluster.core.node import NodeInfo
 from rs3gw.common import clock
 from rs3gw.common.build_info import release
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import ReportCommand, table
 from rs3gw.common.units import format_duration
 
 COLUMNS = ("NODE", "STATE", "MEMBER", "ADDRESS", "VERSION", "LAST SEEN")
@@ -18,40 +17,35 @@ COLUMNS = ("NODE", "STATE", "MEMBER", "ADDRESS", "VERSION", "LAST SEEN")
 class Command(ReportCommand):
     help = "Show the nodes of the cluster, as this node knows them."
 
-    def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        add_json(parser)
-
     def handle(self, *args: Any, **options: Any) -> None:
-        now = selectors.read()
+        cluster = selectors.read()
         health = selectors.health()
         summary = {
             **asdict(health),
-            "quorum_size": now.quorum_size,
+            "quorum_size": cluster.quorum_size,
             "quorum_available": selectors.is_quorum_available(),
-            "epoch": now.removals.epoch,
-            "takes_no_writes_because": now.closed_because,
+            "epoch": cluster.removals.epoch,
+            "takes_no_writes_because": cluster.closed_because,
             "differing_settings": selectors.differing_settings(),
         }
-        if options["json"]:
-            nodes = [
-                {**asdict(node), "state": node.shown_state, "commit": node.commit}
-                for node in now.members
-            ]
-            self.write_json({**summary, "nodes": nodes})
-            return
-        self.write_table(COLUMNS, (_cells(node) for node in now.members))
+        nodes = [
+            {**asdict(node), "state": node.shown_state, "commit": node.commit}
+            for node in cluster.members
+        ]
         can = "can" if summary["quorum_available"] else "cannot"
-        self.stdout.write(
+        lines = [
+            *table(COLUMNS, map(_cells, cluster.members)),
             f"\n{health.healthy_nodes} of {health.total_nodes} nodes are healthy, "
-            f"{health.failed_nodes} failed; quorum writes {can} be confirmed."
-        )
-        for node in now.members:
+            f"{health.failed_nodes} failed; quorum writes {can} be confirmed.",
+        ]
+        for node in cluster.members:
             if node.waits_because:
-                self.stdout.write(f"{node.node_id} is not a member yet. {node.waits_because}")
-        if now.closed_because:
-            self.stdout.write(now.closed_because)
+                lines.append(f"{node.node_id} is not a member yet. {node.waits_because}")
+        if cluster.closed_because:
+            lines.append(cluster.closed_because)
         if differing := shared_settings.in_words(selectors.differing_settings()):
-            self.stdout.write(f"All nodes should have the same settings. {differing}")
+            lines.append(f"All nodes should have the same settings. {differing}")
+        self.show({**summary, "nodes": nodes}, lines)
 
 
 def _cells(node: NodeInfo) -> tuple[str, ...]:

@@ -33,8 +33,8 @@ class Command(ReportCommand):
         token = options["token"] or settings.RS3GW_JOIN_TOKEN
         if options["token"] or (token and not settings.RS3GW_CLUSTER_SECRET):
             seeds = options["seed"] or settings.RS3GW_CLUSTER_SEED_NODES
-            token_join.enter(token, seeds, report=self._say)
-            self._say("Start the node now: rs3gw serve --init, and rs3gw worker.")
+            token_join.enter(token, seeds, report=self.progress)
+            self.progress("Start the node now: rs3gw serve --init, and rs3gw worker.")
             return
         if settings.RS3GW_CLUSTER_ENABLED and not settings.RS3GW_CLUSTER_SECRET:
             raise CommandError(
@@ -45,7 +45,3 @@ class Command(ReportCommand):
         self.stdout.write(
             f"{node.node_id} is {node.state}. The worker connects it to the other nodes."
         )
-
-    def _say(self, text: str) -> None:
-        self.stdout.write(text)
-        self.stdout.flush()

@@ -8,7 +8,7 @@ from django.core.management.base import CommandError
 from cluster.models import JoinToken
 from cluster.services import tokens
 from rs3gw.common.env import parse_duration
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import ReportCommand, add_json, table
 
 AUTHOR = "rs3gw join_token"
 COLUMNS = ("TOKEN", "STATE", "NODE", "ADDRESS", "FINGERPRINT", "EXPIRES", "MADE BY")
@@ -26,25 +26,26 @@ class Command(ReportCommand):
             "--approved", action="store_true", help="let its node join without approval"
         )
         add_json(create)
-        listing = actions.add_parser("list", help="show the tokens and the nodes that wait")
-        add_json(listing)
-        for name, words in (
+        add_json(actions.add_parser("list", help="show the tokens and the nodes that wait"))
+        for name, help_text in (
             ("approve", "approve the node that waits with a token"),
             ("refuse", "refuse the node that waits with a token"),
             ("revoke", "revoke a token"),
         ):
-            actions.add_parser(name, help=words).add_argument("token_id", metavar="TOKEN")
+            actions.add_parser(name, help=help_text).add_argument("token_id", metavar="TOKEN")
 
     def handle(self, *args: Any, **options: Any) -> None:
         action = options["action"]
         if action == "create":
             self._create(options)
         elif action == "list":
-            self._list(is_json=options["json"])
+            rows = [_cells(row) for row in JoinToken.objects.all()]
+            names = [column.lower().replace(" ", "_") for column in COLUMNS]
+            self.show([dict(zip(names, row, strict=True)) for row in rows], table(COLUMNS, rows))
         else:
             row = STEPS[action](options["token_id"], author=AUTHOR)
-            whose = f" of {row.node_id}" if row.node_id else ""
-            self.stdout.write(f"The token {row.token_id}{whose} is {row.state}.")
+            of_node = f" of {row.node_id}" if row.node_id else ""
+            self.stdout.write(f"The token {row.token_id}{of_node} is {row.state}.")
 
     def _create(self, options: dict[str, Any]) -> None:
         seconds = parse_duration(options["expires"])
@@ -53,21 +54,12 @@ class Command(ReportCommand):
         row, text = tokens.create(
             lifetime_seconds=seconds, is_preapproved=options["approved"], author=AUTHOR
         )
-        if options["json"]:
-            facts = {"token_id": row.token_id, "token": text, "expires_at": row.expires_at}
-            self.write_json(facts)
-            return
-        self.stdout.write(f"token    {text}   (shown only now)")
-        self.stdout.write(f"expires  {row.expires_at:%Y-%m-%d %H:%M} UTC")
-        self.stdout.write(f"Run on the new node:\n  {tokens.join_command(text)}")
-
-    def _list(self, *, is_json: bool) -> None:
-        rows = [_cells(row) for row in JoinToken.objects.all()]
-        if is_json:
-            names = [column.lower().replace(" ", "_") for column in COLUMNS]
-            self.write_json([dict(zip(names, row, strict=True)) for row in rows])
-            return
-        self.write_table(COLUMNS, rows)
+        lines = [
+            f"token    {text}   (shown only now)",
+            f"expires  {row.expires_at:%Y-%m-%d %H:%M} UTC",
+            f"Run on the new node:\n  {tokens.join_command(text)}",
+        ]
+        self.show({"token_id": row.token_id, "token": text, "expires_at": row.expires_at}, lines)
 
 
 def _cells(row: JoinToken) -> tuple[str, ...]:

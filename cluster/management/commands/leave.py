@@ -24,7 +24,9 @@ class Command(ReportCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["cancel"]:
-            self._cancel()
+            if not leaving.cancel_leave():
+                raise CommandError("This node is not leaving.")
+            self.stdout.write("The leave was cancelled. The node stays in the cluster.")
             return
         run = leaving.request_leave("rs3gw leave")
         if options["no_wait"]:
@@ -36,11 +38,6 @@ class Command(ReportCommand):
         names = ", ".join(sorted(run.told)) or "none, there is no other node"
         self.stdout.write(f"{identity.load().node_id} has left. Informed nodes: {names}.")
 
-    def _cancel(self) -> None:
-        if not leaving.cancel_leave():
-            raise CommandError("This node is not leaving.")
-        self.stdout.write("The leave was cancelled. The node stays in the cluster.")
-
     def _wait(self, run: LeaveRun) -> None:
         """Wait until the leave is over; carry it out here if no worker does."""
         shown, deadline = "", clock.monotonic() + WORKER_SECONDS
@@ -48,8 +45,7 @@ class Command(ReportCommand):
             text = f"{run}, {run.done} of {run.total}, {run.rate_per_second:.0f}/s"
             if run.step and text != shown:
                 shown = text
-                self.stdout.write(text)
-                self.stdout.flush()
+                self.progress(text)
             if run.state == LeaveState.WAITING and clock.monotonic() >= deadline:
                 self.stdout.write("No worker is running: this command carries out the leave.")
                 leaving.leave()

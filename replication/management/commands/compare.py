@@ -1,6 +1,7 @@
 """Compare this node's index with other nodes' or a bucket with its copy, and repair both."""
 
 import argparse
+from collections.abc import Iterator
 from typing import Any
 
 from django.core.management.base import CommandError
@@ -8,10 +9,10 @@ from django.core.management.base import CommandError
 from replication.core.jobs import Order
 from replication.jobs import steering, turns
 from replication.management.commands.jobs import as_json, follow
-from replication.models import Comparison, CopyKind, JobState
+from replication.models import Comparison, CopyJob, CopyKind, JobState
 from replication.repair.anti_entropy import comparisons
 from rs3gw.common import clock
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json, table
 
 COLUMNS = ("PEER", "OUTCOME", "BUCKETS", "DIFFER", "IN FLIGHT", "REPAIRED", "CAUSES")
 
@@ -35,30 +36,29 @@ class Command(ReportCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         if options["repair"] and options["dry_run"]:
             raise CommandError("Give --repair or --dry-run, not both.")
-        if options["region"]:
-            self._with_region(options)
-            return
-        made = comparisons.start(
+        if options["peer"] and options["region"]:
+            raise CommandError("Give --peer or --region, not both.")
+        compare = self._with_region if options["region"] else self._with_peers
+        if not compare(options):
+            raise SystemExit(1)
+
+    def _with_peers(self, options: dict[str, Any]) -> bool:
+        """Compare with other nodes; return whether no difference is left."""
+        runs = comparisons.start(
             peer=options["peer"],
             bucket=options["bucket"],
             is_dry_run=not options["repair"],
             author=AUTHOR,
         )
-        for job in made:
-            turns.work_on(job)
+        for run in runs:
+            turns.work_on(run)
             # The worker may have been faster.
-            follow(job)
-        if options["json"]:
-            self.write_json([_as_json(job) for job in made])
-        else:
-            self._print(made)
-        if not all(job.is_clean for job in made):
-            raise SystemExit(1)
+            follow(run)
+        self.show([_as_json(run) for run in runs], _peer_lines(runs))
+        return all(run.is_clean for run in runs)
 
-    def _with_region(self, options: dict[str, Any]) -> None:
-        """Have a node of the region compare a bucket with its copy, and wait for the end."""
-        if options["peer"]:
-            raise CommandError("Give --peer or --region, not both.")
+    def _with_region(self, options: dict[str, Any]) -> bool:
+        """Compare with another region; return whether no difference is left."""
         order = Order(
             kind=CopyKind.VERIFY,
             region=options["region"],
@@ -67,24 +67,29 @@ class Command(ReportCommand):
         )
         job = steering.start(order, "rs3gw compare", author=AUTHOR)
         follow(job)
-        if options["json"]:
-            self.write_json(as_json(job))
-        else:
-            causes = ", ".join(f"{cause} {n}" for cause, n in sorted(job.causes.items()))
-            self.stdout.write(
-                f"{job.state}: {job.done_objects} versions compared, {job.differing} keys differ"
-                f"{f' ({causes})' if causes else ''}, {job.repaired} repaired"
-            )
-            for said in job.sample:
-                self.stdout.write(f"{said['bucket']}/{said['key']}: {said['cause']}")
-        if job.state != JobState.DONE or job.left:
-            raise SystemExit(1)
+        self.show(as_json(job), _region_lines(job))
+        return job.state == JobState.DONE and not job.left
 
-    def _print(self, made: list[Comparison]) -> None:
-        self.write_table(COLUMNS, (_cells(run) for run in made))
-        for run in made:
-            for said in run.sample:
-                self.stdout.write(f"{run.peer}: {said['bucket']}/{said['key']}: {said['cause']}")
+
+def _region_lines(job: CopyJob) -> Iterator[str]:
+    causes = f" ({_causes(job)})" if job.causes else ""
+    yield (
+        f"{job.state}: {job.done_objects} versions compared, {job.differing} keys differ{causes}, "
+        f"{job.repaired} repaired"
+    )
+    for example in job.sample:
+        yield f"{example['bucket']}/{example['key']}: {example['cause']}"
+
+
+def _peer_lines(runs: list[Comparison]) -> Iterator[str]:
+    yield from table(COLUMNS, map(_cells, runs))
+    for run in runs:
+        for example in run.sample:
+            yield f"{run.peer}: {example['bucket']}/{example['key']}: {example['cause']}"
+
+
+def _causes(job: Comparison | CopyJob) -> str:
+    return ", ".join(f"{cause} {count}" for cause, count in sorted(job.causes.items()))
 
 
 def _outcome(run: Comparison) -> str:
@@ -94,7 +99,6 @@ def _outcome(run: Comparison) -> str:
 
 
 def _cells(run: Comparison) -> tuple[str, ...]:
-    causes = ", ".join(f"{cause} {count}" for cause, count in sorted(run.causes.items()))
     control = [] if run.is_control_equal else ["registers"]
     return (
         run.peer,
@@ -103,7 +107,7 @@ def _cells(run: Comparison) -> tuple[str, ...]:
         str(run.keys_differing),
         str(run.keys_in_flight),
         str(run.keys_repaired),
-        ", ".join(filter(None, [*control, causes])) or "-",
+        ", ".join(filter(None, [*control, _causes(run)])) or "-",
     )
 
 

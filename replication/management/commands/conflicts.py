@@ -1,13 +1,15 @@
 """`rs3gw conflicts`: lists, shows and resolves conflicts."""
 
 import argparse
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from datetime import datetime
 from typing import Any
 
 from django.core.management.base import CommandError
 
 from replication.regions import conflicts
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json
+from replication.regions.api.conflicts import ConflictSerializer
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json, table
 from rs3gw.storage.models import ConflictRecord, ConflictState
 from rs3gw.storage.selectors import get_bucket
 
@@ -20,11 +22,11 @@ class Command(ReportCommand):
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         commands = parser.add_subparsers(dest="command", required=True)
-        found = commands.add_parser("list", help="conflicts, the newest first")
-        found.add_argument("--bucket", default="", help="only of this bucket")
-        found.add_argument("--prefix", default="", help="only keys with this prefix")
-        found.add_argument("--state", default="", choices=["", *ConflictState.values])
-        found.add_argument("--limit", type=int, default=100, help="maximum number to list")
+        listing = commands.add_parser("list", help="conflicts, the newest first")
+        listing.add_argument("--bucket", default="", help="only of this bucket")
+        listing.add_argument("--prefix", default="", help="only keys with this prefix")
+        listing.add_argument("--state", default="", choices=["", *ConflictState.values])
+        listing.add_argument("--limit", type=int, default=100, help="maximum number to list")
         show = commands.add_parser("show", help="all writes of one conflict")
         show.add_argument("conflict", help="its name, or the beginning of it")
         resolve = commands.add_parser("resolve", help="decide one conflict, or many of a bucket")
@@ -38,101 +40,82 @@ class Command(ReportCommand):
         )
         resolve.add_argument("--prefix", default="", help="only keys with this prefix")
         resolve.add_argument("--limit", type=int, default=100, help="maximum number to decide")
-        for command in (found, show, resolve):
+        for command in (listing, show, resolve):
             add_json(command)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        run = {"list": self._list, "show": self._show, "resolve": self._resolve}
-        run[options["command"]](options)
+        if options["command"] == "list":
+            self._list(options)
+        elif options["command"] == "show":
+            conflict = _as_json(record := _find(options["conflict"]))
+            self.show(conflict, _conflict_lines(record, conflict["writes"]))
+        elif bool(options["conflict"]) == bool(options["bucket"]):
+            raise CommandError("Name one conflict, or a bucket with --bucket.")
+        elif options["bucket"]:
+            self._resolve_many(options)
+        else:
+            self._resolve(options)
 
     def _list(self, options: dict[str, Any]) -> None:
-        found = ConflictRecord.objects.filter(key__startswith=options["prefix"])
+        records = ConflictRecord.objects.filter(key__startswith=options["prefix"])
         if options["bucket"]:
-            found = found.filter(bucket=get_bucket(options["bucket"]))
+            records = records.filter(bucket=get_bucket(options["bucket"]))
         if options["state"]:
-            found = found.filter(state=options["state"])
-        shown = found.order_by("-pk").select_related("bucket")[: max(1, options["limit"])]
-        if options["json"]:
-            self.write_json([_as_json(record) for record in shown])
-            return
-        self.write_table(
-            COLUMNS,
-            (
-                (r.identity, r.state, r.strategy, _time(r.detected_at), r.bucket.name, r.key)
-                for r in shown
-            ),
+            records = records.filter(state=options["state"])
+        newest = records.order_by("-pk").select_related("bucket")[: max(1, options["limit"])]
+        rows = (
+            (r.identity, r.state, r.strategy, _time(r.detected_at), r.bucket.name, r.key)
+            for r in newest
         )
-
-    def _show(self, options: dict[str, Any]) -> None:
-        record = _find(options["conflict"])
-        if options["json"]:
-            self.write_json(_as_json(record))
-            return
-        self.stdout.write(f"{record.bucket}/{record.key}: {record.get_state_display()}")
-        if record.error:
-            self.stdout.write(record.error)
-        values = [conflicts.describe_value(record, value) for value in record.values.all()]
-        self.write_table(VALUE_COLUMNS, (_cells(value) for value in values))
+        # The JSON reads the writes of each conflict, which the table does not need.
+        self.show(list(map(_as_json, newest)) if self.is_json else None, table(COLUMNS, rows))
 
     def _resolve(self, options: dict[str, Any]) -> None:
-        if bool(options["conflict"]) == bool(options["bucket"]):
-            raise CommandError("Name one conflict, or a bucket with --bucket.")
-        if options["bucket"]:
-            self._resolve_many(options)
-            return
         record = _find(options["conflict"])
         value = conflicts.choose_value(record, options["keep"])
         conflicts.keep_value(
             record=record, value=value, others_to=options["others_to"], author=AUTHOR
         )
-        if options["json"]:
-            self.write_json(_as_json(_find(record.identity)))
-        else:
-            self.stdout.write(f"{record.bucket}/{record.key} is {value} now.")
+        settled = _as_json(_find(record.identity))
+        self.show(settled, [f"{record.bucket}/{record.key} is {value} now."])
 
     def _resolve_many(self, options: dict[str, Any]) -> None:
-        found = conflicts.settle_many(
+        result = conflicts.settle_many(
             bucket=get_bucket(options["bucket"]),
             prefix=options["prefix"],
             rule=options["keep"],
             limit=options["limit"],
             author=AUTHOR,
         )
-        if options["json"]:
-            failed = [{"key": key, "reason": reason} for key, reason in found.failed]
-            self.write_json({"done": found.done, "failed": failed, "has_more": found.has_more})
-        else:
-            more = "; others wait, run it again" if found.has_more else ""
-            self.stdout.write(f"{found.done} settled, {len(found.failed)} failed{more}.")
-            for key, reason in found.failed:
-                self.stdout.write(f"{key}: {reason}")
-        if found.failed:
+        failed = [{"key": key, "reason": reason} for key, reason in result.failed]
+        more = "; others wait, run it again" if result.has_more else ""
+        lines = [f"{result.done} settled, {len(failed)} failed{more}."]
+        lines += [f"{key}: {reason}" for key, reason in result.failed]
+        self.show({"done": result.done, "failed": failed, "has_more": result.has_more}, lines)
+        if failed:
             raise SystemExit(1)
 
 
 def _find(name: str) -> ConflictRecord:
-    found = ConflictRecord.objects.filter(identity__startswith=name).select_related("bucket")[:2]
-    if len(found) != 1:
+    records = ConflictRecord.objects.filter(identity__startswith=name).select_related("bucket")[:2]
+    if len(records) != 1:
         raise CommandError(
-            f"{'Several conflicts begin' if found else 'No conflict begins'} with {name!r}."
+            f"{'Several conflicts begin' if records else 'No conflict begins'} with {name!r}."
         )
-    return found[0]
+    return records[0]
 
 
 def _as_json(record: ConflictRecord) -> dict[str, Any]:
-    return {
-        "identity": record.identity,
-        "bucket": record.bucket.name,
-        "key": record.key,
-        "state": record.state,
-        "is_standing": record.is_standing,
-        "strategy": record.strategy,
-        "error": record.error,
-        "detected_at": record.detected_at,
-        "settled_at": record.settled_at,
-        "settled_by": record.settled_by,
-        "writes": [conflicts.describe_value(record, value) for value in record.values.all()],
-    }
+    """Return a conflict as REST does, but with times in the format of commands."""
+    times = {"detected_at": record.detected_at, "settled_at": record.settled_at}
+    return {**ConflictSerializer(record).data, **times}
+
+
+def _conflict_lines(record: ConflictRecord, writes: list[dict[str, Any]]) -> Iterator[str]:
+    yield f"{record.bucket}/{record.key}: {record.get_state_display()}"
+    if record.error:
+        yield record.error
+    yield from table(VALUE_COLUMNS, map(_cells, writes))
 
 
 def _cells(value: dict[str, Any]) -> Sequence[str]:
@@ -148,5 +131,5 @@ def _cells(value: dict[str, Any]) -> Sequence[str]:
     )
 
 
-def _time(at: Any) -> str:
-    return str(at.isoformat(sep=" ", timespec="seconds"))
+def _time(at: datetime) -> str:
+    return at.isoformat(sep=" ", timespec="seconds")

@@ -10,7 +10,7 @@ from django.core.management.base import CommandError
 from replication.regions.failover import drills, exchange
 from replication.regions.failover.drills import Drill
 from rs3gw.common import clock, typed_values
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json, table
 
 MEASURES = {
     "rpo_seconds": "RPO, seconds",
@@ -21,10 +21,6 @@ MEASURES = {
     "lost_objects": "objects lost in the end",
     "keys_different": "keys different",
 }
-
-
-def duration(text: str) -> int:
-    return 0 if text == "0" else math.ceil(typed_values.duration(text))
 
 
 class Command(ReportCommand):
@@ -43,7 +39,6 @@ class Command(ReportCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         action, value, other = options["action"], options["value"], options["other_region"]
         targets = {name: options[name] for name in ("rpo_seconds", "rto_seconds")}
-        self._is_json = options["json"]
         if bool(value) != (action in ("show", "schedule")):
             raise CommandError("show needs a name, schedule an interval; others take no value.")
         if action == "schedule":
@@ -63,30 +58,22 @@ class Command(ReportCommand):
 
     def _schedule(self, other: str, interval: str, targets: dict[str, int]) -> None:
         try:
-            wanted = drills.DrillSchedule(interval_seconds=duration(interval), **targets)
+            seconds = math.ceil(typed_values.duration(interval))
         except typed_values.Unreadable as error:
             raise CommandError(str(error)) from None
-        drills.save_schedule(other, wanted, author=AUTHOR)
-        if self._is_json:
-            self.write_json(asdict(wanted))
-        else:
-            self.stdout.write(f"Saved the schedule of drills with {other}.")
+        schedule = drills.DrillSchedule(interval_seconds=seconds, **targets)
+        drills.save_schedule(other, schedule, author=AUTHOR)
+        self.show(asdict(schedule), [f"Saved the schedule of drills with {other}."])
 
-    def _list(self, found: list[Drill]) -> None:
-        if self._is_json:
-            self.write_json([asdict(one) for one in found])
-            return
+    def _list(self, history: list[Drill]) -> None:
         names = ("name", "other_region", "state", "rpo_seconds", "rto_seconds", "problem")
-        self.write_table(
-            ("started", *names),
-            ([f"{d.started_at:%Y-%m-%d %H:%M}", *(_cell(d, n) for n in names)] for d in found),
-        )
+        rows = ([f"{d.started_at:%Y-%m-%d %H:%M}", *(_cell(d, n) for n in names)] for d in history)
+        self.show([asdict(drill) for drill in history], table(("started", *names), rows))
 
     def _report(self, name: str, *, waits: bool = False) -> Drill:
         shown = 0
         while drill := drills.find(name):
-            for step in () if self._is_json else drill.steps[shown:]:
-                self.stdout.write(step)
+            self.progress(*drill.steps[shown:])
             shown = len(drill.steps)
             if drill.state != drills.RUNNING or not waits:
                 break
@@ -95,11 +82,9 @@ class Command(ReportCommand):
             clock.sleep(0.5)
         if drill is None:
             raise CommandError("There is no such drill. See: rs3gw drill list")
-        if self._is_json:
-            self.write_json(asdict(drill))
-        else:
-            head = (f"Drill with {drill.other_region}", f"{drill.state} {drill.problem}")
-            self.write_table(head, ((text, _cell(drill, n)) for n, text in MEASURES.items()))
+        head = (f"Drill with {drill.other_region}", f"{drill.state} {drill.problem}")
+        rows = ((text, _cell(drill, measure)) for measure, text in MEASURES.items())
+        self.show(asdict(drill), table(head, rows))
         return drill
 
 

@@ -2,7 +2,7 @@
 
 import argparse
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
@@ -16,7 +16,7 @@ from replication.regions.core.failover import (
 )
 from replication.regions.failover import actions, decisions, exchange, plan
 from rs3gw.common import clock
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json, confirm, table
 from rs3gw.common.units import format_bytes, format_duration
 
 HEAD = ("bucket", "main site", "missing here", "writes at risk", "estimated since", "missing there")
@@ -47,67 +47,58 @@ class Command(ReportCommand):
             raise CommandError("Only promote takes a region, --buckets and --force.")
         elif action:
             actions.STEPS[action](other, author=AUTHOR)
-        found = plan.make(other, options["buckets"], asks=not action)
-        if options["json"]:
-            self.write_json(asdict(found))
-        elif action != "promote":
-            self._show(found)
+        current = plan.make(other, options["buckets"], asks=not action)
+        self.show(asdict(current), [] if action == "promote" else _lines(current))
 
     def _promote(self, other: str, options: dict[str, Any]) -> None:
         region, buckets, force = options["region"], options["buckets"], options["force"]
         if not region:
             raise CommandError("Name the new main site: rs3gw failover promote REGION")
         actions.require_own(region)
-        found = plan.make(other, buckets)
-        if not options["json"]:
-            self._show(found)
-        shown = [row.bucket for row in actions.check(found, buckets, force=force)]
+        preview = plan.make(other, buckets)
+        self.progress(*_lines(preview))
+        shown = [row.bucket for row in actions.check(preview, buckets, force=force)]
         if not options["yes"]:
-            if options["json"] or not sys.stdin.isatty():
+            if self.is_json or not sys.stdin.isatty():
                 raise CommandError("Cannot ask for confirmation. Add --yes.")
-            if input(f"Make {region} the main site? [y/N] ").strip().lower() not in ("y", "yes"):
-                raise CommandError("Nothing was changed.")
-        made = actions.promote(
+            confirm(f"Make {region} the main site?")
+        ordered = actions.promote(
             other, buckets=shown, force=force, hold_seconds=options["hold_seconds"], author=AUTHOR
         )
-        self._wait(other, made, is_quiet=options["json"])
+        self._wait(other, ordered[0])
 
-    def _wait(self, other: str, made: Sequence[Decision], *, is_quiet: bool) -> None:
-        said, deadline = "", clock.monotonic() + COMPARE_SECONDS_MAX + HOLD_SECONDS_MAX
+    def _wait(self, other: str, ordered: Decision) -> None:
+        shown, deadline = "", clock.monotonic() + COMPARE_SECONDS_MAX + HOLD_SECONDS_MAX
         while clock.monotonic() < deadline:
-            now = decisions.find(other, made[0].bucket)
+            now = decisions.find(other, ordered.bucket)
             status = plan.status_of(now, other)
-            if now is None or not (now.is_under_way or now.main_now == made[0].main):
+            if now is None or not (now.is_under_way or now.main_now == ordered.main):
                 raise CommandError(status)
-            if status != said and not is_quiet:
-                self.stdout.write(said := status)
+            if status != shown:
+                self.progress(shown := status)
             if not now.is_under_way:
                 return
             clock.sleep(0.5)
         raise CommandError("The fail-over does not go on. Check that the workers run.")
 
-    def _show(self, found: plan.FailoverPlan) -> None:
-        self.write_table(
-            HEAD,
-            (
-                (
-                    row.bucket,
-                    row.main_site or "none",
-                    f"{row.missing_changes:,} ({format_bytes(row.missing_bytes)})",
-                    format_duration(row.seconds_at_risk),
-                    "-" if found.is_reachable else f"{row.estimated_changes:,}",
-                    f"{row.unsent_changes:,}",
-                )
-                for row in found.buckets
-            ),
+
+def _lines(state: plan.FailoverPlan) -> Iterator[str]:
+    rows = (
+        (
+            row.bucket,
+            row.main_site or "none",
+            f"{row.missing_changes:,} ({format_bytes(row.missing_bytes)})",
+            format_duration(row.seconds_at_risk),
+            "-" if state.is_reachable else f"{row.estimated_changes:,}",
+            f"{row.unsent_changes:,}",
         )
-        for row in found.buckets:
-            lines = [row.status if row.decision else "", row.unfit, row.blocker, *row.notes]
-            if row.conflicts:
-                lines.append(
-                    f"Conflicts since the fail-over: {row.conflicts}. See rs3gw conflicts."
-                )
-            lines += [" ".join([str(one), *map(repr, one.sample)]) for one in row.differences]
-            for line in filter(None, lines):
-                self.stdout.write(f"{row.bucket}: {line}")
-        self.stdout.write("\n".join(filter(None, [*found.notes, found.problem, found.loss])))
+        for row in state.buckets
+    )
+    yield from table(HEAD, rows)
+    for row in state.buckets:
+        notes = [row.status if row.decision else "", row.unfit, row.blocker, *row.notes]
+        if row.conflicts:
+            notes.append(f"Conflicts since the fail-over: {row.conflicts}. See rs3gw conflicts.")
+        notes += [" ".join([str(one), *map(repr, one.sample)]) for one in row.differences]
+        yield from (f"{row.bucket}: {note}" for note in notes if note)
+    yield "\n".join(filter(None, [*state.notes, state.problem, state.loss]))

@@ -1,6 +1,7 @@
-"""Bring a bucket here from another S3 server, watch it, and end it."""
+"""`rs3gw import_bucket`: starts, shows and finishes imports from other S3 servers."""
 
 import argparse
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from django.core.management.base import CommandError
@@ -11,7 +12,7 @@ from replication.regions.core.imports import Options
 from replication.regions.importing import imports
 from replication.regions.region_writes import S3Options, save_s3_region
 from rs3gw.common import clock
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json, secret_in
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json, secret_in, table
 from rs3gw.common.units import format_bytes, format_duration, format_rate, parse_size
 
 COLUMNS = ("BUCKET", "FROM", "STATE", "PHASE", "DONE", "RATE", "LEFT", "DIFFER", "PROBLEM")
@@ -22,6 +23,11 @@ STEPS = {
     "cancel": steering.cancel,
 }
 POLL_SECONDS = 1.0
+JSON_FIELDS = (
+    *("bucket", "region", "options", "state", "phase", "total_objects", "total_bytes"),
+    *("done_objects", "done_bytes", "sent_objects", "sent_bytes", "differing", "repaired"),
+    *("left", "causes", "sample", "worked_seconds", "last_error", "started_at", "finished_at"),
+)
 
 
 class Command(ReportCommand):
@@ -73,16 +79,20 @@ class Command(ReportCommand):
             STEPS[action](job, author=AUTHOR)
             if options["wait"]:
                 _wait(job)
-        found = CopyJob.objects.filter(kind=CopyKind.IMPORT)
+        jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT)
         if options["bucket"]:
-            found = found.filter(bucket=options["bucket"])
-        self._show(list(found), is_json=options["json"])
+            jobs = jobs.filter(bucket=options["bucket"])
+        self.show(
+            [{name: getattr(job, name) for name in JSON_FIELDS} for job in jobs], _lines(jobs)
+        )
 
     def _start(self, options: dict[str, Any]) -> None:
         if options["endpoint"]:
+            if not options["secret_key_file"]:
+                raise CommandError("Give the secret key by --secret-key-file, or - to type it.")
             keys = S3Options(
                 access_key=options["access_key"],
-                secret_key=_secret_in(options["secret_key_file"]),
+                secret_key=secret_in(options["secret_key_file"]),
                 signing_region=options["signing_region"],
                 addressing=options["addressing"],
                 creates_buckets=False,
@@ -90,53 +100,44 @@ class Command(ReportCommand):
             save_s3_region(
                 name=options["region"], endpoints=options["endpoint"], options=keys, author=AUTHOR
             )
+        limit = parse_size(options["limit"])
+        if limit is None:
+            raise CommandError("--limit takes bytes per second, such as 20MiB.")
         wanted = Options(
             source=options["source_bucket"] or options["bucket"],
             has_versions=options["versions"],
             reads_through=not options["no_read_through"],
-            bytes_per_second=_limit(options["limit"]),
+            bytes_per_second=limit,
         )
         imports.start(
             bucket=options["bucket"], region=options["region"], options=wanted, author=AUTHOR
         )
 
-    def _show(self, found: list[CopyJob], *, is_json: bool) -> None:
-        if is_json:
-            self.write_json([as_json(job) for job in found])
-            return
-        self.write_table(COLUMNS, (_cells(job) for job in found))
-        for job in found:
-            for cause, count in sorted(job.causes.items()):
-                keys = [one["key"] for one in job.sample if one["cause"] == cause]
-                self.stdout.write(f"{job.bucket}: {count} {cause}, such as {keys[:3]}")
-            advice = imports.advice_of(job)
-            if advice:
-                self.stdout.write(f"{job.bucket}: {advice}")
+
+def _lines(jobs: Iterable[CopyJob]) -> Iterator[str]:
+    yield from table(COLUMNS, map(_cells, jobs))
+    for job in jobs:
+        for cause, count in sorted(job.causes.items()):
+            keys = [example["key"] for example in job.sample if example["cause"] == cause]
+            yield f"{job.bucket}: {count} {cause}, such as {keys[:3]}"
+        if advice := imports.advice_of(job):
+            yield f"{job.bucket}: {advice}"
 
 
-def _limit(text: str) -> int:
-    size_bytes = parse_size(text)
-    if size_bytes is None:
-        raise CommandError("--limit takes bytes per second, such as 20MiB.")
-    return size_bytes
-
-
-def _secret_in(name: str) -> str:
-    if not name:
-        raise CommandError("Give the secret key by --secret-key-file, or - to type it.")
-    return secret_in(name)
+def _is_copying(job: CopyJob) -> bool:
+    return job.state == "running" and not imports.advice_of(job)
 
 
 def _wait(job: CopyJob) -> None:
     job.refresh_from_db()
-    while job.state == "running" and not imports.advice_of(job):
+    while _is_copying(job):
         clock.sleep(POLL_SECONDS)
         job.refresh_from_db()
 
 
 def _cells(job: CopyJob) -> tuple[str, ...]:
     left = job.seconds_left
-    is_moving = job.state == "running" and not imports.advice_of(job)
+    is_copying = _is_copying(job)
     rate = job.done_bytes / job.worked_seconds if job.worked_seconds else 0.0
     return (
         job.bucket,
@@ -144,18 +145,8 @@ def _cells(job: CopyJob) -> tuple[str, ...]:
         job.state,
         job.phase or "-",
         f"{job.percent} % ({job.done_objects}, {format_bytes(job.done_bytes)})",
-        format_rate(rate) if is_moving else "-",
-        format_duration(left) if is_moving and left is not None else "-",
+        format_rate(rate) if is_copying else "-",
+        format_duration(left) if is_copying and left is not None else "-",
         str(job.differing),
         job.last_error or "-",
     )
-
-
-def as_json(job: CopyJob) -> dict[str, object]:
-    """Return an import as JSON values."""
-    fields = (
-        *("bucket", "region", "options", "state", "phase", "total_objects", "total_bytes"),
-        *("done_objects", "done_bytes", "sent_objects", "sent_bytes", "differing", "repaired"),
-        *("left", "causes", "sample", "worked_seconds", "last_error", "started_at", "finished_at"),
-    )
-    return {field: getattr(job, field) for field in fields}

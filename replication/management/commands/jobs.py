@@ -8,14 +8,14 @@ from django.core.management.base import CommandError
 from replication.jobs import steering
 from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob, Job, JobState
 from rs3gw.common import clock
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json, table
 from rs3gw.common.units import format_bytes, format_duration
 
 COLUMNS = ("JOB", "STATE", "DONE", "LEFT", "SENT", "DIFFER", "UNSETTLED", "PROBLEM")
 STEPS = {"pause": steering.pause, "resume": steering.resume, "cancel": steering.cancel}
 STALL_SECONDS = 120.0
-LOOK_SECONDS = 0.5
-SHOWN = (
+POLL_SECONDS = 0.5
+JSON_FIELDS = (
     *("name", "kind", "state", "region", "bucket", "rule", "is_dry_run", "node"),
     *("total_objects", "total_bytes", "done_objects", "done_bytes", "sent_objects"),
     *("sent_bytes", "differing", "repaired", "left", "causes", "sample"),
@@ -36,19 +36,14 @@ class Command(ReportCommand):
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        found = {name_of(job): job for job in _jobs()}
+        jobs = {name_of(job): job for job in _jobs()}
         for step, change in STEPS.items():
-            if options[step]:
-                job = found.get(options[step])
-                if job is None:
-                    raise CommandError(
-                        f"There is no job {options[step]!r}; `rs3gw jobs` lists them."
-                    )
-                change(job, author=AUTHOR)
-        if options["json"]:
-            self.write_json([as_json(job) for job in found.values()])
-        else:
-            self.write_table(COLUMNS, map(_cells, found.values()))
+            if name := options[step]:
+                if name not in jobs:
+                    raise CommandError(f"There is no job {name!r}; `rs3gw jobs` lists them.")
+                change(jobs[name], author=AUTHOR)
+        rows = map(_cells, jobs.values())
+        self.show([as_json(job) for job in jobs.values()], table(COLUMNS, rows))
 
 
 def _jobs() -> list[Job]:
@@ -65,7 +60,7 @@ def name_of(job: Job) -> str:
 
 
 def as_json(job: Job) -> dict[str, object]:
-    values = {name: getattr(job, name) for name in SHOWN if hasattr(job, name)}
+    values = {name: getattr(job, name) for name in JSON_FIELDS if hasattr(job, name)}
     return {"name": name_of(job), **values, "percent": job.percent}
 
 
@@ -87,20 +82,16 @@ def _cells(job: Job) -> tuple[str, ...]:
 
 
 def follow(job: Job) -> None:
-    """Wait until a job is no longer waiting or running.
-
-    Raises:
-        CommandError: The job makes no progress.
-    """
-    seen, deadline = -1, 0.0
+    """Wait until a job stops waiting or running; raise `CommandError` if it stalls."""
+    last_done, deadline = -1, 0.0
     while job.state in (JobState.WAITING, JobState.RUNNING):
         now, done = clock.monotonic(), getattr(job, job.AMOUNTS[0])
-        if done != seen:
-            seen, deadline = done, now + STALL_SECONDS
+        if done != last_done:
+            last_done, deadline = done, now + STALL_SECONDS
         if now > deadline:
             reason = job.last_error or "Is `rs3gw worker` running?"
             raise CommandError(
                 f"The job makes no progress: {reason} It stays open; `rs3gw jobs` shows it."
             )
-        clock.sleep(LOOK_SECONDS)
+        clock.sleep(POLL_SECONDS)
         job.refresh_from_db()

@@ -26,36 +26,32 @@ class Command(ReportCommand):
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        found = simulate(
+        result = simulate(
             nodes=options["node"],
             regions=options["region"],
             lasts_seconds=options["minutes"] * 60,
         )
-        if options["json"]:
-            self.write_json(asdict(found))
-            return
-        for outage in [found.region] if found.region.nodes else found.weakest:
-            self.stdout.write(_sentence(outage))
-        for region in found.regions:
-            self.stdout.write(_region_sentence(region))
+        outages = [result.region] if result.region.nodes else result.weakest
+        lines = [*map(_nodes_sentence, outages), *map(_region_sentence, result.regions)]
+        self.show(asdict(result), lines)
 
 
-def _sentence(outage: Outage) -> str:
-    said = [f"Without {', '.join(outage.nodes)}:"]
+def _nodes_sentence(outage: Outage) -> str:
+    parts = [f"Without {', '.join(outage.nodes)}:"]
     if not outage.has_majority:
-        said.append("there is no majority.")
+        parts.append("there is no majority.")
     if outage.refusing:
-        said.append(f"{', '.join(outage.refusing)} refuse writes.")
+        parts.append(f"{', '.join(outage.refusing)} refuse writes.")
     if outage.degrading:
-        said.append(f"{', '.join(outage.degrading)} refuse writes for a while.")
+        parts.append(f"{', '.join(outage.degrading)} refuse writes for a while.")
     if outage.unreadable.bodies:
-        said.append(f"{outage.unreadable.bodies} objects cannot be read.")
+        parts.append(f"{outage.unreadable.bodies} objects cannot be read.")
     if outage.single.bodies:
         size = format_bytes(outage.single.size_bytes)
-        said.append(f"{outage.single.bodies} objects ({size}) have one copy left.")
+        parts.append(f"{outage.single.bodies} objects ({size}) have one copy left.")
     for node_id, count in outage.only_there.items():
-        said.append(f"{count} changes are on {node_id} only.")
-    return " ".join(said) if len(said) > 1 else f"{said[0]} nothing stops, nothing is missing."
+        parts.append(f"{count} changes are on {node_id} only.")
+    return " ".join(parts) if len(parts) > 1 else f"{parts[0]} nothing stops, nothing is missing."
 
 
 def _region_sentence(region: RegionOutage) -> str:

@@ -1,12 +1,13 @@
 """`rs3gw rebalance`: moves bodies to the nodes where they belong, or previews that."""
 
 import argparse
+from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
 from django.core.management.base import CommandError
 
-from replication.log.core.body_placement import Plan
+from replication.log.core.body_placement import Load, Plan
 from replication.log.placement import current
 from replication.models import JobKind
 from replication.repair.healing import report, worker
@@ -32,31 +33,26 @@ class Command(ReportCommand):
         is_hypothetical = bool(options["leaving"] or options["weight"])
         if is_hypothetical and not options["dry_run"]:
             raise CommandError("--leaving and --weight are for --dry-run: nothing is changed here.")
-        found = report.preview(_plan(options))
+        preview = report.preview(_plan(options))
         if not options["dry_run"]:
             worker.start_walk(JobKind.AUDIT, "rs3gw rebalance", current())
-        if options["json"]:
-            self.write_json(asdict(found))
-        else:
-            self._print(found)
-            if not options["dry_run"]:
-                self.stdout.write("\nThe worker starts to check where all objects are.")
+        self.show(asdict(preview), _lines(preview))
+        if not options["dry_run"]:
+            self.progress("\nThe worker starts to check where all objects are.")
 
-    def _print(self, found: Preview) -> None:
-        for node_id, load in found.before.items():
-            after = found.after.get(node_id)
-            now = f"{load.bodies} bodies, {format_bytes(load.size_bytes)}"
-            then = f"{after.bodies} bodies, {format_bytes(after.size_bytes)}" if after else "gone"
-            self.stdout.write(f"{node_id}: {now}; afterwards {then}")
-        for move in found.moves:
-            self.stdout.write(
-                f"{move.giver} to {move.taker}: {move.load.bodies} bodies, "
-                f"{format_bytes(move.load.size_bytes)}"
-            )
-        total = sum(move.load.size_bytes for move in found.moves)
-        self.stdout.write(f"{format_bytes(total)} to move in total.")
-        for text in found.violations:
-            self.stdout.write(text)
+
+def _lines(preview: Preview) -> Iterator[str]:
+    for node_id, load in preview.before.items():
+        after = preview.after.get(node_id)
+        yield f"{node_id}: {_amount(load)}; afterwards {_amount(after) if after else 'gone'}"
+    for move in preview.moves:
+        yield f"{move.giver} to {move.taker}: {_amount(move.load)}"
+    yield f"{format_bytes(sum(move.load.size_bytes for move in preview.moves))} to move in total."
+    yield from preview.violations
+
+
+def _amount(load: Load) -> str:
+    return f"{load.bodies} bodies, {format_bytes(load.size_bytes)}"
 
 
 def _plan(options: dict[str, Any]) -> Plan | None:

@@ -25,15 +25,11 @@ class Command(ReportCommand):
         if options["token"] is None:
             seconds = options["expires_hours"] * 3600
             token = pairing.invite_region(author=AUTHOR, expires_seconds=seconds)
-            if options["json"]:
-                self.write_json({"token": token, "expires_seconds": seconds})
-                return
-            self.stdout.write(token)
-            self.stderr.write("Give it to `rs3gw region_pair` in the other region.")
+            self.show({"token": token, "expires_seconds": seconds}, [token])
+            if not self.is_json:
+                self.stderr.write("Give it to `rs3gw region_pair` in the other region.")
             return
         given = options["token"]
         region = pairing.join_region(secret_in(given) if given == "-" else given, author=AUTHOR)
-        if options["json"]:
-            self.write_json({"region": region.name, "endpoints": region.endpoints})
-            return
-        self.stdout.write(f"Paired with {region.name} at {', '.join(region.endpoints)}.")
+        line = f"Paired with {region.name} at {', '.join(region.endpoints)}."
+        self.show({"region": region.name, "endpoints": region.endpoints}, [line])

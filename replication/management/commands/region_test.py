@@ -1,6 +1,7 @@
-"""Try out the connection to a region, and say what will not work there."""
+"""`rs3gw region_test`: tests the connection to a region."""
 
 import argparse
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from django.core.management.base import CommandError
@@ -28,17 +29,13 @@ class Command(ReportCommand):
             raise CommandError(f"There is no region {options['name']}. Known here: {known}.")
         test = run_region_test(region, author=AUTHOR)
         verdict = verdict_of(test)
-        if options["json"]:
-            result = {"region": region.name, "verdict": verdict.value, "checks": test.checks}
-            self.write_json(result)
-        else:
-            for check in test.checks:
-                self._print(check)
+        result = {"region": region.name, "verdict": verdict.value, "checks": test.checks}
+        self.show(result, check_lines(test.checks))
         if verdict is Verdict.FAILED:
             raise SystemExit(1)
 
-    def _print(self, check: dict[str, str]) -> None:
-        self.stdout.write(f"{check['verdict']:8} {check['title']}: {check['found']}")
-        for more in (check["meaning"], check["advice"]):
-            if more:
-                self.stdout.write(f"{'':8} {more}")
+
+def check_lines(checks: Iterable[Mapping[str, str]]) -> Iterator[str]:
+    for check in checks:
+        yield f"{check['verdict']:8} {check['title']}: {check['found']}"
+        yield from (f"{'':8} {text}" for text in (check["meaning"], check["advice"]) if text)

@@ -14,7 +14,7 @@ from replication.repair.healing import scrub, worker
 from rs3gw.common.report import ReportCommand, add_json
 from rs3gw.common.units import format_bytes
 
-SHOWN = [
+JSON_FIELDS = [
     "id",
     "state",
     "reason",
@@ -48,23 +48,18 @@ class Command(ReportCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         if options["give_up_entries"]:
             removed = index_repair.give_up()
-            if options["json"]:
-                self.write_json({"removed_entries": removed})
-            else:
-                self.stdout.write(f"{removed} damaged index entries were removed")
+            self.show(
+                {"removed_entries": removed}, [f"{removed} damaged index entries were removed"]
+            )
             return
-        known = HealingJob.objects.filter(kind=JobKind.SCRUB, state__in=OPEN_STATES).first()
-        job = known or worker.start_scrub("rs3gw scrub")
+        open_job = HealingJob.objects.filter(kind=JobKind.SCRUB, state__in=OPEN_STATES).first()
+        job = open_job or worker.start_scrub("rs3gw scrub")
         if job.state == JobState.PAUSED:
             steering.resume(job, author="rs3gw scrub")
         if options["now"]:
             _finish(job)
         job.refresh_from_db()
-        if options["json"]:
-            shown = model_to_dict(job, fields=SHOWN)
-            self.write_json({"id": job.pk, **shown})
-            return
-        self.stdout.write(_sentence(job))
+        self.show({"id": job.pk, **model_to_dict(job, fields=JSON_FIELDS)}, [_sentence(job)])
 
 
 def _finish(job: HealingJob) -> None:

@@ -1,7 +1,7 @@
 """`rs3gw trace`: shows which nodes and regions have an object, and why others do not."""
 
 import argparse
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from replication.regions.tracing import Question, trace
@@ -21,25 +21,26 @@ class Command(ReportCommand):
         question = Question(
             bucket=options["bucket"], key=options["key"], version_id=options["version_id"]
         )
-        found = trace(question)
-        if options["json"]:
-            self.write_json(found)
-            return
-        self.stdout.write(found["verdict"])
-        for place in [*found["members"], *found["regions"]]:
-            self.stdout.write(f"  {place['name']}: {place['problem'] or _served(place['served'])}")
-        for event in found["events"][-1:]:
-            what = event["kind"].replace("_", " ")
-            request = event.get("request_id") or "not known"
-            self.stdout.write(f"  newest change: {what}, {event['written_at']}, request {request}")
-        for rule in found["rules"]:
-            word = "sends it" if rule["is_chosen"] else "does not send it"
-            reason = f": {rule['reason']}" if rule["reason"] else ""
-            self.stdout.write(f"  rule {rule['rule']} to {rule['region']} {word}{reason}")
+        result = trace(question)
+        self.show(result, _lines(result))
+
+
+def _lines(result: Mapping[str, Any]) -> Iterator[str]:
+    yield result["verdict"]
+    for place in [*result["members"], *result["regions"]]:
+        yield f"  {place['name']}: {place['problem'] or _served(place['served'])}"
+    for event in result["events"][-1:]:
+        kind = event["kind"].replace("_", " ")
+        request = event.get("request_id") or "not known"
+        yield f"  newest change: {kind}, {event['written_at']}, request {request}"
+    for rule in result["rules"]:
+        verb = "sends it" if rule["is_chosen"] else "does not send it"
+        reason = f": {rule['reason']}" if rule["reason"] else ""
+        yield f"  rule {rule['rule']} to {rule['region']} {verb}{reason}"
 
 
 def _served(served: Mapping[str, Any] | None) -> str:
     if served is None:
         return "nothing"
-    what = served["kind"].replace("_", " ")
-    return f"{what}, version {served['version_id']}, {served['etag'] or 'no entity tag'}"
+    kind = served["kind"].replace("_", " ")
+    return f"{kind}, version {served['version_id']}, {served['etag'] or 'no entity tag'}"

@@ -2,6 +2,7 @@
 
 import argparse
 import json
+from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
@@ -11,7 +12,7 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule
 from replication.log.errors import ControlError
 from replication.models import ReplicationRegion
-from replication.regions.insight.preview import preview
+from replication.regions.insight.preview import Preview, preview
 from rs3gw.common.report import ReportCommand, add_json
 from rs3gw.common.units import format_bytes, format_duration
 
@@ -38,22 +39,22 @@ class Command(ReportCommand):
                 filter=ReplicationFilter.from_json(json.loads(options["filter"])),
                 bandwidth_bytes_per_second=options["limit"],
             )
-            found = preview(rule)
+            result = preview(rule)
         except ControlError as error:
             raise CommandError(error.message) from None
         except ValueError as error:
             raise CommandError(f"--filter is not a filter: {error}") from None
-        if options["json"]:
-            self.write_json(asdict(found))
-            return
-        part = "" if found.is_complete else " among those checked before the time limit"
-        self.stdout.write(
-            f"{found.objects} objects ({format_bytes(found.size_bytes)}) match{part}, "
-            f"{found.left_out} do not; {format_bytes(found.wire_bytes)} would cross the link."
-        )
-        if found.seconds_left is not None:
-            self.stdout.write(f"That takes about {format_duration(found.seconds_left)}.")
-        for sample in [*found.matched, *found.unmatched]:
-            self.stdout.write(f"  {sample.key}: {sample.reason}")
-        for warning in found.warnings:
-            self.stdout.write(warning)
+        self.show(asdict(result), _lines(result))
+
+
+def _lines(result: Preview) -> Iterator[str]:
+    part = "" if result.is_complete else " among those checked before the time limit"
+    yield (
+        f"{result.objects} objects ({format_bytes(result.size_bytes)}) match{part}, "
+        f"{result.left_out} do not; {format_bytes(result.wire_bytes)} would cross the link."
+    )
+    if result.seconds_left is not None:
+        yield f"That takes about {format_duration(result.seconds_left)}."
+    for sample in [*result.matched, *result.unmatched]:
+        yield f"  {sample.key}: {sample.reason}"
+    yield from result.warnings

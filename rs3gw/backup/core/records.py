@@ -11,7 +11,7 @@ import re
 import struct
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any
 
 import zstandard
 
@@ -25,6 +25,13 @@ _HEAD = struct.Struct(">cI")
 _SHA256 = re.compile(r"[0-9a-f]{64}")
 
 Record = tuple[bytes, bytes]
+_NO_RECORD = (b"", b"")
+
+
+class BackupError(Rs3gwError):
+    """A backup cannot be made, read or restored; the message says what to do."""
+
+    code = "BackupRefused"
 
 
 class BackupBroken(Exception):
@@ -48,18 +55,21 @@ class Totals:
         return {name: getattr(self, name) for name in self.__slots__}
 
 
-class Consumer(Protocol):
-    """Receives the contents of a backup, in their order."""
+class Consumer:
+    """Receives the contents of a backup in their order. This base keeps only the manifest."""
+
+    manifest: Mapping[str, Any]
 
     def take_manifest(self, manifest: Mapping[str, Any]) -> None:
-        """Look at the manifest; raise to stop."""
+        self.manifest = manifest
 
-    def take_rows(
-        self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]
-    ) -> None: ...
+    def take_rows(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
+        pass
 
     def take_body(self, sha256: str, chunks: Iterator[bytes]) -> None:
         """Read an object to its end; if `chunks` raises, nothing of it may stay."""
+        for _ in chunks:
+            pass
 
 
 class Writer:
@@ -81,13 +91,13 @@ class Writer:
 
     def body(self, sha256: str, chunks: Iterable[bytes]) -> Iterator[bytes]:
         """Yield the records of an object, which is marked if it does not match its hash."""
-        found, size_bytes = hashlib.sha256(), 0
+        digest, size_bytes = hashlib.sha256(), 0
         yield self._record(BODY, sha256.encode())
         for chunk in chunks:
-            found.update(chunk)
+            digest.update(chunk)
             size_bytes += len(chunk)
             yield self._record(CHUNK, chunk)
-        is_whole = found.hexdigest() == sha256
+        is_whole = digest.hexdigest() == sha256
         if is_whole:
             self.totals.bodies += 1
             self.totals.body_bytes += size_bytes
@@ -113,7 +123,7 @@ def read(chunks: Iterable[bytes], consumer: Consumer) -> Totals:
     """
     totals, digest = Totals(), hashlib.sha256()
     records = _records(chunks, digest.update)
-    kind, payload = next(records, (b"", b""))
+    kind, payload = next(records, _NO_RECORD)
     manifest = _object(payload) if kind == MANIFEST else {}
     if manifest.get("format") != FORMAT:
         raise BackupBroken("it has a format that this release does not know")
@@ -135,7 +145,7 @@ def read(chunks: Iterable[bytes], consumer: Consumer) -> Totals:
     raise BackupBroken("it ends too early")
 
 
-def _records(chunks: Iterable[bytes], note: Callable[[bytes], None]) -> Iterator[Record]:
+def _records(chunks: Iterable[bytes], add_to_digest: Callable[[bytes], None]) -> Iterator[Record]:
     buffer = bytearray()
     for chunk in chunks:
         buffer += chunk
@@ -148,7 +158,7 @@ def _records(chunks: Iterable[bytes], note: Callable[[bytes], None]) -> Iterator
                 break
             record = bytes(buffer[:end])
             del buffer[:end]
-            note(record)
+            add_to_digest(record)
             yield kind, record[_HEAD.size :]
     if buffer:
         raise BackupBroken("it ends in the middle of a record")
@@ -158,10 +168,10 @@ def _take_rows(payload: bytes, consumer: Consumer) -> int:
     try:
         if not 0 <= zstandard.frame_content_size(payload) <= 2 * RECORD_BYTES_MAX:
             raise BackupBroken("a block of rows exceeds the size limit")
-        found = _object(zstandard.ZstdDecompressor().decompress(payload))
+        block = _object(zstandard.ZstdDecompressor().decompress(payload))
     except zstandard.ZstdError as error:
         raise BackupBroken(f"its rows cannot be read: {error}") from None
-    table, columns, rows = found.get("table"), found.get("columns"), found.get("rows")
+    table, columns, rows = block.get("table"), block.get("columns"), block.get("rows")
     if not isinstance(columns, list) or not isinstance(rows, list):
         raise BackupBroken("its rows are malformed")
     if any(not isinstance(row, list) or len(row) != len(columns) for row in rows):
@@ -176,32 +186,31 @@ def _take_body(
     sha256 = payload.decode("ascii", "replace")
     if not _SHA256.fullmatch(sha256):
         raise BackupBroken(f"the body name {sha256[:80]!r} is not a SHA-256 hash")
-    count = [0]
+    size_bytes = 0
+
+    def chunks() -> Iterator[bytes]:
+        nonlocal size_bytes
+        digest = hashlib.sha256()
+        kind, data = next(records, _NO_RECORD)
+        while kind == CHUNK:
+            digest.update(data)
+            size_bytes += len(data)
+            yield data
+            kind, data = next(records, _NO_RECORD)
+        if kind != CLOSE:
+            raise BackupBroken(f"the body {sha256} is incomplete")
+        if data != b"whole":
+            raise _BodyDamaged
+        if digest.hexdigest() != sha256:
+            raise BackupBroken(f"the body {sha256} does not match its hash")
+
     try:
-        consumer.take_body(sha256, _body(sha256, records, count))
+        consumer.take_body(sha256, chunks())
     except _BodyDamaged:
         totals.damaged += 1
-        return
-    totals.bodies += 1
-    totals.body_bytes += count[0]
-
-
-def _body(sha256: str, records: Iterator[Record], count: list[int]) -> Iterator[bytes]:
-    found = hashlib.sha256()
-    for kind, payload in records:
-        if kind == CHUNK:
-            found.update(payload)
-            count[0] += len(payload)
-            yield payload
-            continue
-        if kind != CLOSE:
-            break
-        if payload != b"whole":
-            raise _BodyDamaged
-        if found.hexdigest() != sha256:
-            raise BackupBroken(f"the body {sha256} does not match its hash")
-        return
-    raise BackupBroken(f"the body {sha256} is incomplete")
+    else:
+        totals.bodies += 1
+        totals.body_bytes += size_bytes
 
 
 def _dump(value: Mapping[str, Any]) -> bytes:
@@ -210,15 +219,9 @@ def _dump(value: Mapping[str, Any]) -> bytes:
 
 def _object(payload: bytes) -> dict[str, Any]:
     try:
-        found = json.loads(payload)
+        value = json.loads(payload)
     except (ValueError, RecursionError):
-        found = None
-    if not isinstance(found, dict):
+        value = None
+    if not isinstance(value, dict):
         raise BackupBroken("a record cannot be read")
-    return found
-
-
-class BackupError(Rs3gwError):
-    """A backup cannot be made, read or restored; the message says what to do."""
-
-    code = "BackupRefused"
+    return value

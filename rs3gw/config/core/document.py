@@ -33,13 +33,9 @@ class BadConfiguration(Rs3gwError):
 
     def __init__(self, problems: Iterable[str]) -> None:
         # Messages quote the document, which may contain control characters.
-        found = ["".join(c if c.isprintable() else "?" for c in line) for line in problems]
-        more = len(found) - PROBLEMS_MAX
-        super().__init__("\n".join(found[:PROBLEMS_MAX] + [f"and {more} more"] * (more > 0)))
-
-
-def _as_given(name: str, fields: Fields) -> Fields:
-    return fields
+        lines = ["".join(c if c.isprintable() else "?" for c in line) for line in problems]
+        more = len(lines) - PROBLEMS_MAX
+        super().__init__("\n".join(lines[:PROBLEMS_MAX] + [f"and {more} more"] * (more > 0)))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,11 +44,11 @@ class Kind:
 
     Attributes:
         section: Name of the section, such as `rules`.
-        noun: What one of them is called, such as `rule`.
-        defaults: Every field, with what leaving it out means.
-        named: Fields that are the object's own name when they are left out.
+        noun: What messages call one object, such as `rule`.
+        defaults: Every field with its default, which also gives its type.
+        default_to_name: Fields whose default is the object's name.
         kept: Fields that stay as they are when they are left out.
-        create_only: Fields that count only when the object is made.
+        create_only: Fields that count only when the object is created.
         fixed: Fields that cannot change afterwards, and stay when they are left out.
         refers: Fields that name an object, and the section that it is in.
         is_removed_last: Other objects use these, by settings that are not in the file.
@@ -64,30 +60,21 @@ class Kind:
     section: str
     noun: str
     defaults: Fields
-    named: frozenset[str] = frozenset()
+    default_to_name: frozenset[str] = frozenset()
     kept: frozenset[str] = frozenset()
     create_only: frozenset[str] = frozenset()
     fixed: frozenset[str] = frozenset()
     refers: Mapping[str, str] = field(default_factory=dict)
     is_removed_last: bool = False
     permanent: frozenset[str] = frozenset()
-    check: Callable[[str, Fields], Fields] = _as_given
+    check: Callable[[str, Fields], Fields] = lambda name, fields: fields
 
     def defaults_of(self, name: str) -> dict[str, Any]:
-        """Return the default fields of an object."""
-        return {**self.defaults, **dict.fromkeys(self.named, name)}
+        return {**self.defaults, **dict.fromkeys(self.default_to_name, name)}
 
 
 def read_document(given: object, kinds: Iterable[Kind]) -> dict[str, dict[str, Fields]]:
-    """Validate a document, and return it with normalized values.
-
-    Args:
-        given: Objects, lists, texts and numbers, as JSON or YAML give them.
-        kinds: The known sections.
-
-    Raises:
-        BadConfiguration: Its structure or a value is invalid.
-    """
+    """Return parsed JSON or YAML with normalized values, or raise `BadConfiguration`."""
     known = {kind.section: kind for kind in kinds}
     if not isinstance(given, dict):
         raise BadConfiguration([f"A configuration has sections: {', '.join(known)}."])
@@ -106,16 +93,16 @@ def read_document(given: object, kinds: Iterable[Kind]) -> dict[str, dict[str, F
 
 
 def _read_section(kind: Kind, objects: Mapping[Any, Any], problems: list[str]) -> dict[str, Fields]:
-    found: dict[str, Fields] = {}
+    section: dict[str, Fields] = {}
     for name, given in objects.items():
         try:
-            found[name] = _read_object(kind, name, given)
+            section[name] = _read_object(kind, name, given)
         except (Rs3gwError, ValueError) as error:
             reason = error.message if isinstance(error, Rs3gwError) else str(error)
             problems.append(f"{kind.noun} {name}: {reason.rstrip('.')}.")
         except RecursionError:
             problems.append(f"{kind.noun} {name}: values are nested too deeply.")
-    return found
+    return section
 
 
 def _read_object(kind: Kind, name: object, given: object) -> Fields:
@@ -123,35 +110,31 @@ def _read_object(kind: Kind, name: object, given: object) -> Fields:
         raise ValueError("a name must be text; put it in quotes")
     if not isinstance(given, dict | None):
         raise ValueError(f"give one or more of the fields {', '.join(kind.defaults)}")
-    said = typed(given or {}, kind.defaults)
-    full = kind.check(name, {**kind.defaults_of(name), **said})
-    optional = (kind.kept | kind.create_only | kind.fixed) - said.keys()
+    values = typed(given or {}, kind.defaults)
+    full = kind.check(name, {**kind.defaults_of(name), **values})
+    optional = (kind.kept | kind.create_only | kind.fixed) - values.keys()
     return {key: value for key, value in full.items() if key not in optional}
 
 
 def typed(given: Fields, defaults: Fields) -> dict[str, Any]:
-    """Return the fields that are given, null as its default.
-
-    Raises:
-        ValueError: One is not known, or has another type than its default.
-    """
-    said = dict(given)
-    for name, value in said.items():
+    """Replace nulls with defaults; raise `ValueError` for an unknown field or a wrong type."""
+    values = dict(given)
+    for name, value in values.items():
         if name not in defaults:
             raise ValueError(f"there is no field {name}; the fields are {', '.join(defaults)}")
         default = defaults[name]
         if value is None:
-            said[name] = default
+            values[name] = default
         elif type(value) is not type(default):
             raise ValueError(f"{name} must be {_TYPES[type(default)]}")
-    return said
+    return values
 
 
 def write_document(document: Document, kinds: Iterable[Kind]) -> dict[str, dict[str, Fields]]:
     """Return a document without the fields that have their default."""
     return {
         kind.section: {
-            name: _short(kind, name, fields)
+            name: _without_defaults(kind, name, fields)
             for name, fields in sorted(document[kind.section].items())
         }
         for kind in kinds
@@ -159,6 +142,6 @@ def write_document(document: Document, kinds: Iterable[Kind]) -> dict[str, dict[
     }
 
 
-def _short(kind: Kind, name: str, fields: Fields) -> Fields:
+def _without_defaults(kind: Kind, name: str, fields: Fields) -> Fields:
     defaults = kind.defaults_of(name)
     return {key: fields[key] for key in defaults if key in fields and fields[key] != defaults[key]}

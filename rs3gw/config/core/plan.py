@@ -1,23 +1,20 @@
 """Computes the changes that make a region match a document.
 
-Laws: carrying a plan out leads to what the document says; then the next plan is empty; without
+Laws: applying a plan leads to what the document says; then the next plan is empty; without
 pruning nothing is removed; and objects that the document omits stay as they are.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
-from types import MappingProxyType
 
 from rs3gw.config.core.document import BadConfiguration, Document, Fields, Kind
 
-Others = Mapping[str, Mapping[str, str]]
-NO_OTHERS: Others = MappingProxyType({})
+# By section, the objects that another region owns, each with the name of that region.
+Homes = Mapping[str, Mapping[str, str]]
 
 
 class Action(StrEnum):
-    """What happens to an object."""
-
     CREATE = "create"
     CHANGE = "change"
     DELETE = "delete"
@@ -30,6 +27,7 @@ class Change:
     Attributes:
         before: All of its fields now; none when it is created.
         after: All of its fields afterwards; none when it is deleted.
+        secret: The secret of a new object. It is set only while the change is applied.
     """
 
     action: Action
@@ -37,12 +35,19 @@ class Change:
     name: str
     before: Fields
     after: Fields
+    secret: str = field(default="", repr=False)
 
-    def news(self) -> Fields:
+    def new_values(self) -> Fields:
         """Return the fields to set; for a new object, those that differ from the defaults."""
         is_new = self.action == Action.CREATE
         old = self.kind.defaults_of(self.name) if is_new else self.before
         return {name: new for name, new in self.after.items() if new != old.get(name)}
+
+    def differences(self) -> Fields:
+        return {
+            name: {"before": self.before.get(name), "after": value}
+            for name, value in self.new_values().items()
+        }
 
     def __str__(self) -> str:
         """Return the object's kind and name, such as `rule photos-to-eu`."""
@@ -54,8 +59,7 @@ class Plan:
     """The changes, in the order in which they are applied.
 
     Attributes:
-        changes: Each object that differs.
-        unnamed: Objects that the document does not name and that stay, as `rule old`.
+        unnamed: Objects that the document omits and that stay, such as `rule old`.
     """
 
     changes: tuple[Change, ...] = ()
@@ -68,20 +72,19 @@ def make_plan(
     kinds: Sequence[Kind],
     *,
     is_pruning: bool,
-    others: Others = NO_OTHERS,
+    homes: Homes | None = None,
 ) -> Plan:
     """Return what must change so that `current` becomes what `wanted` says.
 
     Args:
         current: All sections, every object with all of its fields except create-only ones.
         wanted: A document as `read_document` returns it.
-        kinds: In the order in which objects are made: what is referred to comes first.
-        is_pruning: Whether objects of its sections that `wanted` does not name are removed.
-        others: By section, the objects that another region owns, with its name. They can be
-            referred to and not changed.
+        kinds: In the order of creation: an object comes before those that refer to it.
+        is_pruning: Whether objects are deleted that the sections of `wanted` omit.
+        homes: Objects of other regions, which can be referred to but not changed.
 
     Raises:
-        BadConfiguration: A field cannot change, or something would refer to what is not there.
+        BadConfiguration: A field cannot change, or a reference would be broken.
     """
     saves: list[Change] = []
     deletes: list[Change] = []
@@ -90,8 +93,8 @@ def make_plan(
         known, named = current.get(kind.section, {}), wanted.get(kind.section)
         if named is None:
             continue
-        found = (_compare(kind, name, known.get(name), named[name]) for name in sorted(named))
-        saves += _accounts_first(change for change in found if change)
+        compared = (_compare(kind, name, known.get(name), named[name]) for name in sorted(named))
+        saves += _accounts_first(change for change in compared if change)
         left_out = sorted(known.keys() - named.keys() - kind.permanent)
         if is_pruning:
             deletes += _accounts_first(_removal(kind, name, known[name]) for name in left_out)
@@ -99,20 +102,21 @@ def make_plan(
             unnamed += [f"{kind.noun} {name}" for name in left_out]
     changes = _in_order(saves, deletes, kinds)
     problems = [
-        *_changes_of_others(saves, others),
+        *_changes_of_shared(saves, homes or {}),
         *_changes_of_fixed(saves),
-        *_dangling(current, changes, kinds, others),
+        *_dangling(current, changes, kinds, homes or {}),
     ]
     if problems:
         raise BadConfiguration(problems)
     return Plan(changes=changes, unnamed=tuple(unnamed))
 
 
-def _compare(kind: Kind, name: str, known: Fields | None, said: Fields) -> Change | None:
+def _compare(kind: Kind, name: str, known: Fields | None, wanted: Fields) -> Change | None:
     if known is None:
-        after = {**kind.defaults_of(name), **said}
+        after = {**kind.defaults_of(name), **wanted}
         return Change(action=Action.CREATE, kind=kind, name=name, before={}, after=after)
-    after = {**known, **{key: value for key, value in said.items() if key not in kind.create_only}}
+    changeable = {key: value for key, value in wanted.items() if key not in kind.create_only}
+    after = {**known, **changeable}
     if after == known:
         return None
     return Change(action=Action.CHANGE, kind=kind, name=name, before=known, after=after)
@@ -123,12 +127,12 @@ def _removal(kind: Kind, name: str, known: Fields) -> Change:
 
 
 def _accounts_first(changes: Iterable[Change]) -> list[Change]:
-    """Sort the changes of a section: objects that refer to others in it come last."""
+    """Sort the changes of a section: objects that refer to the same section come last."""
 
     def belongs_to_another(change: Change) -> bool:
         kind, fields = change.kind, change.after or change.before
-        own = [field for field, section in kind.refers.items() if section == kind.section]
-        return any(fields.get(field) != change.name for field in own)
+        references = [name for name, section in kind.refers.items() if section == kind.section]
+        return any(fields.get(name) != change.name for name in references)
 
     return sorted(changes, key=belongs_to_another)
 
@@ -147,43 +151,43 @@ def _in_order(
     return (*first, *saves, *last)
 
 
-def _changes_of_others(saves: Iterable[Change], others: Others) -> Iterable[str]:
+def _changes_of_shared(saves: Iterable[Change], homes: Homes) -> Iterable[str]:
     for change in saves:
-        home = others.get(change.kind.section, {}).get(change.name)
+        home = homes.get(change.kind.section, {}).get(change.name)
         if home is not None:
             yield f"{change}: it was made in {home}; change it in that region's configuration."
 
 
 def _changes_of_fixed(saves: Iterable[Change]) -> Iterable[str]:
     for change in saves:
-        for field in change.news():
-            if change.action == Action.CHANGE and field in change.kind.fixed:
+        for key in change.new_values():
+            if change.action == Action.CHANGE and key in change.kind.fixed:
                 yield (
-                    f"{change}: {field} is {change.before[field]} and cannot become "
-                    f"{change.after[field]}; remove it and make a new one."
+                    f"{change}: {key} is {change.before[key]} and cannot become "
+                    f"{change.after[key]}; remove it and make a new one."
                 )
 
 
 def _dangling(
-    current: Document, changes: Sequence[Change], kinds: Iterable[Kind], others: Others
+    current: Document, changes: Sequence[Change], kinds: Iterable[Kind], homes: Homes
 ) -> Iterable[str]:
     """Report references that the changes would break."""
-    after = carry_out(current, changes)
+    after = with_changes(current, changes)
     for kind in kinds:
         for name, fields in after.get(kind.section, {}).items():
-            for field, section in kind.refers.items():
-                value = fields.get(field)
-                was_so = current.get(kind.section, {}).get(name, {}).get(field) == value
+            for key, section in kind.refers.items():
+                value = fields.get(key)
+                is_unchanged = current.get(kind.section, {}).get(name, {}).get(key) == value
                 verb, named = ("include", value) if isinstance(value, list) else ("is", [value])
                 for other in named:
-                    was_missing = was_so and other not in current.get(section, {})
-                    is_there = other in after.get(section, {}) or other in others.get(section, {})
-                    if not is_there and not was_missing:
-                        problem = f"its {field} {verb} {other}, which is not in {section}"
+                    was_missing = is_unchanged and other not in current.get(section, {})
+                    exists = other in after.get(section, {}) or other in homes.get(section, {})
+                    if not exists and not was_missing:
+                        problem = f"its {key} {verb} {other}, which is not in {section}"
                         yield f"{kind.noun} {name}: {problem}."
 
 
-def carry_out(current: Document, changes: Iterable[Change]) -> dict[str, dict[str, Fields]]:
+def with_changes(current: Document, changes: Iterable[Change]) -> dict[str, dict[str, Fields]]:
     """Return a document with the changes applied."""
     after = {section: dict(objects) for section, objects in current.items()}
     for change in changes:

@@ -1,8 +1,7 @@
-"""Formats a plan as text or JSON."""
+"""Formats a plan as text."""
 
 import json
 from collections.abc import Iterable
-from typing import Any
 
 from rs3gw.config.core.plan import Action, Change, Plan
 
@@ -11,13 +10,12 @@ UNNAMED_MAX = 10
 
 
 def lines_of(plan: Plan) -> Iterable[str]:
-    """Return a plan as lines of text."""
     for change in plan.changes:
         yield f"{MARKS[change.action]} {change}"
         yield from _fields(change)
     if plan.changes:
         yield ""
-    yield summary(plan)
+    yield _summary(plan)
     if plan.unnamed:
         shown = ", ".join(plan.unnamed[:UNNAMED_MAX])
         more = len(plan.unnamed) - UNNAMED_MAX
@@ -25,27 +23,7 @@ def lines_of(plan: Plan) -> Iterable[str]:
         yield f"Not in the file, and kept without --prune: {shown}{rest}."
 
 
-def as_json(plan: Plan) -> dict[str, Any]:
-    """Return a plan as JSON values."""
-    return {
-        "changes": [
-            {
-                "action": change.action.value,
-                "section": change.kind.section,
-                "name": change.name,
-                "values": {
-                    name: {"before": change.before.get(name), "after": value}
-                    for name, value in change.news().items()
-                },
-            }
-            for change in plan.changes
-        ],
-        "unnamed": list(plan.unnamed),
-    }
-
-
-def summary(plan: Plan) -> str:
-    """Return a sentence that counts the changes."""
+def _summary(plan: Plan) -> str:
     if not plan.changes:
         return "Nothing to change: everything is as the configuration says."
     actions = [change.action for change in plan.changes]
@@ -54,7 +32,7 @@ def summary(plan: Plan) -> str:
 
 
 def _fields(change: Change) -> Iterable[str]:
-    for name, value in change.news().items():
+    for name, value in change.new_values().items():
         old = f"{_value(change.before[name])} -> " if change.action == Action.CHANGE else ""
         yield f"    {name}: {old}{_value(value)}"
 

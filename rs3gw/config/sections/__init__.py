@@ -9,7 +9,6 @@ from rs3gw.config.sections.notifications import NOTIFICATION_TARGETS
 from rs3gw.config.sections.policies import GROUPS, POLICIES
 from rs3gw.config.sections.regions import REGIONS
 from rs3gw.config.sections.rules import RULES
-from rs3gw.config.sections.section import SECRET, Order, Section
 from rs3gw.config.sections.storage_classes import STORAGE_CLASSES
 from rs3gw.config.sections.users import USERS
 
@@ -27,5 +26,3 @@ SECTIONS = (
     STORAGE_CLASSES,
     ALERT_RULES,
 )
-
-__all__ = ["SECRET", "SECTIONS", "Order", "Section"]

@@ -4,23 +4,15 @@ Mutes are not part of the configuration.
 """
 
 from rs3gw.alerts import selectors, services
+from rs3gw.alerts.api.serializers import AlertRuleSerializer
 from rs3gw.alerts.core.rules import Rule, Severity, check, make_rule
 from rs3gw.config.core.document import Fields, Kind
-from rs3gw.config.sections.section import Order, Section
+from rs3gw.config.core.plan import Change
+from rs3gw.config.sections.section import Section, rest_defaults
 
-_SAME = -1
-_DEFAULTS = {
-    "title": "",
-    "measure": "",
-    "threshold": 0,
-    # By default, an alert ends at its threshold.
-    "clears_at": _SAME,
-    "for_seconds": 300,
-    "severity": str(Severity.WARNING),
-    "repeat_seconds": 86_400,
-    "is_enabled": True,
-    "channels": [],
-}
+# By default, an alert ends at its threshold.
+_AT_THRESHOLD = -1
+_DEFAULTS = rest_defaults(AlertRuleSerializer) | {"clears_at": _AT_THRESHOLD}
 
 
 def _rule(name: str, fields: Fields, muted_until: float = 0.0) -> Rule:
@@ -28,7 +20,7 @@ def _rule(name: str, fields: Fields, muted_until: float = 0.0) -> Rule:
         raise ValueError(f"severity must be one of {', '.join(Severity)}")
     if not all(isinstance(channel, str) for channel in fields["channels"]):
         raise ValueError("channels must be a list of names")
-    clears_at = None if fields["clears_at"] == _SAME else fields["clears_at"]
+    clears_at = None if fields["clears_at"] == _AT_THRESHOLD else fields["clears_at"]
     return make_rule(name, {**fields, "clears_at": clears_at, "muted_until": muted_until})
 
 
@@ -49,25 +41,15 @@ def _check(name: str, fields: Fields) -> Fields:
     return _fields_of(rule)
 
 
-def _read() -> dict[str, Fields]:
-    return {rule.name: _fields_of(rule) for rule in selectors.changed_rules()}
-
-
-def _save(order: Order) -> None:
-    name = order.change.name
+def _save(change: Change, author: str) -> None:
     muted = {rule.name: rule.muted_until for rule in selectors.changed_rules()}
-    rule = _rule(name, order.change.after, muted.get(name, 0.0))
-    services.save_rule(rule, author=order.author)
-
-
-def _remove(order: Order) -> None:
-    services.delete_rule(order.change.name, author=order.author)
+    services.save_rule(_rule(change.name, change.after, muted.get(change.name, 0.0)), author=author)
 
 
 ALERT_RULES = Section(
     kind=Kind(section="alert_rules", noun="alert rule", defaults=_DEFAULTS, check=_check),
     right="alerts.change_alertrule",
-    read=_read,
+    read=lambda: {rule.name: _fields_of(rule) for rule in selectors.changed_rules()},
     save=_save,
-    remove=_remove,
+    remove=lambda name, author: services.delete_rule(name, author=author),
 )

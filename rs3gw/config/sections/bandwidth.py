@@ -3,13 +3,18 @@
 Lifting a limit for a while is not part of the configuration.
 """
 
+from django.forms import model_to_dict
+
 from replication.core.schedule import check_rate, parse_schedule
 from replication.log import bandwidth
+from replication.log.api.bandwidth import NewLimitSerializer
 from replication.models import BandwidthLimit, LimitScope
 from rs3gw.config.core.document import Fields, Kind
-from rs3gw.config.sections.section import Order, Section
+from rs3gw.config.core.plan import Change
+from rs3gw.config.sections.section import Section, rest_defaults
 
 _SCOPES = (LimitScope.NODE, LimitScope.REGION, LimitScope.BUCKET)
+_DEFAULTS = rest_defaults(NewLimitSerializer, without=("scope", "name")) | {"schedule": []}
 
 
 def _check(name: str, fields: Fields) -> Fields:
@@ -25,33 +30,25 @@ def _check(name: str, fields: Fields) -> Fields:
 
 def _read() -> dict[str, Fields]:
     return {
-        f"{limit.scope}/{limit.name}".rstrip("/"): {
-            "bytes_per_second": limit.bytes_per_second,
-            "schedule": limit.schedule,
-        }
+        f"{limit.scope}/{limit.name}".rstrip("/"): model_to_dict(limit, list(_DEFAULTS))
         for limit in BandwidthLimit.objects.filter(scope__in=_SCOPES)
         if limit.bytes_per_second or limit.schedule
     }
 
 
-def _save(order: Order) -> None:
-    scope, _, limited = order.change.name.partition("/")
-    bandwidth.save_limit(scope=scope, name=limited, **order.change.after, author=order.author)
+def _save(change: Change, author: str) -> None:
+    scope, _, limited = change.name.partition("/")
+    bandwidth.save_limit(scope=scope, name=limited, **change.after, author=author)
 
 
-def _remove(order: Order) -> None:
-    scope, _, limited = order.change.name.partition("/")
+def _remove(name: str, author: str) -> None:
+    scope, _, limited = name.partition("/")
     limit = BandwidthLimit.objects.get(scope=scope, name=limited)
-    bandwidth.delete_limit(limit=limit, author=order.author)
+    bandwidth.delete_limit(limit=limit, author=author)
 
 
 BANDWIDTH = Section(
-    kind=Kind(
-        section="bandwidth",
-        noun="bandwidth limit",
-        defaults={"bytes_per_second": 0, "schedule": []},
-        check=_check,
-    ),
+    kind=Kind(section="bandwidth", noun="bandwidth limit", defaults=_DEFAULTS, check=_check),
     right="replication.change_bandwidthlimit",
     read=_read,
     save=_save,

@@ -5,7 +5,8 @@ from dataclasses import asdict
 from replication.regions.failover import drills
 from replication.regions.failover.drills import DrillSchedule
 from rs3gw.config.core.document import Fields, Kind
-from rs3gw.config.sections.section import Order, Section
+from rs3gw.config.core.plan import Change
+from rs3gw.config.sections.section import Section
 
 
 def _check(name: str, fields: Fields) -> Fields:
@@ -15,13 +16,8 @@ def _check(name: str, fields: Fields) -> Fields:
     return fields
 
 
-def _save(order: Order) -> None:
-    wanted = DrillSchedule(**order.change.after)
-    drills.save_schedule(order.change.name, wanted, author=order.author)
-
-
-def _remove(order: Order) -> None:
-    drills.save_schedule(order.change.name, DrillSchedule(), author=order.author)
+def _save(change: Change, author: str) -> None:
+    drills.save_schedule(change.name, DrillSchedule(**change.after), author=author)
 
 
 DRILLS = Section(
@@ -31,5 +27,5 @@ DRILLS = Section(
     right="replication.change_copyjob",
     read=lambda: {region: asdict(one) for region, one in drills.schedules().items()},
     save=_save,
-    remove=_remove,
+    remove=lambda region, author: drills.save_schedule(region, DrillSchedule(), author=author),
 )

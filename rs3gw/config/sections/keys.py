@@ -4,22 +4,20 @@ import json
 from datetime import UTC, datetime
 
 from rs3gw.config.core.document import Fields, Kind
-from rs3gw.config.core.plan import Action
-from rs3gw.config.sections.section import SECRET, Order, Section, check_fields, text_of
+from rs3gw.config.core.plan import Action, Change
+from rs3gw.config.sections.section import SECRET, Section, check_fields, text_of
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import AccessKey
 
 
 def _check(name: str, fields: Fields) -> Fields:
-    problem = checks.access_key_id_problem(name)
-    if problem:
+    if problem := checks.access_key_id_problem(name):
         raise ValueError(problem)
     check_fields(AccessKey(name=fields["name"]), {"name"})
     if fields["policy"]:
         checks.check_user_policy(text_of(fields["policy"]))
-    ends_at = _moment(fields["ends_at"])
-    return {**fields, "ends_at": _text(ends_at)}
+    return {**fields, "ends_at": _text(_moment(fields["ends_at"]))}
 
 
 def _moment(text: str) -> datetime | None:
@@ -49,34 +47,32 @@ def _read() -> dict[str, Fields]:
     }
 
 
-def _save(order: Order) -> None:
-    change, news = order.change, order.change.news()
-    policy = text_of(news["policy"]) if news.get("policy") else ""
+def _save(change: Change, author: str) -> None:
+    values = change.new_values()
+    policy = text_of(values["policy"]) if values.get("policy") else ""
     if change.action == Action.CREATE:
         key, _ = access_keys.create_access_key(
             name=change.after["name"],
             owner=change.after["owner"],
             access_key_id=change.name,
-            secret_key=order.secret,
+            secret_key=change.secret,
             policy=policy,
-            author=order.author,
+            author=author,
         )
     else:
         key = AccessKey.objects.get(access_key_id=change.name)
-        if "policy" in news:
-            access_keys.limit_access_key(key, policy, author=order.author)
-    if "ends_at" in news:
-        access_keys.end_access_key(key, _moment(news["ends_at"]), author=order.author)
-    if "is_enabled" in news:
-        step = (
-            access_keys.enable_access_key if news["is_enabled"] else access_keys.disable_access_key
-        )
-        step(key, author=order.author)
+        if "policy" in values:
+            access_keys.limit_access_key(key, policy, author=author)
+    if "ends_at" in values:
+        access_keys.end_access_key(key, _moment(values["ends_at"]), author=author)
+    if values.get("is_enabled"):
+        access_keys.enable_access_key(key, author=author)
+    elif "is_enabled" in values:
+        access_keys.disable_access_key(key, author=author)
 
 
-def _remove(order: Order) -> None:
-    key = AccessKey.objects.get(access_key_id=order.change.name)
-    access_keys.delete_access_key(key, author=order.author)
+def _remove(name: str, author: str) -> None:
+    access_keys.delete_access_key(AccessKey.objects.get(access_key_id=name), author=author)
 
 
 ACCESS_KEYS = Section(

@@ -3,7 +3,8 @@
 import json
 
 from rs3gw.config.core.document import Fields, Kind
-from rs3gw.config.sections.section import Order, Section, sorted_names, text_of
+from rs3gw.config.core.plan import Change
+from rs3gw.config.sections.section import Section, sorted_names, text_of
 from rs3gw.s3.accounts import policies, users
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import S3Group, S3Policy
@@ -15,9 +16,8 @@ def _check_policy(name: str, fields: Fields) -> Fields:
     return fields
 
 
-def _save_policy(order: Order) -> None:
-    change = order.change
-    policies.put_policy(change.name, text_of(change.after["policy"]), author=order.author)
+def _save_policy(change: Change, author: str) -> None:
+    policies.put_policy(change.name, text_of(change.after["policy"]), author=author)
 
 
 def _check_group(name: str, fields: Fields) -> Fields:
@@ -25,8 +25,8 @@ def _check_group(name: str, fields: Fields) -> Fields:
     return {**fields, **sorted_names(fields, "attached_policies")}
 
 
-def _save_group(order: Order) -> None:
-    policies.put_group(order.change.name, **order.change.news(), author=order.author)
+def _save_group(change: Change, author: str) -> None:
+    policies.put_group(change.name, **change.new_values(), author=author)
 
 
 POLICIES = Section(
@@ -34,7 +34,7 @@ POLICIES = Section(
     right="s3.change_s3policy",
     read=lambda: {row.name: {"policy": json.loads(row.document)} for row in S3Policy.objects.all()},
     save=_save_policy,
-    remove=lambda order: policies.delete_policy(order.change.name, author=order.author),
+    remove=lambda name, author: policies.delete_policy(name, author=author),
 )
 GROUPS = Section(
     kind=Kind(
@@ -50,5 +50,5 @@ GROUPS = Section(
         for row in S3Group.objects.all()
     },
     save=_save_group,
-    remove=lambda order: policies.delete_group(order.change.name, author=order.author),
+    remove=lambda name, author: policies.delete_group(name, author=author),
 )

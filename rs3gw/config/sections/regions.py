@@ -3,30 +3,24 @@
 from replication.core.region import is_node_address
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions import region_writes
+from replication.regions.api.regions import RegionSerializer
 from replication.regions.region_writes import S3Options, check_s3_region
 from rs3gw.config.core.document import Fields, Kind
-from rs3gw.config.sections.section import SECRET, Order, Section, check_fields
+from rs3gw.config.core.plan import Change
+from rs3gw.config.sections.section import SECRET, Section, check_fields, rest_defaults
 
-_COMMON = ("label", "endpoints", "priority", "is_enabled")
 _S3 = ("signing_region", "addressing", "creates_buckets")
+_STORED = ("kind", "label", "endpoints", "priority", "is_enabled", *_S3)
 _ACCESS_KEY = "access_key"
-_DEFAULTS: Fields = {
-    "kind": RegionKind.RS3GW.value,
-    "endpoints": [],
-    "label": "",
-    "priority": 1,
-    "is_enabled": True,
-    "signing_region": "us-east-1",
-    "addressing": "path",
-    "creates_buckets": True,
-    _ACCESS_KEY: "",
-    SECRET: "",
-}
+_REST = rest_defaults(RegionSerializer)
+# An export begins with kind and endpoints.
+_IN_FILE = ("kind", "endpoints", *_STORED, _ACCESS_KEY)
+_DEFAULTS = {name: _REST[name] for name in _IN_FILE} | {SECRET: ""}
 
 
 def _check(name: str, fields: Fields) -> Fields:
-    names = {"kind", *_COMMON, *_S3}
-    check_fields(ReplicationRegion(name=name, **{n: fields[n] for n in names}), {"name", *names})
+    row = ReplicationRegion(name=name, **{field: fields[field] for field in _STORED})
+    check_fields(row, {"name", *_STORED})
     endpoints = [str(endpoint) for endpoint in fields["endpoints"]]
     if fields["kind"] == RegionKind.S3:
         check_s3_region(endpoints, S3Options(**{n: fields[n] for n in _S3}))
@@ -45,25 +39,24 @@ def _check(name: str, fields: Fields) -> Fields:
 def _read() -> dict[str, Fields]:
     # A region without endpoints is one that a rule names and that has yet to arrive here.
     return {
-        region.name: {name: getattr(region, name) for name in ("kind", *_COMMON, *_S3)}
+        region.name: {name: getattr(region, name) for name in _STORED}
         for region in ReplicationRegion.objects.filter(home="")
         if region.endpoints
     }
 
 
-def _others() -> dict[str, str]:
+def _homes() -> dict[str, str]:
     return dict(ReplicationRegion.objects.exclude(home="").values_list("name", "home"))
 
 
-def _save(order: Order) -> None:
-    secret = "secret_key" if order.change.after["kind"] == RegionKind.S3 else "pairing_key"
-    values = {**order.change.after, "name": order.change.name, secret: order.secret}
-    region_writes.save_region_form(values, author=order.author)
+def _save(change: Change, author: str) -> None:
+    secret = "secret_key" if change.after["kind"] == RegionKind.S3 else "pairing_key"
+    values = {**change.after, "name": change.name, secret: change.secret}
+    region_writes.save_region_form(values, author=author)
 
 
-def _remove(order: Order) -> None:
-    region = ReplicationRegion.objects.get(name=order.change.name)
-    region_writes.delete_region(region=region, author=order.author)
+def _remove(name: str, author: str) -> None:
+    region_writes.delete_region(region=ReplicationRegion.objects.get(name=name), author=author)
 
 
 REGIONS = Section(
@@ -79,5 +72,5 @@ REGIONS = Section(
     read=_read,
     save=_save,
     remove=_remove,
-    others=_others,
+    homes=_homes,
 )

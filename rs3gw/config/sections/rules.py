@@ -9,10 +9,12 @@ from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions import region_writes
 from replication.regions.core.rewriting import check_rule
 from rs3gw.config.core.document import Fields, Kind
-from rs3gw.config.sections.section import Order, Section, check_fields, plain
+from rs3gw.config.core.plan import Change
+from rs3gw.config.sections.section import Section, check_fields, plain
 
 _OPTIONS = tuple(name for name in OPTION_NAMES if name != "is_paused")
 _COPIES = "copies_existing"
+_ROWS = BucketReplicationConfig.objects.select_related("region")
 
 
 def _fields_of(rule: Rule) -> dict[str, Any]:
@@ -47,37 +49,24 @@ def _check(name: str, fields: Fields) -> Fields:
     return {**_fields_of(rule), _COPIES: fields[_COPIES]}
 
 
-def _rows() -> Any:
-    return BucketReplicationConfig.objects.select_related("region")
-
-
 def _read() -> dict[str, Fields]:
-    return {row.name: _fields_of(row.to_rule()) for row in _rows().filter(home="")}
+    return {row.name: _fields_of(row.to_rule()) for row in _ROWS.filter(home="")}
 
 
-def _others() -> dict[str, str]:
-    return dict(_rows().exclude(home="").values_list("name", "home"))
-
-
-def _save(order: Order) -> None:
-    change = order.change
-    current = _rows().filter(name=change.name).first()
-    is_said = current is None or _COPIES in change.news()
+def _save(change: Change, author: str) -> None:
+    current = _ROWS.filter(name=change.name).first()
+    sets_copies = current is None or _COPIES in change.new_values()
     region_writes.save_rule(
         name=change.name,
         bucket=change.after["bucket"],
         region=ReplicationRegion.objects.get(name=change.after["region"]),
-        copies_existing=change.after[_COPIES] if is_said else None,
+        copies_existing=change.after[_COPIES] if sets_copies else None,
         # A file cannot ask to remove copies that no longer match.
         left=Left.KEEP,
-        author=order.author,
+        author=author,
         is_paused=current is not None and current.is_paused,
         **_options(change.after),
     )
-
-
-def _remove(order: Order) -> None:
-    region_writes.delete_rule(rule=_rows().get(name=order.change.name), author=order.author)
 
 
 RULES = Section(
@@ -91,6 +80,6 @@ RULES = Section(
     right="replication.change_bucketreplicationconfig",
     read=_read,
     save=_save,
-    remove=_remove,
-    others=_others,
+    remove=lambda name, author: region_writes.delete_rule(rule=_ROWS.get(name=name), author=author),
+    homes=lambda: dict(_ROWS.exclude(home="").values_list("name", "home")),
 )

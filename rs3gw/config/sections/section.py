@@ -1,12 +1,13 @@
-"""The interface of a section: it reads its objects, and changes them as REST does."""
+"""What a section of the configuration consists of, and helpers for writing one."""
 
 import json
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from django.core.exceptions import ValidationError
 from django.db.models import Model
+from rest_framework import serializers
 
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Change
@@ -16,39 +17,47 @@ SECRET = "secret_from_env"  # noqa: S105  (the name of a field)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Order:
-    """A change to apply, with its author.
-
-    Attributes:
-        secret: The secret of an object that is made; "" where there is none.
-    """
-
-    change: Change
-    secret: str = field(default="", repr=False)
-    author: str
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class Section:
-    """A section of the configuration.
+    """A section of the configuration. It changes its objects by the services that REST calls.
 
     Attributes:
-        kind: What its objects look like.
         right: The Django permission needed to change them.
-        read: Returns all of them by name, without their create-only fields.
-        save: Creates or changes one.
-        remove: Removes one.
-        others: Returns those that a paired region shares and looks after, with its name.
+        read: Returns all objects by name, without their create-only fields.
+        save: Takes a change and its author, and creates or changes the object.
+        remove: Takes the name of an object and the author.
+        homes: Returns the objects that a paired region owns, each with the name of that region.
         needs_secret: Returns whether a new object must name a secret, if its kind has one.
     """
 
     kind: Kind
     right: str
     read: Callable[[], Mapping[str, Fields]]
-    save: Callable[[Order], None]
-    remove: Callable[[Order], None]
-    others: Callable[[], Mapping[str, str]] = dict
+    save: Callable[[Change, str], object]
+    remove: Callable[[str, str], object]
+    homes: Callable[[], Mapping[str, str]] = dict
     needs_secret: Callable[[Fields], bool] = lambda fields: True
+
+
+def rest_defaults(
+    serializer: type[serializers.Serializer[Any]], *, without: Collection[str] = ()
+) -> dict[str, Any]:
+    """Return the fields that a REST operation takes, each with its default in a file.
+
+    A field without a default is empty or 0. All numbers in a file are whole.
+    """
+    model = getattr(getattr(serializer, "Meta", None), "model", None)
+    columns = {column.name: column for column in model._meta.fields} if model else {}
+    defaults = {}
+    for name, field in serializer().fields.items():
+        if field.read_only or name in without:
+            continue
+        if name in columns:
+            value = columns[name].get_default()
+        else:
+            value = field.initial if field.default is serializers.empty else field.get_default()
+        is_number = isinstance(field, serializers.IntegerField | serializers.FloatField)
+        defaults[name] = int(value or 0) if is_number else plain(value)
+    return defaults
 
 
 def plain(value: Any) -> Any:
@@ -71,15 +80,11 @@ def sorted_names(fields: Fields, *lists: str) -> dict[str, list[str]]:
 
 def without_defaults(value: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields that differ from their defaults."""
-    return {name: found for name, found in value.items() if found != defaults.get(name)}
+    return {name: item for name, item in value.items() if item != defaults.get(name)}
 
 
 def check_fields(row: Model, names: set[str]) -> None:
-    """Check values by the fields of a model, as forms and REST do.
-
-    Raises:
-        ValueError: A value is invalid; the message names it.
-    """
+    """Check values by the fields of a model, as forms and REST do; raise `ValueError`."""
     try:
         row.clean_fields(exclude={field.name for field in row._meta.fields} - names)
     except ValidationError as error:

@@ -4,17 +4,17 @@ import json
 from typing import Any
 
 from rs3gw.config.core.document import Fields, Kind
-from rs3gw.config.core.plan import Action
-from rs3gw.config.sections.section import Order, Section, sorted_names, text_of
+from rs3gw.config.core.plan import Action, Change
+from rs3gw.config.sections.section import Section, sorted_names, text_of
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import S3User
 from rs3gw.storage.core.quotas import NO_QUOTA, quota_of
 
 _LISTS: Fields = {"attached_policies": [], "groups": []}
-_ROOT: Fields = {
-    "account_id": checks.ROOT,
-    "display_name": checks.ROOT,
+_DEFAULTS: Fields = {
+    "account_id": "",
+    "display_name": "",
     "email": "",
     "is_enabled": True,
     "policies": {},
@@ -52,9 +52,10 @@ def _check_policy(name: Any, policy: Any) -> None:
 
 
 def _read() -> dict[str, Fields]:
-    found: dict[str, Fields] = {checks.ROOT: _ROOT}
+    # The account root has no row until it is used.
+    objects: dict[str, Fields] = {checks.ROOT: USERS.kind.defaults_of(checks.ROOT)}
     for user in S3User.objects.all():
-        found[user.user_id] = {
+        objects[user.user_id] = {
             "account_id": user.account_id or user.user_id,
             "display_name": user.display_name or user.user_id,
             "email": user.email,
@@ -63,19 +64,18 @@ def _read() -> dict[str, Fields]:
             **{name: getattr(user, name) for name in _LISTS},
             "policies": {name: json.loads(text) for name, text in user.policies.items()},
         }
-    return found
+    return objects
 
 
-def _save(order: Order) -> None:
-    change = order.change
-    wanted = change.news()
+def _save(change: Change, author: str) -> None:
+    wanted = change.new_values()
     if change.action == Action.CREATE:
         user = users.create_user(
             user_id=change.name,
             display_name=change.after["display_name"],
             email=change.after["email"],
             account_id=change.after["account_id"],
-            author=order.author,
+            author=author,
         )
         plain_fields = wanted.keys() & {"is_enabled", *_LISTS}
     else:
@@ -83,40 +83,24 @@ def _save(order: Order) -> None:
         plain_fields = wanted.keys() & {"display_name", "email", "is_enabled", *_LISTS}
     if plain_fields:
         values = {name: wanted[name] for name in plain_fields}
-        user = users.update_user(user, **values, author=order.author)
+        user = users.update_user(user, **values, author=author)
     if wanted.keys() & NO_QUOTA:
-        user = users.update_user(user, quota=quota_of(change.after), author=order.author)
-    _save_policies(user, change.before.get("policies", {}), order)
-
-
-def _save_policies(user: S3User, before: Fields, order: Order) -> None:
-    after = order.change.after["policies"]
+        user = users.update_user(user, quota=quota_of(change.after), author=author)
+    before, after = change.before.get("policies", {}), change.after["policies"]
     for name in before.keys() - after.keys():
-        users.delete_user_policy(user, name, author=order.author)
+        users.delete_user_policy(user, name, author=author)
     for name, policy in after.items():
         if before.get(name) != policy:
-            users.put_user_policy(user, name, text_of(policy), author=order.author)
+            users.put_user_policy(user, name, text_of(policy), author=author)
 
 
-def _remove(order: Order) -> None:
-    users.delete_user(users.get_user(order.change.name), author=order.author)
-
-
-USERS = Section(
+USERS: Section = Section(
     kind=Kind(
         section="users",
         noun="user",
-        defaults={
-            "account_id": "",
-            "display_name": "",
-            "email": "",
-            "is_enabled": True,
-            "policies": {},
-            **_LISTS,
-            **NO_QUOTA,
-        },
+        defaults=_DEFAULTS,
         kept=frozenset(NO_QUOTA),
-        named=frozenset({"account_id", "display_name"}),
+        default_to_name=frozenset({"account_id", "display_name"}),
         fixed=frozenset({"account_id"}),
         refers={"account_id": "users", "attached_policies": "policies", "groups": "groups"},
         permanent=frozenset({checks.ROOT}),
@@ -125,5 +109,5 @@ USERS = Section(
     right="s3.change_s3user",
     read=_read,
     save=_save,
-    remove=_remove,
+    remove=lambda name, author: users.delete_user(users.get_user(name), author=author),
 )

@@ -42,7 +42,7 @@ class Key:
 
 
 @dataclass(frozen=True, slots=True)
-class Holder:
+class Principal:
     """A user or a group, with the names of its policies and of the groups that it is in."""
 
     is_enabled: bool
@@ -55,8 +55,8 @@ class Iam:
     """An IAM export; `external` are users and groups of LDAP or OpenID that have policies."""
 
     policies: Mapping[str, Any] = field(default_factory=dict)
-    groups: Mapping[str, Holder] = field(default_factory=dict)
-    users: Mapping[str, Holder] = field(default_factory=dict)
+    groups: Mapping[str, Principal] = field(default_factory=dict)
+    users: Mapping[str, Principal] = field(default_factory=dict)
     keys: Mapping[str, Key] = field(default_factory=dict)
     external: tuple[str, ...] = ()
 
@@ -72,11 +72,11 @@ def read_buckets(archive: bytes) -> dict[str, dict[str, bytes]]:
 def read_iam(archive: bytes) -> Iam:
     files = _unpack(archive, "IAM").get(IAM_FOLDER, {})
     try:
-        found = {name.removesuffix(".json"): json.loads(data) or {} for name, data in files.items()}
+        parsed = {name.removesuffix(".json"): json.loads(raw) or {} for name, raw in files.items()}
         # Refuse text that no database can store.
-        if b"\\u0000" in json.dumps(found, ensure_ascii=False).encode():
+        if b"\\u0000" in json.dumps(parsed, ensure_ascii=False).encode():
             raise BadExport("IAM", "has a NUL character")
-        return _iam(found)
+        return _iam(parsed)
     except SHAPE_ERRORS:
         raise BadExport("IAM", "is incomplete or has an unknown format") from None
 
@@ -103,16 +103,16 @@ def _unpack(archive: bytes, kind: str) -> dict[str, dict[str, bytes]]:
 def _iam(files: Mapping[str, Any]) -> Iam:
     policies = dict(files["policies"].items())
 
-    def holders(kind: str) -> dict[str, Holder]:
-        found = {}
+    def principals(kind: str) -> dict[str, Principal]:
+        by_name = {}
         for name, value in files[f"{kind}s"].items():
             attached = files[f"{kind}_mappings"].get(name, {"policy": ""})["policy"].split(",")
             # MinIO ignores the names of deleted policies.
             known = sorted(set(map(str.strip, attached)) & set(policies))
-            found[name] = Holder(value["status"] == "enabled", known)
-        return found
+            by_name[name] = Principal(value["status"] == "enabled", known)
+        return by_name
 
-    users, groups = holders("user"), holders("group")
+    users, groups = principals("user"), principals("group")
     for name, group in sorted(files["groups"].items()):
         for member in set(group["members"] or ()) & set(users):
             users[member].groups.append(name)

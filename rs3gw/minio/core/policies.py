@@ -71,18 +71,18 @@ def convert(document: Any, notes: list[str], *, bucket: str = "") -> str:
     try:
         given = _listed(document.get("Statement"))
         if bucket:
-            made = _for_anonymous(given, notes)
+            statements = _for_anonymous(given, notes)
         else:
-            made = [new for old in given for new in _convert(old, notes)] or [_NOTHING]
+            statements = [new for old in given for new in _convert(old, notes)] or [_NOTHING]
     except SHAPE_ERRORS:
         raise S3Error("MalformedPolicy", "The policy has an unknown format.") from None
     # MinIO exports sets in changing order; a second import must find the same text.
-    text = json.dumps({"Version": "2012-10-17", "Statement": _sorted(made)})
+    text = json.dumps({"Version": "2012-10-17", "Statement": _sorted(statements)})
     if not bucket:
         parse_user_policy(text)
-    elif made:
+    elif statements:
         parse_bucket_policy(text, bucket=bucket)
-    return text if made else ""
+    return text if statements else ""
 
 
 def _listed(value: Any) -> list[Any]:
@@ -95,18 +95,16 @@ def _sorted(value: Any) -> Any:
     return sorted(map(_sorted, value), key=str) if isinstance(value, list) else value
 
 
-def _for_anonymous(statements: list[Statement], notes: list[str]) -> list[Statement]:
-    public = [
-        s for s in statements if s["Principal"] == "*" or "*" in _listed(s["Principal"]["AWS"])
-    ]
-    if len(public) < len(statements):
+def _for_anonymous(given: list[Statement], notes: list[str]) -> list[Statement]:
+    public = [s for s in given if s["Principal"] == "*" or "*" in _listed(s["Principal"]["AWS"])]
+    if len(public) < len(given):
         notes.append("Statements for named principals are left out: MinIO ignores them.")
     public = [statement | {"Principal": {"AWS": ["*"]}} for statement in public]
     if all(map(_is_canned, public)):
         # Unchanged, so that `mc anonymous` can still read and remove them.
         return public
-    made = [new for old in public for new in _convert(old, notes)]
-    return [_with_condition(one, "aws:PrincipalType", ["Anonymous"]) for one in made]
+    statements = [new for old in public for new in _convert(old, notes)]
+    return [_with_condition(one, "aws:PrincipalType", ["Anonymous"]) for one in statements]
 
 
 def _is_canned(statement: Statement) -> bool:
@@ -160,19 +158,20 @@ def _actions(statement: Statement, *, is_deny: bool) -> list[str]:
     named, excepted = _listed(statement.get("Action")), _listed(statement.get("NotAction"))
 
     def covers(names: list[str]) -> bool:
-        return (_matches(names, named) if named else bool(excepted)) and not _matches(
-            names, excepted
-        )
+        is_named = _matches(names, named) if named else bool(excepted)
+        return is_named and not _matches(names, excepted)
 
-    found = {
-        f"s3:{own}" for own, by in _GRANTED_BY.items() if covers(by) or (is_deny and covers([own]))
+    actions = {
+        f"s3:{name}"
+        for name, sources in _GRANTED_BY.items()
+        if covers(sources) or (is_deny and covers([name]))
     }
     # Keep policies short: they may have 20 KiB.
     for start in ("" if is_deny else "Get", "List", "Delete"):
-        family = {f"s3:{own}" for own in _GRANTED_BY if own.startswith(start)}
-        if family <= found:
-            found = found - family | {f"s3:{start}*"}
-    return [*found, *(name for name in named if is_deny and name.startswith("sts:"))]
+        family = {f"s3:{name}" for name in _GRANTED_BY if name.startswith(start)}
+        if family <= actions:
+            actions = actions - family | {f"s3:{start}*"}
+    return [*actions, *(name for name in named if is_deny and name.startswith("sts:"))]
 
 
 def _matches(names: list[str], patterns: list[str]) -> bool:
@@ -184,7 +183,7 @@ def _resources(old: Statement, unknown: list[str], *, is_deny: bool) -> Mapping[
     element = "NotResource" if old.get("NotResource") else "Resource"
     # Whether a wider pattern means fewer rights.
     may_widen = is_deny == (element == "Resource")
-    found = set()
+    patterns = set()
     for given in _listed(old.get(element)):
         pattern = _OTHER_VARIABLE.sub("*", given)
         bucket, slash, key = pattern.partition("/")
@@ -194,10 +193,10 @@ def _resources(old: Statement, unknown: list[str], *, is_deny: bool) -> Mapping[
             unknown.append(given)
             if not may_widen:
                 continue
-        found.add(pattern)
+        patterns.add(pattern)
         if slash and not key.strip("*") and not is_odd and "Principal" not in old:
-            found.add(bucket)
-    return {element: list(found)} if found or not is_deny else {"Resource": ["*"]}
+            patterns.add(bucket)
+    return {element: list(patterns)} if patterns or not is_deny else {"Resource": ["*"]}
 
 
 def _is_same_condition(statement: Statement, operator: str, key: str) -> bool:

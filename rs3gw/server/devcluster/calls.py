@@ -1,15 +1,14 @@
 """Requests to the nodes of a development cluster, as its admin."""
 
-from typing import Any
-
 import requests
 
+from rs3gw.server.devcluster.state import Node, State
+
 TIMEOUT_SECONDS = 60
-Report = dict[str, Any]
 
 
 def call(
-    cluster: Report, node: Report, method: str, path: str, body: object = None
+    cluster: State, node: Node, method: str, path: str, body: object = None
 ) -> requests.Response:
     """Call a node's REST API and return its answer.
 
@@ -28,12 +27,12 @@ def call(
     return answer
 
 
-def authority(cluster: Report) -> str | bool:
+def authority(cluster: State) -> str | bool:
     """Return the `verify` argument of `requests` for this cluster."""
     return cluster.get("ca_file") or True
 
 
-def _send(cluster: Report, node: Report, method: str, path: str, body: object) -> requests.Response:
+def _send(cluster: State, node: Node, method: str, path: str, body: object) -> requests.Response:
     token = node.get("token")
     return requests.request(
         method,
@@ -45,7 +44,7 @@ def _send(cluster: Report, node: Report, method: str, path: str, body: object) -
     )
 
 
-def _log_in(cluster: Report, node: Report) -> None:
+def _log_in(cluster: State, node: Node) -> None:
     body = {
         "username": cluster["admin_user"],
         "password": cluster["admin_password"],

@@ -24,7 +24,6 @@ class CertificateFiles:
 
 
 def files_in(directory: Path) -> CertificateFiles:
-    """Return the names of the files in a directory."""
     names = authority.TRUST_NAME, authority.CERTIFICATE_NAME, authority.KEY_NAME
     return CertificateFiles(*(directory / name for name in names))
 
@@ -37,9 +36,9 @@ def make(directory: Path, nodes: Iterable[tuple[str, str]] = ()) -> CertificateF
         nodes: Region and node id of each.
     """
     now = clock.utcnow()
-    made = authority.create(now)
-    made.issue([], HOSTS, days=VALID_DAYS, now=now).write(directory)
+    ca = authority.create(now)
+    ca.issue([], HOSTS, days=VALID_DAYS, now=now).write(directory)
     for region, node_id in nodes:
         uri = certificate_names.uri_of(region, node_id)
-        made.issue([uri], HOSTS, days=VALID_DAYS, now=now).write(directory / node_id)
+        ca.issue([uri], HOSTS, days=VALID_DAYS, now=now).write(directory / node_id)
     return files_in(directory)

@@ -15,10 +15,19 @@ import requests
 
 from rs3gw.common import clock, ids, installation
 from rs3gw.common.cores import default_web_processes
+from rs3gw.common.private_file import write_durably
 from rs3gw.server.devcluster import certificates, postgres
 from rs3gw.server.devcluster.calls import authority, call
-from rs3gw.server.devcluster.plan import Options, PlannedNode, environment, plan_nodes
-from rs3gw.server.devcluster.state import State, broker_pid, node_state, process_state, save
+from rs3gw.server.devcluster.plan import Options, environment, plan_nodes
+from rs3gw.server.devcluster.state import (
+    DevClusterError,
+    Node,
+    State,
+    broker_pid,
+    node_state,
+    process_state,
+    save,
+)
 
 # For busy machines; a node whose process has ended is not waited for.
 READY_SECONDS = 600.0
@@ -28,22 +37,18 @@ LOG_TAIL_BYTES = 3000
 ADMIN_USER = "admin"
 
 
-class StartError(RuntimeError):
-    """A node did not start; the message holds the end of its log."""
-
-
 def new_state(options: Options, directory: Path) -> State:
     """Plan a cluster, make its secrets, and return its state."""
     nodes = plan_nodes(options, directory)
     secrets_dir = directory / "secrets"
     secrets_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
-    names = [f"{node.node_id}.key" for node in nodes]
-    for name in {*names, *(f"{node.region}.cluster" for node in nodes)}:
-        _write_secret(secrets_dir / name, secrets.token_hex(32))
+    for node in nodes:
+        for name in (f"{node['node_id']}.key", f"{node['region']}.cluster"):
+            write_durably(secrets_dir / name, secrets.token_hex(32))
     ca_file = ""
     if options.is_tls:
-        made = certificates.make(secrets_dir, [(node.region, node.node_id) for node in nodes])
-        ca_file = str(made.ca)
+        names = [(node["region"], node["node_id"]) for node in nodes]
+        ca_file = str(certificates.make(secrets_dir, names).ca)
     state: State = {
         "access_key": ids.new_access_key_id(),
         "secret_key": ids.new_secret_key(),
@@ -53,7 +58,7 @@ def new_state(options: Options, directory: Path) -> State:
         "database": options.database,
         "ca_file": ca_file,
         "is_paired": False,
-        "nodes": [],
+        "nodes": nodes,
     }
     inherited = {
         name: text
@@ -61,24 +66,10 @@ def new_state(options: Options, directory: Path) -> State:
         if name.startswith("RS3GW_") and not name.startswith(("RS3GW_TLS_", "RS3GW_CLUSTER_TLS"))
     }
     for node in nodes:
-        env = inherited | environment(node, nodes, options, secrets_dir)
+        node["env"] = inherited | environment(node, nodes, options, secrets_dir)
         if options.database == "postgres":
-            port = node.cluster_port + 1
-            env["RS3GW_DATABASE_URL"] = postgres.url(port)
-        state["nodes"].append(_record(node, env))
+            node["env"]["RS3GW_DATABASE_URL"] = postgres.url(node["cluster_port"] + 1)
     return state
-
-
-def _record(node: PlannedNode, env: Mapping[str, str]) -> dict[str, Any]:
-    record = node.to_json()
-    urls = {"s3_url": node.s3_url, "cluster_url": node.cluster_url, "admin_url": node.admin_url}
-    return {**record, **urls, "env": dict(env), "pids": {}}
-
-
-def _write_secret(path: Path, text: str) -> None:
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(fd, "w") as file:
-        file.write(text)
 
 
 def prepare_databases(state: State, directory: Path) -> None:
@@ -105,64 +96,56 @@ def _migrate(env: Mapping[str, str]) -> None:
         check=False,
     )
     if done.returncode:
-        raise StartError(f"the database cannot be migrated:\n{done.stderr[-LOG_TAIL_BYTES:]}")
+        raise DevClusterError(f"the database cannot be migrated:\n{done.stderr[-LOG_TAIL_BYTES:]}")
 
 
 def _clean_environment() -> dict[str, str]:
     return {n: v for n, v in os.environ.items() if not n.startswith("RS3GW_")}
 
 
-def start_nodes(state: State, directory: Path, nodes: Sequence[dict[str, Any]]) -> None:
+def start_nodes(state: State, directory: Path, nodes: Sequence[Node]) -> None:
     """Start the processes of these nodes, all at once; does not wait for them to be ready."""
     if state["database"] == "postgres":
         _start_databases(nodes)
     # The nodes share this machine's cores.
     cores = default_web_processes(has_postgresql=state["database"] == "postgres")
     processes = {"RS3GW_WEB_PROCESSES": str(max(2, cores // len(state["nodes"])))}
-    for node in nodes:
-        env = _clean_environment() | processes | node["env"] | _first_start(state)
-        node["pids"]["web"] = _spawn(node, "web", ["serve", "--init"], env)
-        node["pids"]["worker"] = _spawn(node, "worker", ["worker"], env)
-        save(directory, state)
-
-
-def _first_start(state: State) -> dict[str, str]:
-    return {
+    first_start = {
         "RS3GW_INIT_ADMIN_USER": state["admin_user"],
         "RS3GW_INIT_ADMIN_PASSWORD": state["admin_password"],
         "RS3GW_INIT_ACCESS_KEY": state["access_key"],
         "RS3GW_INIT_SECRET_KEY": state["secret_key"],
     }
+    for node in nodes:
+        env = _clean_environment() | processes | node["env"] | first_start
+        node["pids"]["web"] = _spawn(node, "web", installation.command("serve", "--init"), env)
+        node["pids"]["worker"] = _spawn(node, "worker", installation.command("worker"), env)
+        save(directory, state)
 
 
-def _start_databases(nodes: Sequence[dict[str, Any]]) -> None:
+def _start_databases(nodes: Sequence[Node]) -> None:
     for node in nodes:
         directory = Path(node["data_dir"]) / "postgres"
         postgres.initialise(directory)
         (directory / "postmaster.pid").unlink(missing_ok=True)
-        port = int(node["env"]["RS3GW_DATABASE_URL"].rpartition(":")[2].partition("/")[0])
-        args = postgres.command(directory, port)
-        node["pids"] = {"postgres": _spawn(node, "postgres", args, dict(os.environ), raw=True)}
+        args = postgres.command(directory, node["cluster_port"] + 1)
+        node["pids"] = {"postgres": _spawn(node, "postgres", args, dict(os.environ))}
     for node in nodes:
         deadline = clock.monotonic() + READY_SECONDS
         while True:
             try:
                 _migrate(node["env"])
                 break
-            except StartError:
+            except DevClusterError:
                 if clock.monotonic() > deadline:
                     raise
                 clock.sleep(0.5)
 
 
-def _spawn(
-    node: dict[str, Any], name: str, args: list[str], env: dict[str, str], *, raw: bool = False
-) -> int:
+def _spawn(node: Node, name: str, command: list[str], env: dict[str, str]) -> int:
     """Start a process in its node's process group; the first one creates the group."""
     log_path = Path(node["data_dir"]) / f"{name}.log"
     log_path.parent.mkdir(parents=True, exist_ok=True)
-    group = next((pid for pid in node["pids"].values() if process_state(pid)), 0)
-    command = args if raw else installation.command(*args)
     with log_path.open("ab") as log:
         process = subprocess.Popen(  # noqa: S603  (no user input)
             command,
@@ -170,29 +153,26 @@ def _spawn(
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=subprocess.STDOUT,
-            process_group=os.getpgid(group) if group else 0,
-            cwd="/" if raw else None,
+            process_group=_group(node),
+            # The user postgres may have no access to this directory.
+            cwd="/" if name == "postgres" else None,
         )
     return process.pid
 
 
-def wait_ready(state: State, nodes: Sequence[dict[str, Any]]) -> None:
-    """Wait until these nodes serve, and all running nodes of their regions see each other active.
-
-    Raises:
-        StartError: One does not, or its process has ended.
-    """
+def wait_ready(state: State, nodes: Sequence[Node]) -> None:
+    """Wait until these nodes serve, and all running nodes of their regions see each other."""
     deadline = clock.monotonic() + READY_SECONDS
     for node in nodes:
         while not (_is_ready(state, node) and _see_each_other(state, node["region"])):
             _reap()
             is_alive = process_state(node["pids"]["web"])
             if not is_alive or clock.monotonic() > deadline:
-                raise StartError(f"{node['node_id']} did not become ready:\n{_log_tail(node)}")
+                raise DevClusterError(f"{node['node_id']} did not become ready:\n{_log_tail(node)}")
             clock.sleep(POLL_SECONDS)
 
 
-def _is_ready(state: State, node: dict[str, Any]) -> bool:
+def _is_ready(state: State, node: Node) -> bool:
     url = f"{node['s3_url']}/healthz/ready"
     try:
         return requests.head(url, timeout=2, verify=authority(state)).status_code == 200
@@ -201,44 +181,40 @@ def _is_ready(state: State, node: dict[str, Any]) -> bool:
 
 
 def _see_each_other(state: State, region: str) -> bool:
-    running = [n for n in state["nodes"] if node_state(n["pids"]) == "running"]
-    return all(_sees_region(state, node) for node in running if node["region"] == region)
-
-
-def _sees_region(state: State, node: dict[str, Any]) -> bool:
-    wanted = {
-        n["node_id"]
-        for n in state["nodes"]
-        if n["region"] == node["region"] and node_state(n["pids"]) == "running"
-    }
-    try:
-        answer = call(state, node, "GET", "/api/cluster/nodes")
-    except requests.RequestException:
-        return False
-    active = {n["node_id"] for n in answer.json()["nodes"] if n["state"] == "active"}
-    return wanted <= active
+    """Return whether each running node of a region lists all running ones as active."""
+    members = [node for node in state["nodes"] if node["region"] == region]
+    running = [node for node in members if node_state(node["pids"]) == "running"]
+    for node in running:
+        try:
+            listed = call(state, node, "GET", "/api/cluster/nodes").json()["nodes"]
+        except requests.RequestException:
+            return False
+        active = {peer["node_id"] for peer in listed if peer["state"] == "active"}
+        if any(peer["node_id"] not in active for peer in running):
+            return False
+    return True
 
 
 def pair_regions(state: State) -> None:
     """Make every region known to every other one, with one pairing key."""
     if state["is_paired"]:
         return
-    by_region: dict[str, list[dict[str, Any]]] = {}
+    by_region: dict[str, list[Node]] = {}
     for node in state["nodes"]:
         by_region.setdefault(node["region"], []).append(node)
     for region, nodes in by_region.items():
-        for other, theirs in by_region.items():
+        for other, other_nodes in by_region.items():
             if other != region:
                 body = {
                     "name": other,
-                    "endpoints": [node["cluster_url"] for node in theirs],
+                    "endpoints": [node["cluster_url"] for node in other_nodes],
                     "pairing_key": state["pairing_key"],
                 }
                 call(state, nodes[0], "POST", "/api/regions/", body)
     state["is_paired"] = True
 
 
-def _log_tail(node: dict[str, Any]) -> str:
+def _log_tail(node: Node) -> str:
     texts = []
     for name in ("web", "worker"):
         path = Path(node["data_dir"]) / f"{name}.log"
@@ -253,7 +229,8 @@ def _reap() -> None:
             pass
 
 
-def _group(node: dict[str, Any]) -> int:
+def _group(node: Node) -> int:
+    """Return the process group of a node; 0 if none of its processes runs."""
     for pid in node["pids"].values():
         with contextlib.suppress(ProcessLookupError):
             if process_state(pid):
@@ -261,7 +238,7 @@ def _group(node: dict[str, Any]) -> int:
     return 0
 
 
-def send_signal(node: dict[str, Any], number: signal.Signals) -> None:
+def send_signal(node: Node, number: signal.Signals) -> None:
     """Send a signal to the whole process group of a node."""
     group = _group(node)
     if group:
@@ -269,12 +246,12 @@ def send_signal(node: dict[str, Any], number: signal.Signals) -> None:
             os.killpg(group, number)
 
 
-def _is_gone(node: dict[str, Any]) -> bool:
+def _is_gone(node: Node) -> bool:
     _reap()
     return not any(process_state(pid) for pid in node["pids"].values())
 
 
-def stop_node(node: dict[str, Any], *, gracefully: bool) -> None:
+def stop_node(node: Node, *, gracefully: bool) -> None:
     """Kill a node's processes; with `gracefully`, send SIGTERM first and wait a while."""
     send_signal(node, signal.SIGCONT)
     broker = broker_pid(node["data_dir"])
@@ -284,8 +261,8 @@ def stop_node(node: dict[str, Any], *, gracefully: bool) -> None:
             if pid and process_state(pid):
                 os.kill(pid, signal.SIGTERM)
         deadline = clock.monotonic() + STOP_SECONDS
-        names = [pid for name, pid in node["pids"].items() if name != "postgres"]
-        while any(map(process_state, names)) and clock.monotonic() < deadline:
+        pids = [pid for name, pid in node["pids"].items() if name != "postgres"]
+        while any(map(process_state, pids)) and clock.monotonic() < deadline:
             _reap()
             clock.sleep(POLL_SECONDS)
         database = node["pids"].get("postgres")
@@ -309,10 +286,9 @@ def report(state: State) -> dict[str, Any]:
         broker = broker_pid(node["data_dir"])
         if broker and pids:
             pids["broker"] = broker
-        shown = {key: node[key] for key in ("node_id", "region", "s3_url", "cluster_url")}
-        shown |= {"admin_url": node["admin_url"], "data_dir": node["data_dir"]}
-        shown |= {"state": node_state(node["pids"]), "pids": pids, "env": node["env"]}
-        nodes.append(shown)
+        keys = ("node_id", "region", "s3_url", "cluster_url", "admin_url", "data_dir")
+        status = {"state": node_state(node["pids"]), "pids": pids, "env": node["env"]}
+        nodes.append({key: node[key] for key in keys} | status)
     names = ("access_key", "secret_key", "admin_user", "admin_password")
     shared = {name: state[name] for name in names} | {"ca_file": state.get("ca_file", "")}
     return {"nodes": nodes, **shared}

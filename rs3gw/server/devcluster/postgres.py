@@ -5,18 +5,16 @@ import shutil
 import subprocess
 from pathlib import Path
 
+from rs3gw.server.devcluster.state import DevClusterError
+
 HOST = "127.0.0.1"
 
 
-class PostgresMissingError(RuntimeError):
-    """No PostgreSQL server is installed."""
-
-
 def _program(name: str) -> str:
-    found = sorted(Path("/usr/lib/postgresql").glob(f"*/bin/{name}"))
-    if not found:
-        raise PostgresMissingError("PostgreSQL is not installed: apt-get install postgresql")
-    return str(found[-1])
+    paths = sorted(Path("/usr/lib/postgresql").glob(f"*/bin/{name}"))
+    if not paths:
+        raise DevClusterError("PostgreSQL is not installed: apt-get install postgresql")
+    return str(paths[-1])
 
 
 def _as_ordinary_user() -> list[str]:

@@ -7,12 +7,18 @@ from pathlib import Path
 from typing import Any
 
 from rs3gw.common.broker_url import socket_path
+from rs3gw.common.private_file import write_durably
 
 FILE_NAME = "devcluster.json"
 State = dict[str, Any]
+Node = dict[str, Any]
 
 
-class NoClusterError(RuntimeError):
+class DevClusterError(RuntimeError):
+    """A development cluster cannot be planned or started; the message says why."""
+
+
+class NoClusterError(DevClusterError):
     """There is no development cluster in the directory."""
 
 
@@ -20,9 +26,6 @@ def load(directory: Path) -> State:
     """Return the state of the cluster in a directory, which may have been moved or copied.
 
     PIDs that now belong to other programs, as after a reboot, are left out.
-
-    Raises:
-        NoClusterError: There is none.
     """
     try:
         text = (directory / FILE_NAME).read_text()
@@ -34,7 +37,7 @@ def load(directory: Path) -> State:
         state = json.loads(text.replace(_escaped(former), _escaped(directory)))
     for node in state["nodes"]:
         pids = node["pids"].items()
-        node["pids"] = {name: pid for name, pid in pids if _is_of(pid, node["data_dir"])}
+        node["pids"] = {name: pid for name, pid in pids if _belongs_to(pid, node["data_dir"])}
     return state
 
 
@@ -42,7 +45,7 @@ def _escaped(directory: Path) -> str:
     return json.dumps(f"{directory}/")[1:-1]
 
 
-def _is_of(pid: int, data_dir: str) -> bool:
+def _belongs_to(pid: int, data_dir: str) -> bool:
     """Return whether a process was started for a node's data directory."""
     try:
         contents = [Path(f"/proc/{pid}/{name}").read_bytes() for name in ("environ", "cmdline")]
@@ -51,18 +54,12 @@ def _is_of(pid: int, data_dir: str) -> bool:
     args = b"\0".join(contents).split(b"\0")
     # How web and worker, the broker, and PostgreSQL name the directory.
     marks = (f"RS3GW_DATA_DIR={data_dir}", str(socket_path(Path(data_dir))), f"{data_dir}/postgres")
-    return any(word.strip().endswith(os.fsencode(mark)) for word in args for mark in marks)
+    return any(arg.strip().endswith(os.fsencode(mark)) for arg in args for mark in marks)
 
 
 def save(directory: Path, state: State) -> None:
-    """Write the state; only its owner may read it, for it holds the demo's credentials."""
-    directory.mkdir(parents=True, exist_ok=True)
-    target = directory / FILE_NAME
-    temporary = target.with_suffix(".new")
-    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(fd, "w") as file:
-        json.dump(state, file, indent=1)
-    temporary.replace(target)
+    """Write the state; only its owner may read it, because it has the demo's credentials."""
+    write_durably(directory / FILE_NAME, json.dumps(state, indent=1))
 
 
 def process_state(pid: int) -> str:
@@ -91,4 +88,4 @@ def broker_pid(data_dir: str) -> int:
         pid = int((Path(data_dir) / "run" / "broker.pid").read_text())
     except (OSError, ValueError):
         return 0
-    return pid if process_state(pid) and _is_of(pid, data_dir) else 0
+    return pid if process_state(pid) and _belongs_to(pid, data_dir) else 0

@@ -162,7 +162,7 @@ def test_what_is_wrong_with_a_backup_leaves_the_node_as_it_is(node, tmp_path, se
     with pytest.raises(BackupError, match="backup secrets"):
         restore(data)
     found = backup.secrets_in(io.BytesIO(data), KEY)
-    [path] = [p for p in backup.keep_secrets(found, tmp_path) if p.name == "secret_key"]
+    [path] = [p for p in backup.write_secrets(found, tmp_path) if p.name == "secret_key"]
     assert path.stat().st_mode & 0o77 == 0
     assert read("k") == LARGE and identity.load() == node
 

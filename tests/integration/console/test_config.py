@@ -255,6 +255,29 @@ def test_a_replicated_bucket_keeps_its_versions_until_its_rules_are_gone(wanted,
     assert Bucket.objects.get(name="photos").versioning == "Suspended"
 
 
+@pytest.mark.parametrize(
+    ("section", "released"),
+    [
+        ("bandwidth", "{bytes_per_second: 0, schedule: []}"),
+        ("storage_classes", "{endpoint: '', bucket: '', prefix: '', brings_back: false}"),
+        (
+            "alert_rules",
+            "{title: '', measure: '', threshold: 0, clears_at: -1, for_seconds: 300, "
+            "severity: warning, repeat_seconds: 86400, is_enabled: true, channels: []}",
+        ),
+        (
+            "regions",
+            "{kind: rs3gw, endpoints: [], label: '', priority: 1, is_enabled: true, "
+            "signing_region: us-east-1, addressing: path, creates_buckets: true, "
+            "access_key: '', secret_from_env: ''}",
+        ),
+    ],
+)
+def test_fields_that_come_from_rest_keep_their_released_order_types_and_defaults(section, released):
+    [kind] = [kind for kind in services.KINDS if kind.section == section]
+    assert repr(kind.defaults) == repr(yaml.safe_load(released))
+
+
 def test_a_plan_is_never_mistaken_for_a_typing_error(wanted, capsys):
     assert run(capsys, "plan", wanted, "--prnue")[0] == 1
     assert run(capsys, "plan", "nowhere.yaml")[0] == 1

@@ -206,8 +206,8 @@ def sealing_calls():
 
 
 def test_whatever_is_sealed_is_known_to_the_command():
-    own = {purpose for purposes in resealing.OWN.values() for purpose in purposes.values()}
-    known = {"seal": own, "seal_for_cluster": set(resealing.SHARED.values())}
+    own = {purpose for purposes in resealing.NODE_SECRETS.values() for purpose in purposes.values()}
+    known = {"seal": own, "seal_for_cluster": set(resealing.SHARED_SECRETS.values())}
     found = set(sealing_calls())
 
     assert len(found) > 10
@@ -223,4 +223,4 @@ def test_every_field_with_sealed_texts_is_known_to_the_command():
     }
     of_the_cluster = {"cluster.jointoken.sealed_key", "cluster.clustersecret.sealed"}
 
-    assert places - of_the_cluster <= resealing.OWN.keys()
+    assert places - of_the_cluster <= resealing.NODE_SECRETS.keys()

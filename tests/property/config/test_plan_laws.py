@@ -8,13 +8,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from rs3gw.config.core.document import Kind, read_document, write_document
-from rs3gw.config.core.plan import Action, carry_out, make_plan
+from rs3gw.config.core.plan import Action, make_plan, with_changes
 
 PEOPLE = Kind(
     section="people",
     noun="person",
     defaults={"account": "", "label": "", "policy": {}},
-    named=frozenset({"account"}),
+    default_to_name=frozenset({"account"}),
     kept=frozenset({"policy"}),
     fixed=frozenset({"account"}),
     refers={"account": "people"},
@@ -67,7 +67,7 @@ def documents(draw):
 def region_of(document):
     """Return a region that was made as a document says."""
     empty = {kind.section: {} for kind in KINDS}
-    return carry_out(empty, make_plan(empty, document, KINDS, is_pruning=False).changes)
+    return with_changes(empty, make_plan(empty, document, KINDS, is_pruning=False).changes)
 
 
 WANTED = documents()
@@ -78,7 +78,7 @@ CURRENT = documents().map(region_of)
 @given(CURRENT, WANTED)
 def test_a_plan_with_pruning_leads_to_what_the_document_says(current, wanted):
     plan = make_plan(current, wanted, KINDS, is_pruning=True)
-    after = carry_out(current, plan.changes)
+    after = with_changes(current, plan.changes)
 
     assert {s: set(objects) for s, objects in after.items()} == {
         s: set(o) for s, o in wanted.items()
@@ -102,7 +102,7 @@ def test_without_pruning_nothing_goes_and_a_section_that_is_left_out_stays(curre
     current["places"] = {"p": {"size": 9}, "q": {"size": 9}, **current["places"]}
 
     plan = make_plan(current, wanted, KINDS, is_pruning=False)
-    after = carry_out(current, plan.changes)
+    after = with_changes(current, plan.changes)
 
     assert all(change.action != Action.DELETE for change in plan.changes)
     assert after[left] == current[left]
@@ -113,7 +113,7 @@ def test_without_pruning_nothing_goes_and_a_section_that_is_left_out_stays(curre
 @given(CURRENT, WANTED)
 def test_nothing_ever_refers_to_what_is_not_there(current, wanted):
     for change in make_plan(current, wanted, KINDS, is_pruning=True).changes:
-        current = carry_out(current, [change])
+        current = with_changes(current, [change])
         for kind in KINDS:
             for fields in current[kind.section].values():
                 assert all(fields[f] in current[other] for f, other in kind.refers.items())

@@ -8,7 +8,7 @@ from django.core.management.base import CommandError
 from rs3gw.alerts import selectors, services
 from rs3gw.alerts.selectors import RuleState
 from rs3gw.common.env import parse_duration
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json
+from rs3gw.common.report import AUTHOR, ReportCommand, add_json, table
 
 COLUMNS = ("RULE", "STATE", "NOW", "ABOUT", "FIRES", "LAST 7 DAYS")
 
@@ -33,16 +33,10 @@ class Command(ReportCommand):
         rules = selectors.rules()
         firing = selectors.firing(rules)
         states = selectors.states(rules, firing)
-        if options["json"]:
-            alerts = [
-                {"rule": alert.rule.name, "text": alert.text, "since": alert.since}
-                for alert in firing
-            ]
-            self.write_json({"firing": alerts, "rules": [_as_json(state) for state in states]})
-            return
-        for alert in firing:
-            self.stdout.write(f"{alert.rule.severity}: {alert.text}, since {alert.since:%F %T}")
-        self.write_table(COLUMNS, map(_cells, states))
+        alerts = [{"rule": one.rule.name, "text": one.text, "since": one.since} for one in firing]
+        lines = [f"{one.rule.severity}: {one.text}, since {one.since:%F %T}" for one in firing]
+        lines += table(COLUMNS, map(_cells, states))
+        self.show({"firing": alerts, "rules": [_as_json(state) for state in states]}, lines)
 
     def _act(self, options: dict[str, Any]) -> None:
         seconds = parse_duration(options["span"])
@@ -58,10 +52,10 @@ class Command(ReportCommand):
 
 def _cells(state: RuleState) -> tuple[str, ...]:
     muted = " (muted)" if state.muted_until else ""
-    word = state.state[0].lower() + muted
+    status = state.state[0].lower() + muted
     times = str(state.fired) if state.fired else "-"
     name, fires = state.rule.name, state.rule.condition
-    return name, word, state.value_text, state.about or "-", fires, times
+    return name, status, state.value_text, state.about or "-", fires, times
 
 
 def _as_json(state: RuleState) -> dict[str, object]:

@@ -7,9 +7,9 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from rs3gw.audit import services
-from rs3gw.audit.api.views import AuditSerializer
+from rs3gw.audit.api.views import AuditSerializer, FindingSerializer
 from rs3gw.audit.models import AuditEntry
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import ReportCommand, add_json, table
 
 COLUMNS = ("NUMBER", "WHEN", "WHO", "OUTCOME", "ACTION")
 
@@ -32,25 +32,20 @@ class Command(ReportCommand):
             for row in AuditEntry.objects.order_by("number").iterator():
                 self.stdout.write(json.dumps(AuditSerializer(row).data, default=str))
         elif options["action"] == "check":
-            self._check(is_json=options["json"])
+            self._check()
         else:
             rows = AuditEntry.objects.all()[: max(0, options["limit"])]
-            if options["json"]:
-                self.write_json([AuditSerializer(row).data for row in rows])
-                return
-            self.write_table(COLUMNS, (_cells(row) for row in rows))
+            self.show(AuditSerializer(rows, many=True).data, table(COLUMNS, map(_cells, rows)))
 
-    def _check(self, *, is_json: bool) -> None:
-        found = services.check()
-        if is_json:
-            self.write_json({"entries": found.entries, "broken_at": found.broken_at})
-        elif found.broken_at is None:
-            self.stdout.write(f"All {found.entries} entries are unchanged.")
-        if found.broken_at is not None:
+    def _check(self) -> None:
+        finding = services.check()
+        is_intact = finding.broken_at is None
+        lines = [f"All {finding.entries} entries are unchanged."] if is_intact else []
+        self.show(FindingSerializer(finding).data, lines)
+        if not is_intact:
             raise CommandError(
-                f"Entry {found.broken_at} was changed, removed or added outside "
-                "of this node. Compare the log with an export or a backup.",
-                returncode=1,
+                f"Entry {finding.broken_at} was changed, removed or added outside "
+                "of this node. Compare the log with an export or a backup."
             )
 
 

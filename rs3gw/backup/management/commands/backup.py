@@ -42,58 +42,43 @@ class Command(ReportCommand):
             add_json(action)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        run = {
-            "create": self._create,
-            "verify": self._verify,
-            "restore": self._restore,
-            "secrets": self._secrets,
-        }
         key = read_key(options["key_file"], options["passphrase_file"])
-        run[options["action"]](key, options)
+        action = options["action"]
+        if action == "create":
+            self._create(key, options)
+            return
+        with _open(options["file"]) as file:
+            if action == "verify":
+                self._show_summary("The backup is intact", services.verify(file, key))
+            elif action == "restore":
+                summary = services.restore(file, key, is_replacing=options["replace"])
+                self._show_summary("The node is restored. Start it", summary)
+            else:
+                secrets = services.secrets_in(file, key)
+                paths = services.write_secrets(secrets, Path(options["output"]))
+                self.show({"files": paths}, [f"RS3GW_{p.name.upper()}_FILE={p}" for p in paths])
 
     def _create(self, key: BackupKey, options: dict[str, Any]) -> None:
         wanted = {"has_bodies": options["with_bodies"], "has_moved": not options["without_moved"]}
         if options["file"] == "-":
             services.create(sys.stdout.buffer, key, **wanted)
             return
-        target = Path(options["file"])
-        made, summary = services.create_file(target, key, **wanted)
-        self._say(f"Created {made}", summary, options)
+        path, summary = services.create_file(Path(options["file"]), key, **wanted)
+        self._show_summary(f"Created {path}", summary)
 
-    def _verify(self, key: BackupKey, options: dict[str, Any]) -> None:
-        with _open(options["file"]) as file:
-            self._say("The backup is intact", services.verify(file, key), options)
-
-    def _restore(self, key: BackupKey, options: dict[str, Any]) -> None:
-        with _open(options["file"]) as file:
-            summary = services.restore(file, key, is_replacing=options["replace"])
-        self._say("The node is restored. Start it", summary, options)
-
-    def _secrets(self, key: BackupKey, options: dict[str, Any]) -> None:
-        with _open(options["file"]) as file:
-            found = services.secrets_in(file, key)
-        made = services.keep_secrets(found, Path(options["output"]))
-        if options["json"]:
-            self.write_json({"files": made})
-            return
-        for path in made:
-            self.stdout.write(f"RS3GW_{path.name.upper()}_FILE={path}")
-
-    def _say(self, what: str, summary: Summary, options: dict[str, Any]) -> None:
+    def _show_summary(self, headline: str, summary: Summary) -> None:
         manifest, totals = summary.manifest, summary.totals
-        if options["json"]:
-            shown = {name: value for name, value in manifest.items() if name != "tables"}
-            self.write_json({**shown, **totals.to_json()})
-            return
-        self.stdout.write(
-            f"{what}: {manifest['node_id']} at {manifest['created_at']}, {totals.rows} rows, "
+        lines = [
+            f"{headline}: {manifest['node_id']} at {manifest['created_at']}, {totals.rows} rows, "
             f"{totals.bodies} bodies ({format_bytes(totals.body_bytes)})."
-        )
+        ]
         if totals.damaged:
-            self.stdout.write(
+            lines.append(
                 f"{totals.damaged} bodies were damaged on the node's disk and are left out; other "
                 "nodes may have them."
             )
+        shown = {name: value for name, value in manifest.items() if name != "tables"}
+        self.show({**shown, **totals.to_json()}, lines)
 
 
 def _open(name: str) -> IO[bytes]:

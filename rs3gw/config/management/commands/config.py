@@ -8,10 +8,11 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from rs3gw.common import env, identity
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import ReportCommand, add_json, confirm
 from rs3gw.config import services
+from rs3gw.config.api import PlanSerializer
 from rs3gw.config.core import plan_text
-from rs3gw.config.core.plan import Change, Plan
+from rs3gw.config.core.plan import Plan
 from rs3gw.config.yaml_text import TEXT_CHARS_MAX, read_yaml, write_yaml
 
 AUTHOR = "rs3gw config"
@@ -23,7 +24,7 @@ class Command(ReportCommand):
         "Export users, keys, buckets, regions, rules and bandwidth limits to a file, show what a "
         "file would change, or apply it."
     )
-    _is_read = False
+    _are_options_valid = False
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
@@ -45,51 +46,50 @@ class Command(ReportCommand):
         try:
             super().run_from_argv(argv)
         except SystemExit as stop:
-            if self._is_read or not stop.code:
+            if self._are_options_valid or not stop.code:
                 raise
             raise SystemExit(1) from None
 
     def handle(self, *args: Any, **options: Any) -> None:
-        self._is_read = True
-        run = {"export": self._export, "plan": self._plan, "apply": self._apply}
+        self._are_options_valid = True
         identity.load()
-        run[options["action"]](options)
-
-    def _export(self, options: dict[str, Any]) -> None:
-        found = services.export()
-        if options["output"]:
-            _write(Path(options["output"]), write_yaml(found))
-        elif options["json"]:
-            self.write_json(found)
-        else:
-            self.stdout.write(write_yaml(found), ending="")
-
-    def _plan(self, options: dict[str, Any]) -> None:
+        if options["action"] == "export":
+            self._export(options["output"])
+            return
         plan = services.plan(read_yaml(_text_of(options["file"])), is_pruning=options["prune"])
-        self._show(plan, is_json=options["json"])
+        if options["action"] == "apply":
+            self._apply(plan, options)
+            return
+        self._show_plan(plan)
         if plan.changes:
             raise SystemExit(CHANGES_STATUS)
 
-    def _apply(self, options: dict[str, Any]) -> None:
-        plan = services.plan(read_yaml(_text_of(options["file"])), is_pruning=options["prune"])
-        is_asking = bool(plan.changes) and not options["yes"]
-        if is_asking and (options["json"] or options["file"] == "-" or not sys.stdin.isatty()):
+    def _export(self, output: str | None) -> None:
+        document = services.export()
+        if not output:
+            self.show(document, [write_yaml(document)])
+            return
+        try:
+            Path(output).write_text(write_yaml(document), encoding="utf-8")
+        except OSError as error:
+            raise CommandError(f"{Path(output)} cannot be written: {error}") from None
+
+    def _apply(self, plan: Plan, options: dict[str, Any]) -> None:
+        must_ask = bool(plan.changes) and not options["yes"]
+        if must_ask and (self.is_json or options["file"] == "-" or not sys.stdin.isatty()):
             raise CommandError("Cannot ask for confirmation. Check `config plan`, then add --yes.")
-        self._show(plan, is_json=options["json"])
-        if is_asking and input("Make these changes? [y/N] ").strip().lower() not in ("y", "yes"):
-            raise CommandError("Nothing was changed.")
+        self._show_plan(plan)
+        if must_ask:
+            confirm("Make these changes?")
+        services.apply(
+            plan,
+            secret_of=env.raw,
+            author=AUTHOR,
+            report=lambda change: self.progress(f"done: {change.action} {change}"),
+        )
 
-        def report(change: Change) -> None:
-            if not options["json"]:
-                self.stdout.write(f"done: {change.action} {change}")
-
-        services.apply(plan, secret_of=env.raw, author=AUTHOR, report=report)
-
-    def _show(self, plan: Plan, *, is_json: bool) -> None:
-        if is_json:
-            self.write_json(plan_text.as_json(plan))
-        else:
-            self.stdout.write("\n".join(plan_text.lines_of(plan)))
+    def _show_plan(self, plan: Plan) -> None:
+        self.show(PlanSerializer(plan).data, plan_text.lines_of(plan))
 
 
 def _text_of(name: str) -> str:
@@ -99,10 +99,3 @@ def _text_of(name: str) -> str:
             return file.read(TEXT_CHARS_MAX + 1)
     except (OSError, UnicodeDecodeError) as error:
         raise CommandError(f"{name} cannot be read: {error}") from None
-
-
-def _write(path: Path, text: str) -> None:
-    try:
-        path.write_text(text, encoding="utf-8")
-    except OSError as error:
-        raise CommandError(f"{path} cannot be written: {error}") from None

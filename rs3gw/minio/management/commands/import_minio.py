@@ -1,6 +1,7 @@
 """`rs3gw import_minio`: imports a whole MinIO, or says what would not fit."""
 
 import argparse
+from collections.abc import Iterator
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -11,7 +12,10 @@ from rs3gw.common.report import AUTHOR, ReportCommand, add_json, secret_in
 from rs3gw.common.units import parse_size
 from rs3gw.minio import services
 from rs3gw.minio.core.exports import UNPACKED_BYTES_MAX
-from rs3gw.minio.order import DEFAULT_NAME, HELP, Order
+from rs3gw.minio.order import FIELDS, Order
+from rs3gw.minio.report import Report
+
+AS_GIVEN = ("endpoint", "access_key", "name", "prefix", "signing_region", "with_root_key")
 
 
 class Command(ReportCommand):
@@ -22,17 +26,23 @@ class Command(ReportCommand):
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         add = parser.add_argument
-        add("endpoint", help=HELP["endpoint"])
-        add("--access-key", required=True, help=HELP["access_key"])
+        add("endpoint", help=FIELDS["endpoint"].help_text)
+        add("--access-key", required=True, help=FIELDS["access_key"].help_text)
         add("--secret-key-file", required=True, help="- for standard input")
         add("--bucket-export", required=True, metavar="ZIP", help="mc admin cluster bucket export")
         add("--iam-export", metavar="ZIP", help="mc admin cluster iam export")
         add("--dry-run", action="store_true", help="change nothing")
-        add("--name", default=DEFAULT_NAME, help=HELP["name"])
-        add("--prefix", default="", help=HELP["prefix"])
-        add("--signing-region", default="us-east-1", help="MinIO's region, if it has one")
-        add("--with-root-key", action="store_true", help=HELP["with_root_key"])
-        add("--limit", default="0", metavar="SIZE", help="most bytes a second for each bucket")
+        add("--name", default=FIELDS["name"].default, help=FIELDS["name"].help_text)
+        add("--prefix", default="", help=FIELDS["prefix"].help_text)
+        add(
+            "--signing-region",
+            default=FIELDS["signing_region"].default,
+            help="MinIO's region, if it has one",
+        )
+        add("--with-root-key", action="store_true", help=FIELDS["with_root_key"].help_text)
+        add(
+            "--limit", default="0", metavar="SIZE", help="maximum bytes per second, for each bucket"
+        )
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -40,7 +50,7 @@ class Command(ReportCommand):
         if limit is None:
             raise CommandError("--limit takes a size such as 20MiB, for each second.")
         order = Order(
-            **{name: options[name] for name in (*HELP, "signing_region")},
+            **{name: options[name] for name in AS_GIVEN},
             secret_key=secret_in(options["secret_key_file"]),
             bucket_export=_read(options["bucket_export"]),
             iam_export=_read(options["iam_export"]) if options["iam_export"] else b"",
@@ -48,16 +58,17 @@ class Command(ReportCommand):
             author=AUTHOR,
         )
         report = services.run(order, is_dry_run=options["dry_run"])
-        if options["json"]:
-            self.write_json(asdict(report))
-            return
-        for item in report.items:
-            head = f"{item.result:8} {item.kind:8} {item.name}"
-            for line in (head, *(f"{'':18}! {note}" for note in item.notes)):
-                self.stdout.write(line if line.isprintable() else ascii(line))
-        self.stdout.write(report.summary)
-        if not report.is_dry_run:
-            self.stdout.write("Follow the objects with: rs3gw import_bucket status")
+        self.show(asdict(report), _lines(report))
+
+
+def _lines(report: Report) -> Iterator[str]:
+    for item in report.items:
+        head = f"{item.result:8} {item.kind:8} {item.name}"
+        for line in (head, *(f"{'':18}! {note}" for note in item.notes)):
+            yield line if line.isprintable() else ascii(line)
+    yield report.summary
+    if not report.is_dry_run:
+        yield "Follow the objects with: rs3gw import_bucket status"
 
 
 def _read(name: str) -> bytes:

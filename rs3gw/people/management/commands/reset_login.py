@@ -31,9 +31,9 @@ class Command(ReportCommand):
         services.change_person(user, password=password, is_active=True, role=role)
         if services.has_second_factor(user):
             services.drop_second_factor(user)
-        if options["json"]:
-            self.write_json({"username": user.get_username(), "password": password})
-            return
-        self.stdout.write(f"{user.get_username()} can log in on this node with the password")
-        self.stdout.write(password)
-        self.stdout.write("Change the password after the login, and set up a second factor again.")
+        lines = [
+            f"{user.get_username()} can log in on this node with the password",
+            password,
+            "Change the password after the login, and set up a second factor again.",
+        ]
+        self.show({"username": user.get_username(), "password": password}, lines)

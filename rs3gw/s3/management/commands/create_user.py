@@ -1,5 +1,7 @@
 """`rs3gw create_user`: create an account or a user of one, and an access key for it."""
 
+from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any
 
 from django.core.management.base import CommandError, CommandParser
@@ -18,21 +20,18 @@ class Command(ReportCommand):
     help = "Create an S3 account or user with an access key, on every node."
 
     def add_arguments(self, parser: CommandParser) -> None:
-        parser.add_argument("--id", default=None, help="canonical id; random by default")
-        parser.add_argument("--display-name", default=None, help="name to show; the id by default")
-        parser.add_argument("--email", default=None)
-        parser.add_argument("--account", default=None, help="create a user of this account")
-        parser.add_argument("--access-key", default=None, help="access key id; random by default")
+        parser.add_argument("--id", help="canonical id; random by default")
+        parser.add_argument("--display-name", help="name to show; the id by default")
+        parser.add_argument("--email")
+        parser.add_argument("--account", help="create a user of this account")
+        parser.add_argument("--access-key", help="access key id; random by default")
         secret = parser.add_mutually_exclusive_group()
         secret.add_argument(
             "--secret-key-file",
-            default=None,
             help="file with the secret key; - for standard input; needs --access-key",
         )
         secret.add_argument(
-            "--secret-key",
-            default=None,
-            help="the secret key itself, which other users of this machine can see",
+            "--secret-key", help="the secret key itself, which other users of this machine can see"
         )
         add_json(parser)
 
@@ -44,7 +43,7 @@ class Command(ReportCommand):
         identity.load()
         user, is_new = _ensure_user(options)
         key, secret = _ensure_key(user, options["access_key"], options["secret_key"])
-        facts = {
+        result = {
             "user_id": user.user_id,
             "account_id": user.account_id,
             "display_name": user.display_name,
@@ -54,40 +53,34 @@ class Command(ReportCommand):
             "user_created": is_new,
             "key_created": secret is not None,
         }
-        if options["json"]:
-            self.write_json(facts)
-        else:
-            self._tell(facts)
+        self.show(result, _lines(result))
 
-    def _tell(self, facts: dict[str, Any]) -> None:
-        known = "" if facts["user_created"] else "   (existed already)"
-        self.stdout.write(f"user        {facts['user_id']}{known}")
-        if facts["account_id"] != facts["user_id"]:
-            self.stdout.write(f"account     {facts['account_id']}")
-        known = "" if facts["key_created"] else "   (existed already)"
-        self.stdout.write(f"access key  {facts['access_key']}{known}")
-        if facts["key_created"]:
-            self.stdout.write(f"secret key  {facts['secret_key']}   (shown this once)")
+
+def _lines(result: dict[str, Any]) -> Iterator[str]:
+    existed = "   (existed already)"
+    yield f"user        {result['user_id']}{'' if result['user_created'] else existed}"
+    if result["account_id"] != result["user_id"]:
+        yield f"account     {result['account_id']}"
+    yield f"access key  {result['access_key']}{'' if result['key_created'] else existed}"
+    if result["key_created"]:
+        yield f"secret key  {result['secret_key']}   (shown this once)"
 
 
 def _ensure_user(options: dict[str, Any]) -> tuple[S3User, bool]:
-    user_id = options["id"]
-    if user_id is not None:
-        try:
-            user = users.get_user(user_id)
-        except users.NoSuchUser:
-            pass
-        else:
+    """Return the user, and whether it is new."""
+    if options["id"] is not None:
+        with suppress(users.NoSuchUser):
+            user = users.get_user(options["id"])
             _check_same(user, options)
             return user, False
-    made = users.create_user(
-        user_id=user_id,
+    user = users.create_user(
+        user_id=options["id"],
         display_name=options["display_name"] or "",
         email=options["email"] or "",
         account_id=options["account"] or "",
         author=AUTHOR,
     )
-    return made, True
+    return user, True
 
 
 def _check_same(user: S3User, options: dict[str, Any]) -> None:

@@ -4,9 +4,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
-from django.core.management.base import CommandParser
-
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import ReportCommand, table
 from rs3gw.s3.models import AccessKey, S3User
 
 COLUMNS = ("USER", "ACCOUNT", "STATE", "KEYS", "NAME", "E-MAIL")
@@ -15,12 +13,9 @@ COLUMNS = ("USER", "ACCOUNT", "STATE", "KEYS", "NAME", "E-MAIL")
 class Command(ReportCommand):
     help = "List S3 accounts and users."
 
-    def add_arguments(self, parser: CommandParser) -> None:
-        add_json(parser)
-
     def handle(self, *args: Any, **options: Any) -> None:
         keys = Counter(AccessKey.objects.order_by().values_list("owner", flat=True))
-        found = [
+        rows = [
             {
                 "user_id": user.user_id,
                 "account_id": user.account_id,
@@ -32,19 +27,16 @@ class Command(ReportCommand):
             }
             for user in S3User.objects.order_by("account_id", "user_id")
         ]
-        if options["json"]:
-            self.write_json(found)
-            return
-        self.write_table(COLUMNS, (_cells(facts) for facts in found))
+        self.show(rows, table(COLUMNS, map(_cells, rows)))
 
 
-def _cells(facts: dict[str, Any]) -> Sequence[str]:
-    is_account = facts["account_id"] == facts["user_id"]
+def _cells(user: dict[str, Any]) -> Sequence[str]:
+    is_account = user["account_id"] == user["user_id"]
     return (
-        facts["user_id"],
-        "account" if is_account else facts["account_id"],
-        "enabled" if facts["is_enabled"] else "disabled",
-        str(facts["access_keys"]),
-        facts["display_name"],
-        facts["email"],
+        user["user_id"],
+        "account" if is_account else user["account_id"],
+        "enabled" if user["is_enabled"] else "disabled",
+        str(user["access_keys"]),
+        user["display_name"],
+        user["email"],
     )

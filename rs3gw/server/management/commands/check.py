@@ -5,7 +5,8 @@ from typing import Any
 from django.core.management.base import CommandParser
 from django.core.management.commands.check import Command as DjangosCheck
 
-from replication.regions.core.region_checks import Check, Verdict, worst
+from replication.management.commands.region_test import check_lines
+from replication.regions.core.region_checks import Verdict, worst
 from rs3gw.common.report import ReportCommand, add_json
 from rs3gw.server import upgrade
 
@@ -17,7 +18,7 @@ class Command(ReportCommand, DjangosCheck):
     )
 
     def add_arguments(self, parser: CommandParser) -> None:
-        super().add_arguments(parser)
+        DjangosCheck.add_arguments(self, parser)
         parser.add_argument("--upgrade", action="store_true", help="what an upgrade would do")
         add_json(parser)
 
@@ -25,19 +26,10 @@ class Command(ReportCommand, DjangosCheck):
         if not options["upgrade"]:
             super().handle(*app_labels, **options)
             return
-        checks = upgrade.checks()
-        is_safe = worst(check.verdict for check in checks) is not Verdict.FAILED
-        if options["json"]:
-            self.write_json({"is_safe": is_safe, "checks": [check.to_json() for check in checks]})
-        else:
-            for check in checks:
-                self._print(check)
-            word = "can be upgraded now" if is_safe else "should not be upgraded now"
-            self.stdout.write(f"\nThis node {word}. Nothing was changed.")
+        checks = [check.to_json() for check in upgrade.checks()]
+        is_safe = worst(check["verdict"] for check in checks) is not Verdict.FAILED
+        advice = "can be upgraded now" if is_safe else "should not be upgraded now"
+        lines = [*check_lines(checks), f"\nThis node {advice}. Nothing was changed."]
+        self.show({"is_safe": is_safe, "checks": checks}, lines)
         if not is_safe:
             raise SystemExit(1)
-
-    def _print(self, check: Check) -> None:
-        self.stdout.write(f"{check.verdict:8} {check.title}: {check.found}")
-        for more in filter(None, (check.meaning, check.advice)):
-            self.stdout.write(f"{'':8} {more}")

@@ -9,16 +9,22 @@ from typing import Any
 from django.core.management.base import CommandError, CommandParser
 
 from rs3gw.common import clock
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import ReportCommand, add_json, table
 from rs3gw.common.stopping import LOOK_SECONDS, StopSignals
 from rs3gw.server.devcluster import control
-from rs3gw.server.devcluster.plan import Options, PlanError, parse_topology
-from rs3gw.server.devcluster.postgres import PostgresMissingError
-from rs3gw.server.devcluster.state import NoClusterError, State, load, node_state, save
+from rs3gw.server.devcluster.plan import Options, parse_topology
+from rs3gw.server.devcluster.state import (
+    DevClusterError,
+    NoClusterError,
+    Node,
+    State,
+    load,
+    node_state,
+    save,
+)
 
 COLUMNS = ("NODE", "STATE", "S3", "PROCESSES")
 ACTIONS = ("up", "down", "status", "kill", "pause", "resume", "restart")
-ERRORS = (PlanError, PostgresMissingError, NoClusterError, control.StartError, OSError)
 
 
 class Command(ReportCommand):
@@ -43,10 +49,10 @@ class Command(ReportCommand):
         directory = options["dir"].resolve()
         try:
             getattr(self, f"_{options['action']}")(directory, options)
-        except ERRORS as error:
+        except (DevClusterError, OSError) as error:
             raise CommandError(str(error)) from error
 
-    def _chosen(self, state: State, options: dict[str, Any]) -> list[dict[str, Any]]:
+    def _chosen(self, state: State, options: dict[str, Any]) -> list[Node]:
         name = options["node"]
         nodes = [node for node in state["nodes"] if name in ("", node["node_id"])]
         if not nodes:
@@ -75,7 +81,7 @@ class Command(ReportCommand):
         try:
             control.wait_ready(state, stopped)
             control.pair_regions(state)
-        except control.StartError:
+        except DevClusterError:
             for node in stopped:
                 control.stop_node(node, gracefully=False)
             raise
@@ -128,10 +134,7 @@ class Command(ReportCommand):
 
     def _status(self, directory: Path, options: dict[str, Any]) -> None:
         report = control.report(load(directory))
-        if options["json"]:
-            self.write_json(report)
-            return
-        self.write_table(COLUMNS, (_cells(node) for node in report["nodes"]))
+        self.show(report, table(COLUMNS, map(_cells, report["nodes"])))
 
     def _kill(self, directory: Path, options: dict[str, Any]) -> None:
         for node in self._chosen(load(directory), options):
@@ -158,6 +161,6 @@ class Command(ReportCommand):
             save(directory, state)
 
 
-def _cells(node: dict[str, Any]) -> tuple[str, ...]:
+def _cells(node: Node) -> tuple[str, ...]:
     pids = " ".join(f"{name}={pid}" for name, pid in node["pids"].items())
     return node["node_id"], node["state"], node["s3_url"], pids

@@ -1,10 +1,10 @@
 """`rs3gw reseal`: re-encrypts secrets, so that an old RS3GW_SECRET_KEY can be removed."""
 
-import argparse
+from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import ReportCommand
 from rs3gw.server import resealing
 
 REPORTED_ROWS = 10_000
@@ -17,37 +17,29 @@ class Command(ReportCommand):
         "status is 1 if a secret cannot be decrypted."
     )
 
-    def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        add_json(parser)
-
     def handle(self, *args: Any, **options: Any) -> None:
-        is_json = options["json"]
-
-        def report(place: str, seen: int) -> None:
-            if not is_json and seen % REPORTED_ROWS == 0:
-                self.stdout.write(f"{place}: {seen} rows read")
-
-        outcome = resealing.reseal(report)
-        if is_json:
-            self.write_json(asdict(outcome))
-        else:
-            self._say(outcome)
+        outcome = resealing.reseal(self._report)
+        self.show(asdict(outcome), _lines(outcome))
         if outcome.lost:
             raise SystemExit(1)
 
-    def _say(self, outcome: resealing.Outcome) -> None:
-        self.stdout.write(f"{outcome.resealed} rows were sealed again.")
-        if not outcome.lost:
-            self.stdout.write(
-                "RS3GW_SECRET_KEY alone now decrypts all secrets. Remove "
-                "RS3GW_SECRET_KEY_FALLBACKS and restart the node."
-            )
-            return
-        self.stdout.write(f"{outcome.lost} rows cannot be decrypted with any key of this node:")
-        for row in outcome.lost_rows:
-            self.stdout.write(f"  {row}")
-        self.stdout.write(
-            "If there was another secret key, add it to RS3GW_SECRET_KEY_FALLBACKS and run this "
-            "again. If not, they are lost: create these secrets again. The keys that are in "
-            "RS3GW_SECRET_KEY_FALLBACKS now are not needed any more."
+    def _report(self, column: str, rows_read: int) -> None:
+        if rows_read % REPORTED_ROWS == 0:
+            self.progress(f"{column}: {rows_read} rows read")
+
+
+def _lines(outcome: resealing.Outcome) -> Iterator[str]:
+    yield f"{outcome.resealed} rows were sealed again."
+    if not outcome.lost:
+        yield (
+            "RS3GW_SECRET_KEY alone now decrypts all secrets. Remove "
+            "RS3GW_SECRET_KEY_FALLBACKS and restart the node."
         )
+        return
+    yield f"{outcome.lost} rows cannot be decrypted with any key of this node:"
+    yield from (f"  {row}" for row in outcome.lost_rows)
+    yield (
+        "If there was another secret key, add it to RS3GW_SECRET_KEY_FALLBACKS and run this "
+        "again. If not, they are lost: create these secrets again. The keys that are in "
+        "RS3GW_SECRET_KEY_FALLBACKS now are not needed any more."
+    )

@@ -3,41 +3,36 @@
 from typing import Any
 
 from django.conf import settings
-from django.core.management.base import CommandError, CommandParser
+from django.core.management.base import CommandError
 
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.report import ReportCommand
 from rs3gw.common.units import format_bytes
 from rs3gw.storage import relocation
 
-SAY_SECONDS = 2.0
+PROGRESS_SECONDS = 2.0
 
 
 class Command(ReportCommand):
-    """Do at once what the worker does little by little; may be stopped and started again."""
+    """Moves all bodies now, which the worker does slowly. It can be stopped and run again."""
 
     help = "Move bodies to where RS3GW_BODY_STORE says, from files to S3 or back."
-
-    def add_arguments(self, parser: CommandParser) -> None:
-        add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
         if settings.RS3GW_BODY_ENDPOINT is None:
             raise CommandError("RS3GW_BODY_STORE_URL is not set: there is only one place.")
         bodies = size_bytes = 0
-        said_at = clock.monotonic()
+        shown_at = clock.monotonic()
         try:
             for moved_bytes in relocation.move_all():
                 bodies += moved_bytes > 0
                 size_bytes += moved_bytes
-                if clock.monotonic() - said_at >= SAY_SECONDS and not options["json"]:
-                    said_at = clock.monotonic()
-                    self.stdout.write(f"{bodies:,} bodies, {format_bytes(size_bytes)} ...")
+                if clock.monotonic() - shown_at >= PROGRESS_SECONDS:
+                    shown_at = clock.monotonic()
+                    self.progress(f"{bodies:,} bodies, {format_bytes(size_bytes)} ...")
         except Rs3gwError as error:
             reason = getattr(error, "reason", "")
             raise CommandError(f"{error.message} {reason}".strip()) from None
-        if options["json"]:
-            self.write_json({"moved_bodies": bodies, "moved_bytes": size_bytes})
-            return
-        self.stdout.write(f"moved {bodies:,} bodies, {format_bytes(size_bytes)}")
+        line = f"moved {bodies:,} bodies, {format_bytes(size_bytes)}"
+        self.show({"moved_bodies": bodies, "moved_bytes": size_bytes}, [line])

@@ -13,8 +13,8 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from rs3gw.common.api_operations import Data, Serializer, operation
+from rs3gw.common.api_paths import api_path
 from rs3gw.config import services
-from rs3gw.config.core import plan_text
 from rs3gw.config.core.plan import Action, Plan
 from rs3gw.config.yaml_text import read_yaml, write_yaml
 from rs3gw.people.access import has_right
@@ -60,10 +60,12 @@ class ChangeSerializer(Serializer):
     """An object that differs from the configuration."""
 
     action = serializers.ChoiceField(choices=[(str(a), str(a)) for a in Action])
-    section = serializers.CharField()
+    section = serializers.CharField(source="kind.section")
     name = serializers.CharField()
     values = serializers.DictField(
-        child=serializers.DictField(), help_text="Each field's value `before` and `after`."
+        source="differences",
+        child=serializers.DictField(),
+        help_text="Each field's value `before` and `after`.",
     )
 
 
@@ -87,25 +89,31 @@ class ConfigView(APIView):
 
 class PlanView(APIView):
     @operation("config_plan", body=WantedSerializer, answer=PlanSerializer)
-    def post(self, request: Request, data: Data) -> Response:
+    def post(self, request: Request, data: Data) -> Plan:
         """Show what a configuration would change, without changing anything."""
-        return Response(plan_text.as_json(_plan(data)))
+        return _plan(data)
 
 
 class ApplyView(APIView):
     @operation("config_apply", body=ApplySerializer, answer=PlanSerializer)
-    def post(self, request: Request, data: Data) -> Response:
+    def post(self, request: Request, data: Data) -> Plan:
         """Apply a configuration, and return the changes."""
         plan = _plan(data)
         for section, right in services.rights_for(plan).items():
             if not has_right(request, right):
                 raise PermissionDenied(f"Your role may not change {section}; nothing was changed.")
-        secrets = data["secrets"]
-        services.apply(plan, secret_of=secrets.get, author=request.user.get_username())
-        return Response(plan_text.as_json(plan))
+        services.apply(plan, secret_of=data["secrets"].get, author=request.user.get_username())
+        return plan
 
 
-def _plan(wanted: dict[str, Any]) -> Plan:
-    given = wanted["configuration"]
-    said = read_yaml(given) if isinstance(given, str) else given
-    return services.plan(said, is_pruning=wanted["prune"])
+def _plan(data: Data) -> Plan:
+    given = data["configuration"]
+    document = read_yaml(given) if isinstance(given, str) else given
+    return services.plan(document, is_pruning=data["prune"])
+
+
+urlpatterns = [
+    api_path("config/", ConfigView.as_view(), name="config"),
+    api_path("config/plan/", PlanView.as_view(), name="config-plan"),
+    api_path("config/apply/", ApplyView.as_view(), name="config-apply"),
+]

@@ -1,1 +1,0 @@
-"""The configuration by REST."""
