@@ -2,7 +2,6 @@
 
 import json
 import shlex
-from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 from urllib.parse import quote
@@ -20,14 +19,14 @@ class NoMirror(ValueError):
 def changed_options(rule: Rule, former: Rule | None = None) -> dict[str, Any]:
     """Return the options that differ from the stored rule, or from the defaults."""
     values = rule.to_json()
-    plain = Rule(name=rule.name, bucket=rule.bucket, region=rule.region).to_json()
-    before = plain if former is None else former.to_json()
-    found = {
+    defaults = Rule(name=rule.name, bucket=rule.bucket, region=rule.region).to_json()
+    before = defaults if former is None else former.to_json()
+    changed = {
         name: value
         for name, value in values.items()
-        if value != plain[name] or value != before[name]
+        if value != defaults[name] or value != before[name]
     }
-    return found | ({"copies_existing": False} if rule.since_hlc else {})
+    return changed | ({"copies_existing": False} if rule.since_hlc else {})
 
 
 def rest_call(rule: Rule, *, node: str, former: Rule | None = None) -> str:
@@ -35,27 +34,19 @@ def rest_call(rule: Rule, *, node: str, former: Rule | None = None) -> str:
 
     `node` is an address, or a shell variable such as `$NODE`.
     """
-    place = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
+    names = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
     path = "" if former is None else f"{quote(rule.name, safe='')}/"
     method = "POST" if former is None else "PUT"
-    return _curl(method, f"{node}/api/rules/{path}", place | changed_options(rule, former))
-
-
-def _curl(method: str, url: str, body: Mapping[str, Any]) -> str:
-    text = json.dumps(body, ensure_ascii=False, indent=2)
+    text = json.dumps(names | changed_options(rule, former), ensure_ascii=False, indent=2)
     return (
-        f'curl -sS -X {method} "{url}" \\\n'
+        f'curl -sS -X {method} "{node}/api/rules/{path}" \\\n'
         '  -H "Authorization: Token $TOKEN" -H "Content-Type: application/json" \\\n'
         f"  -d {shlex.quote(text)}"
     )
 
 
 def mirrored(rule: Rule, *, own_region: str) -> Rule:
-    """Return the reverse rule, with which the other region copies its writes here.
-
-    Raises:
-        NoMirror: What is changed on the way there would come back changed.
-    """
+    """Return the reverse rule; raise `NoMirror` if objects would come back transformed."""
     if rule.transforms:
         raise NoMirror("This rule changes objects on the way; they would come back changed.")
     return replace(

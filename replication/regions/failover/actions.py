@@ -1,4 +1,4 @@
-"""What people ask for: make this region the main site, cancel that, compare, end the holds."""
+"""An operator's actions: make this region the main site, cancel, compare, release the holds."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -46,10 +46,10 @@ def promote(
         raise ControlError(f"Upgrade {', '.join(older)} first: that release cannot hold writes.")
     if not 1 <= hold_seconds <= HOLD_SECONDS_MAX:
         raise ControlError(f"Writes can be held for 1 to {HOLD_SECONDS_MAX} seconds.")
-    found = plan.make(region, buckets)
-    rows = check(found, buckets, force=force)
+    current = plan.make(region, buckets)
+    rows = check(current, buckets, force=force)
     at_ms = _next_ms(region)
-    made = [
+    promoted = [
         Decision(
             bucket=row.bucket,
             other_bucket=row.other_bucket,
@@ -60,7 +60,7 @@ def promote(
             is_forced=force,
             author=author,
             hold_seconds=hold_seconds,
-            note="" if found.is_reachable else found.loss,
+            note="" if current.is_reachable else current.loss,
         )
         for row in rows
     ]
@@ -69,33 +69,33 @@ def promote(
         for theirs in plan.last_report(region)[1]:
             if theirs.other_bucket in names:
                 decisions.prepare_reverse_rule(region, theirs, author)
-        decisions.record(region, made)
-    if found.is_reachable:
+        decisions.record(region, promoted)
+    if current.is_reachable:
         exchange.sync(region)
-    return made
+    return promoted
 
 
-def check(found: FailoverPlan, buckets: Sequence[str], *, force: bool) -> list[FailoverBucket]:
+def check(current: FailoverPlan, buckets: Sequence[str], *, force: bool) -> list[FailoverBucket]:
     """Return the buckets that a fail-over moves; raise `ControlError` if it cannot begin."""
-    own, region = settings.RS3GW_REGION, found.other_region
-    if not found.is_reachable and not force:
+    here, region = settings.RS3GW_REGION, current.other_region
+    if not current.is_reachable and not force:
         raise ControlError(
-            f"{region} does not answer. {found.loss} To accept that, force the fail-over."
+            f"{region} does not answer. {current.loss} To accept that, force the fail-over."
         )
-    if unknown := set(buckets) - {row.bucket for row in found.buckets}:
-        raise ControlError(f"No rule copies {min(unknown)} between {own} and {region}.")
-    if not found.buckets:
-        raise ControlError(f"This node knows no bucket that is copied between {own} and {region}.")
-    for row in found.buckets:
+    if unknown := set(buckets) - {row.bucket for row in current.buckets}:
+        raise ControlError(f"No rule copies {min(unknown)} between {here} and {region}.")
+    if not current.buckets:
+        raise ControlError(f"This node knows no bucket that is copied between {here} and {region}.")
+    for row in current.buckets:
         if row.unfit:
             raise ControlError(
                 f"{row.bucket} cannot fail over. {row.unfit} Name the other buckets to move them."
             )
-    rows = list(found.buckets) if force else found.movable
-    if found.is_under_way and not force:
+    rows = list(current.buckets) if force else current.movable
+    if current.is_under_way and not force:
         raise ControlError("A fail-over is under way. Wait for it, or cancel it.")
     if not rows:
-        raise ControlError(f"{own} is the main site already.")
+        raise ControlError(f"{here} is the main site already.")
     if not force and (blocker := max(row.blocker for row in rows)):
         raise ControlError(f"{region} cannot hand over without loss now. {blocker}")
     return rows
@@ -113,10 +113,10 @@ def _current(region: str) -> list[Decision]:
 
 def cancel(region: str, *, author: str) -> None:
     """Cancel a planned fail-over; the old site takes writes again."""
-    going = [one for one in _current(region) if one.is_under_way]
-    if not going:
+    under_way = [one for one in _current(region) if one.is_under_way]
+    if not under_way:
         raise ControlError("No fail-over is under way.")
-    stopped = cancelled(going, settings.RS3GW_REGION, f"Requested by {author}.")
+    stopped = cancelled(under_way, settings.RS3GW_REGION, f"Requested by {author}.")
     if not stopped:
         raise ControlError(
             f"{region} may have taken over already. Cancel it there, or force a fail-over to here."
@@ -140,9 +140,9 @@ def release(region: str, *, author: str) -> None:
 def compare(region: str, *, author: str) -> None:
     """Let both regions look for keys that the other one lacks; this changes no object."""
     exchange.sync(region, compare=True)
-    heard, theirs = plan.last_report(region)
-    if heard.error:
-        raise ControlError(f"A comparison needs both regions. {heard.error}")
+    site_report, theirs = plan.last_report(region)
+    if site_report.error:
+        raise ControlError(f"A comparison needs both regions. {site_report.error}")
     ours = reports.of_region(region).values()
     for report in ours:
         reports.compare(region, report, author)

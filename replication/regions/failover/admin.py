@@ -80,11 +80,11 @@ def overview(request: HttpRequest) -> HttpResponse:
 def press(request: HttpRequest, region: str, name: str) -> HttpResponse:
     if name not in BUTTONS:
         raise Http404
-    action, right, done = BUTTONS[name]
-    if not request.user.has_perm(right):
+    action, permission, done = BUTTONS[name]
+    if not request.user.has_perm(permission):
         raise PermissionDenied
     try:
-        action(_agreed(region), author=request.user.get_username())
+        action(_partner_or_404(region), author=request.user.get_username())
         messages.success(request, done)
     except Rs3gwError as error:
         messages.error(request, error.message)
@@ -94,17 +94,17 @@ def press(request: HttpRequest, region: str, name: str) -> HttpResponse:
 @page("failover/<str:region>/promote/", "failover-promote")
 @needs(SWITCH)
 def promote(request: HttpRequest, region: str) -> HttpResponse:
-    found = plan.make(_agreed(region), asks=request.method == "GET")
+    current = plan.make(_partner_or_404(region), asks=request.method == "GET")
     form: Any = PromoteForm(
-        request.POST or None, initial={"buckets": [row.bucket for row in found.movable]}
+        request.POST or None, initial={"buckets": [row.bucket for row in current.movable]}
     )
-    form.fields["buckets"].choices = [(r.bucket, r.bucket) for r in found.buckets if not r.unfit]
+    form.fields["buckets"].choices = [(r.bucket, r.bucket) for r in current.buckets if not r.unfit]
 
     def save(*, hold_seconds: float, **options: Any) -> None:
         actions.promote(region, hold_seconds=math.ceil(hold_seconds), **options)
 
     title = f"Make {settings.RS3GW_REGION} the main site"
-    context = {"title": title, "button": title, "plan": found}
+    context = {"title": title, "button": title, "plan": current}
     return _form_page(request, form, save, context, "replication/failover_promote.html")
 
 
@@ -118,14 +118,14 @@ def release(request: HttpRequest, region: str) -> HttpResponse:
     )
     form = forms.Form(request.POST if request.method == "POST" else None)
     context = {"title": title, "button": title, "intro": intro}
-    return _form_page(request, form, partial(actions.release, _agreed(region)), context)
+    return _form_page(request, form, partial(actions.release, _partner_or_404(region)), context)
 
 
 @page("failover/<str:region>/schedule/", "failover-schedule")
 @needs(PRACTISE)
 def schedule(request: HttpRequest, region: str) -> HttpResponse:
-    known = asdict(drills.schedules().get(_agreed(region), drills.DrillSchedule()))
-    form = ScheduleForm(request.POST or None, initial={n: v or None for n, v in known.items()})
+    stored = asdict(drills.schedules().get(_partner_or_404(region), drills.DrillSchedule()))
+    form = ScheduleForm(request.POST or None, initial={n: v or None for n, v in stored.items()})
 
     def save(*, author: str, **seconds: float | None) -> None:
         wanted = drills.DrillSchedule(**{n: math.ceil(v or 0) for n, v in seconds.items()})
@@ -134,7 +134,7 @@ def schedule(request: HttpRequest, region: str) -> HttpResponse:
     return _form_page(request, form, save, {"title": f"Schedule drills with {region}"})
 
 
-def _agreed(region: str) -> str:
+def _partner_or_404(region: str) -> str:
     if region not in exchange.partners():
         raise Http404
     return region

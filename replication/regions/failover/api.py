@@ -124,8 +124,8 @@ class DrillView(APIView):
     @operation("drills_show", answer=DrillSerializer)
     def get(self, request: Request, name: str) -> object:
         """Return the report of a drill."""
-        if found := drills.find(name):
-            return found
+        if drill := drills.find(name):
+            return drill
         raise NotFound("There is no such drill.")
 
 

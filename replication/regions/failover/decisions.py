@@ -37,11 +37,11 @@ def _outranks(current: registers.Value, new: registers.Value) -> bool:
 
 def by_region() -> dict[str, dict[str, Decision]]:
     """Return all decisions, by the other region and the bucket's name here."""
-    found: dict[str, dict[str, Decision]] = {}
+    decisions: dict[str, dict[str, Decision]] = {}
     for name, value in registers.read_all([SCOPE]).items():
         region, _, bucket = name.partition("/")
-        found.setdefault(region, {})[bucket] = parse(Decision, value)
-    return found
+        decisions.setdefault(region, {})[bucket] = parse(Decision, value)
+    return decisions
 
 
 def made_with(region: str) -> dict[str, Decision]:
@@ -102,7 +102,8 @@ def _set_hold(region: str, bucket: str, *, is_held: bool) -> None:
 def prepare_reverse_rule(region: str, theirs: BucketReport, author: str) -> None:
     """Make sure that a rule will copy a bucket back once this region is its main site.
 
-    Only a person of this region, or a drill, leads here: no other region can have data sent to it.
+    Only an operator of this region, or a drill, calls this: no other region can make this one send
+    data to it.
     """
     bucket = theirs.other_bucket
     rules = rules_to(region).filter(bucket=bucket)
@@ -142,8 +143,8 @@ def switch_rules_off(region: str, bucket: str) -> None:
 
 def _end_standby(region: str, bucket: str, *, keeps_new: bool) -> None:
     for rule in rules_to(region).filter(bucket=bucket):
-        if mark := registers.read(STANDBY_SCOPE, rule.name):
-            if mark["is_new"] and not keeps_new:
+        if standby := registers.read(STANDBY_SCOPE, rule.name):
+            if standby["is_new"] and not keeps_new:
                 region_writes.delete_rule(rule=rule, author=AUTHOR)
             else:
                 _switch(rule, is_enabled=True)

@@ -1,4 +1,4 @@
-"""What a drill does to its bucket, in its own region or at the request of the other one."""
+"""The steps of a drill on its bucket, for this region's drill or at the other one's request."""
 
 import hashlib
 import secrets
@@ -49,7 +49,7 @@ def answer(region: str, name: str, action: str) -> dict[str, Any]:
 def write(name: str) -> dict[str, str]:
     """Write a new object; return its key and SHA-256, or nothing if writes are held."""
     bucket, key = selectors.get_bucket(name), secrets.token_hex(8)
-    # Small bodies travel with their events, and larger ones by themselves.
+    # Test both kinds of bodies: those inside their events, and those that are sent separately.
     data = secrets.token_bytes(secrets.choice([64, settings.RS3GW_INLINE_BODY_MAX_BYTES + 64]))
     try:
         consistency.preflight(bucket)
@@ -62,13 +62,13 @@ def write(name: str) -> dict[str, str]:
 
 def read(name: str) -> dict[str, str]:
     """Read every object, and return the SHA-256 of its bytes by key."""
-    found = {}
+    digests = {}
     for entry in listing.all_versions(selectors.get_bucket(name)):
         digest = hashlib.sha256()
         for chunk in bodies.open_body(entry):
             digest.update(chunk)
-        found[entry.key] = digest.hexdigest()
-    return found
+        digests[entry.key] = digest.hexdigest()
+    return digests
 
 
 def remove(region: str, bucket: Bucket) -> None:

@@ -20,8 +20,8 @@ from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
 WRITES = 20
-WRITE_REST_SECONDS = 0.05
-LOOK_SECONDS = 0.5
+WRITE_PAUSE_SECONDS = 0.05
+POLL_SECONDS = 0.5
 ASK_SECONDS = 60.0
 INTERRUPTED = "The node that ran the drill was stopped. Run it again."
 
@@ -45,7 +45,7 @@ class DrillRun:
         except Exception as error:
             logger.exception("the drill %s failed", self._name)
             problem = f"{type(error).__name__}: {error}"
-        if self._is_wanted():
+        if self._is_running():
             state = drills.FAILED if problem else drills.PASSED
             drills.save(replace(self._drill, state=state, problem=problem))
 
@@ -58,15 +58,15 @@ class DrillRun:
         bucket_writes.create_bucket(name=self._name, owner=drill_buckets.OWNER)
         region_writes.save_rule(name=self._name, bucket=self._name, region=region, author="drill")
         self._write_here()
-        self._wait(lambda: self._there("read") == self._written)
+        self._wait(lambda: self._ask_partner("read") == self._written)
 
     def _fail_over(self) -> None:
         self._begin(f"Write, then force a fail-over to {self._region}")
         for _ in range(WRITES):
-            clock.sleep(WRITE_REST_SECONDS)
+            clock.sleep(WRITE_PAUSE_SECONDS)
             self._write_here()
         failed_at = clock.monotonic()
-        arrived = self._there("promote")["keys"]
+        arrived = self._ask_partner("promote")["keys"]
         missing = [at for key, at in self._written_at.items() if key not in arrived]
         self._wait(self._write_there)
         self._begin(
@@ -104,7 +104,7 @@ class DrillRun:
 
     def _verify(self) -> None:
         def is_equal() -> bool:
-            differing = drill_buckets.read(self._name).items() ^ self._there("read").items()
+            differing = drill_buckets.read(self._name).items() ^ self._ask_partner("read").items()
             self._drill = replace(self._drill, keys_different=len(dict(differing)))
             return not differing
 
@@ -125,17 +125,17 @@ class DrillRun:
     def _wait(self, condition: Callable[[], object]) -> None:
         problem = ""
         while self._drill.age_seconds < drills.SECONDS_MAX:
-            if stopping.is_stopping() or not self._is_wanted():
+            if stopping.is_stopping() or not self._is_running():
                 raise ControlError(INTERRUPTED)
             try:
                 if condition():
                     return
             except Rs3gwError as error:
                 problem = error.message
-            clock.sleep(LOOK_SECONDS)
+            clock.sleep(POLL_SECONDS)
         raise ControlError(f"It did not finish within {drills.SECONDS_MAX} s. {problem}".strip())
 
-    def _is_wanted(self) -> bool:
+    def _is_running(self) -> bool:
         stored = drills.find(self._name)
         return stored is not None and stored.state == drills.RUNNING
 
@@ -143,17 +143,17 @@ class DrillRun:
         decision = decisions.find(self._region, self._name)
         return decision.phase if decision else None
 
-    def _there(self, action: str) -> Any:
+    def _ask_partner(self, action: str) -> Any:
         message = {"bucket": self._name, "action": action}
         return exchange.ask(self._region, drill_buckets.PATH, message, ASK_SECONDS)
 
     def _write_here(self) -> bool:
-        return self._note(drill_buckets.write(self._name))
+        return self._record_write(drill_buckets.write(self._name))
 
     def _write_there(self) -> bool:
-        return self._note(self._there("write"))
+        return self._record_write(self._ask_partner("write"))
 
-    def _note(self, written: dict[str, str]) -> bool:
+    def _record_write(self, written: dict[str, str]) -> bool:
         self._written |= written
         self._written_at |= dict.fromkeys(written, clock.monotonic())
         return bool(written)

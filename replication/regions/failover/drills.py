@@ -68,8 +68,8 @@ def _has_ended(current: registers.Value, new: registers.Value) -> bool:
 
 
 def _from_json(value: Any) -> Drill:
-    known = {field.name: value[field.name] for field in fields(Drill)}
-    return Drill(**known | {"started_at": datetime.fromisoformat(value["started_at"])})
+    values = {field.name: value[field.name] for field in fields(Drill)}
+    return Drill(**values | {"started_at": datetime.fromisoformat(value["started_at"])})
 
 
 def find(name: str) -> Drill | None:
@@ -79,18 +79,18 @@ def find(name: str) -> Drill | None:
 
 def history(region: str = "") -> list[Drill]:
     """Return the drills with one region or all, the newest first."""
-    found = map(_from_json, registers.read_all([SCOPE]).values())
-    wanted = (one for one in found if region in ("", one.other_region))
-    return sorted(wanted, key=lambda one: one.started_at, reverse=True)
+    drills = map(_from_json, registers.read_all([SCOPE]).values())
+    matching = (drill for drill in drills if region in ("", drill.other_region))
+    return sorted(matching, key=lambda drill: drill.started_at, reverse=True)
 
 
 def latest() -> dict[str, Drill]:
     """Return the last drill that passed or failed, for each region that still has an agreement."""
     return {
-        region: one
+        region: drill
         for region in exchange.partners()
-        for one in reversed(history(region))
-        if one.state in (PASSED, FAILED)
+        for drill in reversed(history(region))
+        if drill.state in (PASSED, FAILED)
     }
 
 
@@ -110,7 +110,7 @@ def start(region: str, *, author: str) -> Drill:
     )
     with transaction.atomic():
         earlier = history(region)
-        if any(one.state == RUNNING for one in earlier):
+        if any(other.state == RUNNING for other in earlier):
             raise ControlError(f"A drill with {region} is running. Wait for it, or stop it.")
         save(drill)
         for old in earlier[REPORTS_KEPT - 1 :]:
@@ -119,16 +119,16 @@ def start(region: str, *, author: str) -> Drill:
 
 
 def stop(region: str, *, author: str) -> Drill:
-    for one in history(region):
-        if one.state == RUNNING:
-            save(stopped := replace(one, state=STOPPED, problem=f"Stopped by {author}."))
+    for drill in history(region):
+        if drill.state == RUNNING:
+            save(stopped := replace(drill, state=STOPPED, problem=f"Stopped by {author}."))
             return stopped
     raise ControlError(f"No drill with {region} is running.")
 
 
 def schedules() -> dict[str, DrillSchedule]:
-    found = registers.read_all([SCHEDULE_SCOPE])
-    return {region: parse(DrillSchedule, value) for region, value in found.items()}
+    values = registers.read_all([SCHEDULE_SCOPE])
+    return {region: parse(DrillSchedule, value) for region, value in values.items()}
 
 
 def check_schedule(schedule: DrillSchedule) -> None:

@@ -40,13 +40,13 @@ def partners() -> list[str]:
 
 def partner(name: str = "") -> str:
     """Return the named region, or the only one, if it has agreed; else raise `ControlError`."""
-    found = [one for one in partners() if name in ("", one)]
-    if not found:
+    matching = [one for one in partners() if name in ("", one)]
+    if not matching:
         other = name or "any region"
         raise ControlError(NOT_AGREED.format(own=settings.RS3GW_REGION, other=other))
-    if len(found) > 1:
-        raise ControlError(f"Name the other region: one of {', '.join(found)}.")
-    return found[0]
+    if len(matching) > 1:
+        raise ControlError(f"Name the other region: one of {', '.join(matching)}.")
+    return matching[0]
 
 
 def ask(region: str, path: str, message: object, seconds: float = ASK_SECONDS) -> Any:
@@ -69,61 +69,65 @@ def sync(region: str, *, compare: bool = False) -> None:
     """Exchange decisions with a region, and store its report or why there is none."""
     fields: dict[str, Any] = {"heard_at": clock.utcnow(), "error": ""}
     try:
-        reply = ask(region, PATH, {"decisions": _own_decisions(region), "compare": compare})
+        reply = ask(region, PATH, {"decisions": _local_decisions(region), "compare": compare})
         fields["buckets"] = [asdict(parse(BucketReport, one)) for one in reply["buckets"]]
-        _take_decisions(region, reply)
+        _merge_decisions(region, reply)
     except PeerError as error:
         fields = {"error": error.message}
     except (KeyError, TypeError, ValueError) as error:
         fields = {"error": f"The answer of {region} is invalid: {error}."}
     if not fields["error"] and SiteReport.objects.filter(region=region).exclude(error="").exists():
-        # After a long cut, the lanes would rest for minutes more.
+        # After a long cut, the lanes would back off for several more minutes.
         links.probe_soon(links.of_region(region))
     SiteReport.objects.update_or_create(region=region, defaults=fields)
 
 
 def answer(region: str, message: Mapping[str, Any]) -> dict[str, object]:
     """Answer another region's `sync`."""
-    _take_decisions(region, message)
+    _merge_decisions(region, message)
     if message.get("compare"):
         for report in reports.of_region(region).values():
             reports.compare(region, report, f"region {region}")
     buckets = [asdict(one) for one in reports.of_region(region).values()]
-    return {"decisions": _own_decisions(region), "buckets": buckets}
+    return {"decisions": _local_decisions(region), "buckets": buckets}
 
 
-def _own_decisions(region: str) -> list[dict[str, Any]]:
+def _local_decisions(region: str) -> list[dict[str, Any]]:
     return [asdict(one) for one in decisions.made_with(region).values()]
 
 
-def _take_decisions(region: str, message: Mapping[str, Any]) -> None:
-    known, news = decisions.made_with(region), []
+def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
+    known, newer = decisions.made_with(region), []
     for value in message["decisions"]:
-        one = parse(Decision, value)
-        one = replace(
-            one, bucket=one.other_bucket, other_bucket=one.bucket, author=one.author[:150]
+        decision = parse(Decision, value)
+        decision = replace(
+            decision,
+            bucket=decision.other_bucket,
+            other_bucket=decision.bucket,
+            author=decision.author[:150],
         )
-        if not {one.main, one.former} <= {"", region, settings.RS3GW_REGION}:
+        if not {decision.main, decision.former} <= {"", region, settings.RS3GW_REGION}:
             raise ValueError("a decision names a third region")
-        if one.at_ms > clock.now_ms() + AHEAD_MS_MAX or one.hold_seconds > HOLD_SECONDS_MAX:
+        is_ahead = decision.at_ms > clock.now_ms() + AHEAD_MS_MAX
+        if is_ahead or decision.hold_seconds > HOLD_SECONDS_MAX:
             raise ValueError("a decision is too far in the future; check the clocks")
-        former = known.get(one.bucket)
-        if one.rank > former.rank if former else is_common(region, one.bucket):
-            news.append(one)
-    if not news:
+        former = known.get(decision.bucket)
+        if decision.rank > former.rank if former else is_common(region, decision.bucket):
+            newer.append(decision)
+    if not newer:
         return
     with trail.gathering() as changes:
-        decisions.record(region, news)
-    if changes and not all(one.bucket.startswith(DRILL_PREFIX) for one in news):
+        decisions.record(region, newer)
+    if changes and not all(decision.bucket.startswith(DRILL_PREFIX) for decision in newer):
         who = f"region {region}"
         audit.record(audit.Doing(who=who, via="api", action=f"POST {PATH}", changes=changes))
 
 
 def is_common(region: str, bucket: str) -> bool:
-    """Return whether a bucket is copied to or from a region, which has no say about others."""
-    lives = Bucket.objects.filter(name=bucket, delete_hlc=None)
+    """Return whether a bucket is copied to or from a region; it may decide about no other."""
+    buckets = Bucket.objects.filter(name=bucket, delete_hlc=None)
     return (
         decisions.rules_to(region).filter(bucket=bucket).exists()
-        or lives.filter(region=region).exists()
-        or ObjectVersion.objects.filter(bucket__in=lives, origin_region=region).exists()
+        or buckets.filter(region=region).exists()
+        or ObjectVersion.objects.filter(bucket__in=buckets, origin_region=region).exists()
     )

@@ -33,5 +33,5 @@ def region(request: HttpRequest, *, is_drill: bool = False) -> HttpResponse:
 @require_POST
 def node(request: HttpRequest) -> HttpResponse:
     name = request.peer_body.decode(errors="replace")  # type: ignore[attr-defined]
-    found = reports.of_node(name) if name in exchange.partners() else []
-    return JsonResponse({"buckets": [asdict(one) for one in found]})
+    buckets = reports.of_node(name) if name in exchange.partners() else []
+    return JsonResponse({"buckets": [asdict(one) for one in buckets]})

@@ -110,17 +110,17 @@ def status_of(decision: Decision | None, region: str) -> str:
 
 
 def last_report(region: str) -> tuple[SiteReport, list[BucketReport]]:
-    heard = SiteReport.objects.filter(region=region).first() or SiteReport()
-    return heard, [parse(BucketReport, one) for one in heard.buckets]
+    site_report = SiteReport.objects.filter(region=region).first() or SiteReport()
+    return site_report, [parse(BucketReport, one) for one in site_report.buckets]
 
 
 def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> FailoverPlan:
-    """Return the plan for some or all common buckets; `asks` gets a new report first."""
+    """Return the plan for some or all common buckets; with `asks`, fetch a new report first."""
     if asks:
         exchange.sync(region)
-    heard, reported = last_report(region)
-    age_seconds = max(0.0, clock.now() - heard.heard_at.timestamp()) if heard.heard_at else 0.0
-    is_reachable = bool(heard.heard_at) and not heard.error and age_seconds < FRESH_SECONDS
+    last, reported = last_report(region)
+    age_seconds = max(0.0, clock.now() - last.heard_at.timestamp()) if last.heard_at else 0.0
+    is_reachable = bool(last.heard_at) and not last.error and age_seconds < FRESH_SECONDS
     ours, theirs = reports.of_region(region), {one.other_bucket: one for one in reported}
     sources = Counter(one.other_bucket for one in reported)
     targets = Counter(one.other_bucket for one in ours.values())
@@ -139,7 +139,7 @@ def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> Fail
     if Share.USERS not in pairing_keys.agreed(region):
         notes.append("The regions do not share users: applications need access keys in both.")
     loss = f"This node has no report from {region}, so it cannot tell what would be lost."
-    if heard.heard_at:
+    if last.heard_at:
         loss = _loss(region, rows, None if is_reachable else age_seconds)
     shown = [theirs[row.bucket] for row in rows if row.bucket in theirs]
     if not is_reachable and any(one.is_copying or one.blocker for one in shown):
@@ -147,8 +147,8 @@ def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> Fail
     return FailoverPlan(
         other_region=region,
         is_reachable=is_reachable,
-        heard_at=heard.heard_at,
-        problem=heard.error,
+        heard_at=last.heard_at,
+        problem=last.error,
         loss=loss,
         notes=notes,
         buckets=rows,
@@ -156,13 +156,13 @@ def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> Fail
 
 
 def _row(
-    region: str, here: BucketReport, there: BucketReport, silent_seconds: float
+    region: str, here: BucketReport, there: BucketReport, report_age_seconds: float
 ) -> FailoverBucket:
-    own, name = settings.RS3GW_REGION, here.bucket
+    local, name = settings.RS3GW_REGION, here.bucket
     bucket, decision = selectors.find_bucket(name), decisions.find(region, name)
     unfit = here.unfit or there.unfit
     if bucket is None:
-        unfit = f"{own} has no bucket {name}."
+        unfit = f"{local} has no bucket {name}."
     elif there.owner not in ("", bucket.owner):
         unfit = f"It has another owner in {region}, so it is not a copy."
     elif not decision and not exchange.is_common(region, name):
@@ -185,8 +185,8 @@ def _row(
         is_held=bool(bucket and bucket.writes_held_for),
         missing_changes=there.waiting,
         missing_bytes=there.waiting_bytes,
-        seconds_at_risk=round(there.waiting_seconds + silent_seconds, 1),
-        estimated_changes=math.ceil(there.changes_per_minute * silent_seconds / 60),
+        seconds_at_risk=round(there.waiting_seconds + report_age_seconds, 1),
+        estimated_changes=math.ceil(there.changes_per_minute * report_age_seconds / 60),
         unsent_changes=here.waiting,
         conflicts=conflicts,
         status=status_of(decision, region),
@@ -202,23 +202,23 @@ def _row(
                 left=report.left,
                 sample=report.sample,
             )
-            for writer, report in ((region, there), (own, here))
+            for writer, report in ((region, there), (local, here))
             if report.compared
         ],
         decision=decision,
     )
 
 
-def _loss(region: str, rows: Sequence[FailoverBucket], silent_seconds: float | None) -> str:
+def _loss(region: str, rows: Sequence[FailoverBucket], report_age_seconds: float | None) -> str:
     changes = sum(row.missing_changes for row in rows)
     size = format_bytes(sum(row.missing_bytes for row in rows))
     missing = f"{changes:,} change{'' if changes == 1 else 's'} ({size})"
-    if silent_seconds is None:
+    if report_age_seconds is None:
         return f"{region} answers, and has {missing} left to send. A planned fail-over loses none."
-    at_risk = max((row.seconds_at_risk for row in rows), default=silent_seconds)
+    at_risk = max((row.seconds_at_risk for row in rows), default=report_age_seconds)
     return (
         f"The writes of the last {format_duration(at_risk)} in {region} may be missing here. "
-        f"At its last report, {format_duration(silent_seconds)} ago, it had {missing} left to "
+        f"At its last report, {format_duration(report_age_seconds)} ago, it had {missing} left to "
         "send. What it has accepted since cannot be known; at its last rate, the estimate is "
         f"{sum(row.estimated_changes for row in rows):,} more."
     )

@@ -52,8 +52,8 @@ def of_node(region: str) -> list[BucketReport]:
     rules = list(decisions.rules_to(region).filter(is_enabled=True))
     pairs = {one.bucket: one.other_bucket for one in decisions.made_with(region).values()}
     pairs |= {rule.bucket: rule.destination_bucket or rule.bucket for rule in rules}
-    held = {bucket for bucket in pairs if write_holds.held_for(bucket)}
-    if any(rule.bucket in held for rule in rules):
+    held_buckets = {bucket for bucket in pairs if write_holds.held_for(bucket)}
+    if any(rule.bucket in held_buckets for rule in rules):
         # Wait for transactions that began before the hold.
         with transaction.atomic():
             for shard in range(clock_shards.shard_count()):
@@ -61,45 +61,47 @@ def of_node(region: str) -> list[BucketReport]:
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
     is_running = lanes.filter(state=LaneState.RUNNING).count() >= clock_shards.shard_count()
     in_log, arriving = unsent.of_rules(), _arriving(region)
-    aside = Delivery.objects.filter(
+    deliveries = Delivery.objects.filter(
         lane__in=lanes, state__in=[DeliveryState.RETRY, DeliveryState.PARKED]
     ).values_list("event__bucket")
     sums = Count("pk"), Sum("event__body_size_bytes"), Min("event__created_at")
     # Those that the lane has not passed yet were counted in the log.
-    passed = aside.filter(event__position__lte=F("lane__cursor"))
+    passed = deliveries.filter(event__position__lte=F("lane__cursor"))
     set_aside = {bucket: Unsent(*values) for bucket, *values in passed.annotate(*sums)}
-    states = set(aside.values_list("event__bucket", "state").distinct())
+    states = set(deliveries.values_list("event__bucket", "state").distinct())
     # Without an upper bound, SQLite reads the whole log.
     now, minute = clock.utcnow(), timedelta(minutes=1)
     recent = ReplicationEventRecord.objects.filter(
         created_at__range=(now - minute, now + minute), origin_region=settings.RS3GW_REGION
     )
     rates = dict(recent.exclude(key="").values_list("bucket").annotate(Count("pk")))
-    found = []
+    reports = []
     for bucket, other_bucket in pairs.items():
-        own = [rule for rule in rules if rule.bucket == bucket]
-        waits = sum((in_log.get(r.name, Unsent()) for r in own), set_aside.get(bucket, Unsent()))
+        bucket_rules = [rule for rule in rules if rule.bucket == bucket]
+        waiting = sum(
+            (in_log.get(r.name, Unsent()) for r in bucket_rules), set_aside.get(bucket, Unsent())
+        )
         blocker = ""
-        if any(r.is_paused or not r.region.is_enabled or not is_running for r in own):
+        if any(r.is_paused or not r.region.is_enabled or not is_running for r in bucket_rules):
             blocker = f"Replication of {bucket} to {region} is paused or stopped: resume it."
         elif (bucket, DeliveryState.PARKED) in states:
             blocker = f"{region} refuses changes of {bucket}: retry or skip them under Events."
-        found.append(
+        reports.append(
             BucketReport(
                 bucket=bucket,
                 other_bucket=other_bucket,
-                is_sending=bool(own),
-                is_held=bucket in held,
+                is_sending=bool(bucket_rules),
+                is_held=bucket in held_buckets,
                 # A lane may have gone back between the two counts.
-                waiting=waits.changes or int((bucket, DeliveryState.RETRY) in states),
-                waiting_bytes=int(waits.size_bytes),
-                waiting_seconds=waits.seconds,
+                waiting=waiting.changes or int((bucket, DeliveryState.RETRY) in states),
+                waiting_bytes=int(waiting.size_bytes),
+                waiting_seconds=waiting.seconds,
                 changes_per_minute=rates.get(bucket, 0),
                 arriving=arriving[bucket],
                 blocker=blocker,
             )
         )
-    return found
+    return reports
 
 
 def _arriving(region: str) -> Counter[str]:
@@ -132,12 +134,12 @@ def of_region(region: str) -> dict[str, BucketReport]:
     peers = cluster.peers()
     with ThreadPoolExecutor(max_workers=8) as pool:
         answers = list(pool.map(lambda node: _ask_member(node, region), peers))
-    found = {}
-    for own in of_node(region):
-        parts = [own]
+    reports = {}
+    for local in of_node(region):
+        parts = [local]
         for node, answer in zip(peers, answers, strict=True):
-            part = answer.get(own.bucket)
-            if part is None or part.is_sending != own.is_sending:
+            part = answer.get(local.bucket)
+            if part is None or part.is_sending != local.is_sending:
                 blocker = (
                     f"{node.node_id} does not report its changes, so they are not counted: "
                     "wait for it, or start, upgrade or remove it."
@@ -145,7 +147,7 @@ def of_region(region: str) -> dict[str, BucketReport]:
                 part = BucketReport(bucket="", other_bucket="", blocker=blocker)
             parts.append(part)
         total = replace(
-            own,
+            local,
             is_held=all(part.is_held for part in parts),
             waiting=sum(part.waiting for part in parts),
             waiting_bytes=sum(part.waiting_bytes for part in parts),
@@ -154,26 +156,26 @@ def of_region(region: str) -> dict[str, BucketReport]:
             arriving=sum(part.arriving for part in parts),
             blocker=max(part.blocker for part in parts),
         )
-        found[own.bucket] = _with_jobs(_with_rules(total, region), region)
-    return found
+        reports[local.bucket] = _with_jobs(_with_rules(total, region), region)
+    return reports
 
 
 def _with_rules(report: BucketReport, region: str) -> BucketReport:
-    own, bucket = settings.RS3GW_REGION, storage.find_bucket(report.bucket)
+    local, bucket = settings.RS3GW_REGION, storage.find_bucket(report.bucket)
     if bucket is None:
-        return replace(report, unfit=f"{own} has no bucket {report.bucket}.")
+        return replace(report, unfit=f"{local} has no bucket {report.bucket}.")
     enabled = [rule for rule in selectors.rules_of(bucket.name) if rule.is_enabled]
     rules = [rule for rule in enabled if rule.region == region]
     notes = list(_notes(rules, enabled))
     if rules and bucket_writes.get_bucket_setting(bucket, "lifecycle"):
-        notes.append(f"The lifecycle rules in {own} are not copied, and stop while it is held.")
+        notes.append(f"The lifecycle rules in {local} are not copied, and stop while it is held.")
     unfit = ""
     if any(rule.renames or body_steps(rule) for rule in rules):
-        unfit = f"A rule in {own} changes keys or bytes, so it cannot be turned round."
+        unfit = f"A rule in {local} changes keys or bytes, so it cannot be turned round."
     elif bucket.writes_held_for not in ("", region):
         unfit = f"Its main site is {bucket.writes_held_for}."
     elif bucket.name in selectors.importing_buckets():
-        unfit = f"It is still being imported into {own}."
+        unfit = f"It is still being imported into {local}."
     report = replace(
         report,
         owner=bucket.owner,
@@ -186,8 +188,8 @@ def _with_rules(report: BucketReport, region: str) -> BucketReport:
         rpo_seconds=max((rule.rpo_seconds for rule in rules), default=0),
     )
     decided = decisions.find(region, bucket.name)
-    if not rules and decided and decided.main_now == own:
-        blocker = f"No enabled rule copies {bucket.name} from {own} to {region}: add one."
+    if not rules and decided and decided.main_now == local:
+        blocker = f"No enabled rule copies {bucket.name} from {local} to {region}: add one."
         return replace(report, blocker=blocker)
     return report
 
@@ -195,16 +197,16 @@ def _with_rules(report: BucketReport, region: str) -> BucketReport:
 def _notes(rules: Sequence[Rule], enabled: Sequence[Rule]) -> Iterator[str]:
     if not rules:
         return
-    own = settings.RS3GW_REGION
+    local = settings.RS3GW_REGION
     if all(rule.filter != ReplicationFilter() for rule in rules):
-        yield f"Only objects that match a filter are copied from {own}, and counted here."
+        yield f"Only objects that match a filter are copied from {local}, and counted here."
     if since_hlc := min(rule.since_hlc for rule in rules):
         since = clock.from_ms(hlc.physical_ms(since_hlc))
-        yield f"Writes in {own} before {since:%Y-%m-%d %H:%M} UTC are not copied."
+        yield f"Writes in {local} before {since:%Y-%m-%d %H:%M} UTC are not copied."
     if not all(rule.delete_markers and rule.version_deletes for rule in rules):
-        yield f"Some deletes are not copied from {own}."
+        yield f"Some deletes are not copied from {local}."
     if any(rule not in rules and not rule.forwards for rule in enabled):
-        yield f"A rule from {own} to a third region does not forward the writes of other regions."
+        yield f"A rule from {local} to a third region does not forward the writes of other regions."
 
 
 def _with_jobs(report: BucketReport, region: str) -> BucketReport:

@@ -1,4 +1,4 @@
-"""Keeps in touch with each region that has agreed to fail-overs, and takes the next steps.
+"""Exchanges reports with each region that has agreed to fail-overs, and takes the next steps.
 
 Each such region and each drill has a thread, so a fail-over waits for no broker and no transfer.
 Every node fetches reports, because any of them may be asked to count a loss. One takes the steps.
@@ -29,25 +29,25 @@ logger = logging.getLogger(__name__)
 REPORT_SECONDS = 5.0
 STEP_SECONDS = 0.5
 COMPARE_AGAIN_MS = 3_600_000
-# By then a drill has ended, even if its node never says so.
+# By then a drill has ended, even if its node never saved a result.
 ABANDONED_SECONDS = drills.SECONDS_MAX + 120
 _threads: dict[str, threading.Thread] = {}
 
 
 def tend() -> None:
-    """Start the threads that are missing, and remove what ended agreements and drills left."""
+    """Start missing threads, and clean up after ended agreements and drills."""
     partners = exchange.partners()
     for region in partners:
-        _start(f"failover {region}", partial(_follow, region))
+        _start_thread(f"failover {region}", partial(_watch_region, region))
     _remove_drill_buckets()
     for region, known in decisions.by_region().items():
         for bucket in known:
             is_stray = bucket.startswith(DRILL_PREFIX) and not selectors.find_bucket(bucket)
-            if (region not in partners or is_stray) and _is_acting():
+            if (region not in partners or is_stray) and _is_coordinator():
                 decisions.forget(region, bucket)
 
 
-def _start(name: str, work: Callable[[], None]) -> None:
+def _start_thread(name: str, work: Callable[[], None]) -> None:
     def run() -> None:
         try:
             work()
@@ -66,20 +66,20 @@ def _start(name: str, work: Callable[[], None]) -> None:
             raise
 
 
-def _is_acting() -> bool:
+def _is_coordinator() -> bool:
     return progress.is_active_member() and is_ours("failover")
 
 
-def _follow(region: str) -> None:
+def _watch_region(region: str) -> None:
     seen, due_at = None, 0.0
     while not stopping.is_stopping():
         known = decisions.made_with(region)
         is_urgent = any(one.phase in (Phase.HOLDING, Phase.DRAINED) for one in known.values())
-        if clock.monotonic() >= due_at or ((is_urgent or known != seen) and _is_acting()):
+        if clock.monotonic() >= due_at or ((is_urgent or known != seen) and _is_coordinator()):
             if region not in exchange.partners():
                 return
             exchange.sync(region)
-            if _is_acting():
+            if _is_coordinator():
                 take_steps(region)
             tend_drills(region)
             seen, due_at = known, clock.monotonic() + REPORT_SECONDS
@@ -91,27 +91,27 @@ def take_steps(region: str) -> None:
     """Take this region's next step of each fail-over."""
     decisions.enforce(region)
     known = decisions.made_with(region).values()
-    if all(one.phase in (Phase.DONE, Phase.CANCELLED) for one in known):
+    if all(decision.phase in (Phase.DONE, Phase.CANCELLED) for decision in known):
         return
-    own, groups = reports.of_region(region), defaultdict[object, list[Decision]](list)
-    for one in (one for one in known if one.bucket in own):
-        groups[one.at_ms, one.main].append(one)
-        report = own[one.bucket]
-        is_late = one.phase is Phase.SWITCHED and one.is_forced
+    local, groups = reports.of_region(region), defaultdict[object, list[Decision]](list)
+    for decision in (one for one in known if one.bucket in local):
+        groups[decision.at_ms, decision.main].append(decision)
+        report = local[decision.bucket]
+        was_forced = decision.phase is Phase.SWITCHED and decision.is_forced
         has_failed = report.compared == "cancelled" or (report.compared == "done" and report.left)
-        is_due = report.compared_for != one.at_ms or (
+        is_due = report.compared_for != decision.at_ms or (
             has_failed and clock.now_ms() > report.compared_ms + COMPARE_AGAIN_MS
         )
-        if one.main == region and is_due and (is_late or one.phase is Phase.COMPARING):
-            reports.compare(region, report, one.author, for_ms=one.at_ms)
+        if decision.main == region and is_due and (was_forced or decision.phase is Phase.COMPARING):
+            reports.compare(region, report, decision.author, for_ms=decision.at_ms)
     for group in groups.values():
-        facts = [own[one.bucket] for one in group]
-        if changed := advance(group, facts, settings.RS3GW_REGION, clock.now_ms()):
+        group_reports = [local[decision.bucket] for decision in group]
+        if changed := advance(group, group_reports, settings.RS3GW_REGION, clock.now_ms()):
             with transaction.atomic():
                 decisions.record(region, changed)
-                for one in changed:
-                    if one.phase is Phase.DONE and decisions.find(region, one.bucket) == one:
-                        decisions.switch_rules_off(region, one.bucket)
+                for new in changed:
+                    if new.phase is Phase.DONE and decisions.find(region, new.bucket) == new:
+                        decisions.switch_rules_off(region, new.bucket)
             exchange.sync(region)
 
 
@@ -120,16 +120,16 @@ def tend_drills(region: str) -> None:
     # Read first: a drill saves its result before its thread ends.
     alive = set(_threads)
     history = drills.history(region)
-    running = [one for one in history if one.state == drills.RUNNING]
-    for one in (one for one in running if one.name not in alive):
-        is_here = one.node == identity.load().node_id
-        if is_here and not one.steps:
-            _start(one.name, DrillRun(one).run)
-        elif is_here or (one.age_seconds > ABANDONED_SECONDS and _is_acting()):
-            drills.save(replace(one, state=drills.FAILED, problem=INTERRUPTED))
+    running = [drill for drill in history if drill.state == drills.RUNNING]
+    for drill in (one for one in running if one.name not in alive):
+        is_here = drill.node == identity.load().node_id
+        if is_here and not drill.steps:
+            _start_thread(drill.name, DrillRun(drill).run)
+        elif is_here or (drill.age_seconds > ABANDONED_SECONDS and _is_coordinator()):
+            drills.save(replace(drill, state=drills.FAILED, problem=INTERRUPTED))
     interval = drills.schedules().get(region, drills.DrillSchedule()).interval_seconds
-    is_due = interval and all(one.age_seconds >= interval for one in history)
-    if is_due and not running and _is_acting():
+    is_due = interval and all(drill.age_seconds >= interval for drill in history)
+    if is_due and not running and _is_coordinator():
         drills.start(region, author="schedule")
 
 
@@ -138,7 +138,7 @@ def _remove_drill_buckets() -> None:
         drill = drills.find(bucket.name)
         has_ended = drill is not None and drill.state != drills.RUNNING
         is_abandoned = clock.now() - bucket.created_at.timestamp() > ABANDONED_SECONDS
-        if not ((has_ended or is_abandoned) and _is_acting()):
+        if not ((has_ended or is_abandoned) and _is_coordinator()):
             continue
         drill_buckets.remove(drill.other_region if drill else bucket.region, bucket)
         if drill:

@@ -1,1 +1,1 @@
-"""Answers to an operator: what a rule would do, what an outage would mean, whether copies agree."""
+"""Reports for operators: rule previews, outage predictions, and whether copies are in sync."""

@@ -1,4 +1,4 @@
-"""Whether each destination is in sync, proved by test objects, comparisons and its queue."""
+"""Reports whether each destination is in sync, from test objects, comparisons and its backlog."""
 
 import secrets
 from dataclasses import dataclass
@@ -24,7 +24,7 @@ from rs3gw.common import clock
 # Evidence expires after two missed canaries or three missed comparisons.
 CANARY_INTERVALS = 2.5
 COMPARISON_INTERVALS = 3.0
-COMPARISON_SECONDS_LEAST = 3600.0
+COMPARISON_SECONDS_MIN = 3600.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,16 +39,16 @@ class LinkTruth:
 
 def send_canaries() -> int:
     """Write a test object to every destination and read it back; return how many came back."""
-    found = {(lane.destination_kind, lane.destination): lane for lane in Lane.objects.all()}
-    return sum(_try(lane) for _, lane in sorted(found.items()))
+    lanes = {(lane.destination_kind, lane.destination): lane for lane in Lane.objects.all()}
+    return sum(_send_canary(lane) for _, lane in sorted(lanes.items()))
 
 
-def _try(lane: Lane) -> bool:
+def _send_canary(lane: Lane) -> bool:
     started, error = clock.monotonic(), ""
     try:
         route = routes.route_of(lane)
         if route is None:
-            error = "Nothing is sent there now."
+            error = "Replication to this destination is off."
         else:
             route.connect().canary(secrets.token_bytes(settings.RS3GW_INLINE_BODY_MAX_BYTES + 64))
     except cluster_transport.PeerError as failure:
@@ -71,25 +71,26 @@ def links() -> list[LinkTruth]:
     canaries = {(row.kind, row.destination): row for row in LinkCanary.objects.all()}
     compared = _comparisons()
     limits = _limits()
-    waiting: dict[tuple[str, str], list[selectors.LaneStatus]] = {}
+    by_destination: dict[tuple[str, str], list[selectors.LaneStatus]] = {}
     for status in selectors.lanes_overview():
         key = str(status.lane.destination_kind), status.lane.destination
-        waiting.setdefault(key, []).append(status)
-    found = []
-    for (kind, destination), lanes in sorted(waiting.items()):
-        canary, comparison = canaries.get((kind, destination)), compared.get((kind, destination))
+        by_destination.setdefault(key, []).append(status)
+    report = []
+    for (kind, destination), lanes in sorted(by_destination.items()):
+        canary = canaries.get((kind, destination))
+        compared_at, is_equal = compared.get((kind, destination), (None, False))
         evidence = Evidence(
             waiting=sum(lane.pending + lane.retrying for lane in lanes),
             waiting_seconds=max(lane.lag_seconds for lane in lanes),
             parked=sum(lane.parked for lane in lanes),
-            compared_age_seconds=None if comparison is None else _age(comparison[0], now),
-            is_equal=comparison is not None and comparison[1],
+            compared_age_seconds=_age(compared_at, now),
+            is_equal=is_equal,
             canary_age_seconds=None if canary is None else _age(canary.sent_at, now),
             canary_error="" if canary is None else canary.error,
         )
         truth = judge(evidence, limits)
-        found.append(LinkTruth(kind=kind, destination=destination, evidence=evidence, truth=truth))
-    return found
+        report.append(LinkTruth(kind=kind, destination=destination, evidence=evidence, truth=truth))
+    return report
 
 
 def _age(moment: datetime | None, now: datetime) -> float | None:
@@ -114,6 +115,6 @@ def _limits() -> Limits:
     peers = max(1, len(cluster_selectors.registered_peers()))
     compared = settings.RS3GW_COMPARE_INTERVAL_SECONDS * COMPARISON_INTERVALS * peers
     return Limits(
-        compared_seconds=max(COMPARISON_SECONDS_LEAST, compared),
+        compared_seconds=max(COMPARISON_SECONDS_MIN, compared),
         canary_seconds=settings.RS3GW_CANARY_INTERVAL_SECONDS * CANARY_INTERVALS,
     )

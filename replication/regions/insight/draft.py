@@ -18,10 +18,9 @@ THERE = "$OTHER"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class S3Call:
-    """A rule as a call of S3.
+    """A rule as an S3 call.
 
-    Attributes:
-        unsaid: Names of the rule's options that S3 does not have.
+    `unsaid` names the rule's options that S3 does not have.
     """
 
     text: str
@@ -33,9 +32,9 @@ class Calls:
     """A rule as commands.
 
     Attributes:
-        rest: By the REST API of this region.
-        s3: By S3; None when that application is not there.
-        mirror: By the REST API of the other region, for the way back; "" when there is none.
+        rest: For the REST API of this region.
+        s3: For S3; None if the S3 application is not installed.
+        mirror: Creates the reverse rule in the other region; "" if there is none.
     """
 
     rest: str
@@ -44,12 +43,12 @@ class Calls:
     no_mirror: str = ""
 
 
-_say_in_s3: list[Callable[[Rule], S3Call]] = []
+_s3_writers: list[Callable[[Rule], S3Call]] = []
 
 
-def define_s3(say: Callable[[Rule], S3Call]) -> None:
-    """Register how a rule is written as a call of S3, which this package does not know."""
-    _say_in_s3[:] = [say]
+def define_s3(write: Callable[[Rule], S3Call]) -> None:
+    """Register the function that writes a rule as an S3 call; this package does not know S3."""
+    _s3_writers[:] = [write]
 
 
 def calls_of(rule: Rule) -> Calls:
@@ -63,7 +62,7 @@ def calls_of(rule: Rule) -> Calls:
         no_mirror = str(error)
     return Calls(
         rest=rest_call(rule, node=HERE, former=former),
-        s3=next((say(rule) for say in _say_in_s3), None),
+        s3=next((write(rule) for write in _s3_writers), None),
         mirror=mirror,
         no_mirror=no_mirror,
     )
@@ -81,9 +80,9 @@ class Draft:
     """The preview of an unsaved rule.
 
     Attributes:
-        words: Which objects it chooses; "" for all.
-        notes: What else it does, a sentence each.
-        tried: What it would do with the key that was asked about; None without one.
+        words: Its filter as text; "" if it selects all objects.
+        notes: Its other effects, a sentence each.
+        tried: The result for the key to test; None without one.
     """
 
     rule: Rule
@@ -97,11 +96,7 @@ class Draft:
 def look_at(
     rule: Rule, *, key: str = "", tags: Mapping[str, str], seconds_max: float | None = None
 ) -> Draft:
-    """Preview an unsaved rule, and test it with a key if one is given.
-
-    Raises:
-        ControlError: There is no such bucket.
-    """
+    """Preview an unsaved rule, and test it with `key`; raise `ControlError` without its bucket."""
     return Draft(
         rule=rule,
         words=words_of(rule.filter),

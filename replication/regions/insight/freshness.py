@@ -29,9 +29,9 @@ PATH = "/_cluster/lag"
 MEMBER_PATH = "/_cluster/lag/node"
 ASK_EVERY_SECONDS = 2.0
 WAIT_SECONDS = 0.5
-# Of a rule: its bucket at the destination, the lag in seconds or None if unknown, and its target.
+# A rule's bucket at the destination, its lag in seconds (None if unknown), and its target.
 RuleLag = tuple[str, float | None, float]
-# Of a bucket: the monotonic time up to which all has arrived or None if unknown, and the target.
+# By bucket: the monotonic time up to which all writes have arrived (or None), and the target.
 Report = Mapping[str, tuple[float | None, float]]
 _reports: dict[str, Report] = shared.in_supervisor(__name__, {})
 _asked_at_ms = shared.numbers()
@@ -57,16 +57,16 @@ def of_buckets(names: Iterable[str]) -> dict[str, list[SourceLag]]:
     )
     _refresh(regions)
     reports, now = _reports.copy(), clock.monotonic()
-    found: dict[str, list[SourceLag]] = {name: [] for name in names}
+    lags: dict[str, list[SourceLag]] = {name: [] for name in names}
     for region in regions:
-        for name, sources in found.items():
+        for name, sources in lags.items():
             if region not in reports:
                 sources.append(SourceLag(region, None, settings.RS3GW_LAG_TARGET_SECONDS))
             elif name in reports[region]:
                 complete_at, target = reports[region][name]
                 lag = None if complete_at is None else round(now - complete_at, 1)
                 sources.append(SourceLag(region, lag, target))
-    return found
+    return lags
 
 
 def _refresh(regions: Iterable[str]) -> None:
@@ -131,7 +131,7 @@ def for_region(region: str, _: questions.Question) -> bytes:
     answers = polling.ask(
         [node for node in peers if node.is_routable],
         lambda client: client.request("GET", path).body,
-        is_enough=lambda found: len(found) == len(peers),
+        is_enough=lambda received: len(received) == len(peers),
     )
     lags += [lag for answer in answers.values() for lag in json.loads(answer)]
     if len(answers) < len(peers):

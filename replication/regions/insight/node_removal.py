@@ -24,8 +24,8 @@ class Prospect:
     """What a step would do.
 
     Attributes:
-        effects: In sentences, the most harmful first.
-        seconds: How long that takes; None when no speed is known.
+        effects: The most harmful first.
+        seconds: How long moving the data takes; None if no speed is known.
         refusing: Buckets that refuse writes afterwards.
     """
 
@@ -41,19 +41,15 @@ def steps_of(node: NodeInfo) -> tuple[Step, ...]:
     if not conf.is_enabled():
         return ()
     if not node.is_self:
-        may_go = node.liveness == Liveness.FAILED or node.awaits is not None
-        return (Step.REMOVE,) if may_go else ()
+        is_removable = node.liveness == Liveness.FAILED or node.awaits is not None
+        return (Step.REMOVE,) if is_removable else ()
     if node.lifecycle == Lifecycle.LEAVING:
         return (Step.RESUME,)
     return (Step.LEAVE, Step.REBUILD) if node.lifecycle == Lifecycle.ACTIVE else ()
 
 
 def check(node_id: str, step: Step) -> None:
-    """Refuse a step that is not possible.
-
-    Raises:
-        ControlError: There is no such node, or the step is not possible for it from here.
-    """
+    """Raise `ControlError` if there is no such node, or this node cannot take the step for it."""
     node = cluster_selectors.member(node_id)
     if node is None:
         raise ControlError(f"No node {node_id} is in the cluster.")
@@ -62,14 +58,10 @@ def check(node_id: str, step: Step) -> None:
 
 
 def prospect(node_id: str, step: Step) -> Prospect:
-    """Return what a step would do to a node and its region.
-
-    Raises:
-        ControlError: There is no such node, or the step is not possible for it from here.
-    """
+    """Return what a step would do to a node and its region; raises the errors of `check`."""
     check(node_id, step)
-    is_apart = step in (Step.LEAVE, Step.REMOVE)
-    facts = _facts_without(node_id, step) if is_apart else Facts(node_id=node_id)
+    is_departure = step in (Step.LEAVE, Step.REMOVE)
+    facts = _facts_without(node_id, step) if is_departure else Facts(node_id=node_id)
     if step is Step.REBUILD:
         held = report.preview().before.get(node_id, Load())
         facts = replace(facts, held=held, missing=report.summary().missing)
@@ -101,13 +93,14 @@ def _facts_without(node_id: str, step: Step) -> Facts:
     after = core.without(now.plan, node_id)
     counted = now.electorate.current - {node_id}
     # A node that leaves copies its bodies to the others first, so they count as placed there.
-    left = replace(
+    remaining = replace(
         now, electorate=Electorate(current=counted), plan=after if step is Step.LEAVE else now.plan
     )
     factor = settings.RS3GW_REPLICATION_FACTOR
     moves = tuple(core.moves(now.shards, now.plan, after, factor)) if after.members else ()
     size_bytes = sum(move.load.size_bytes for move in moves)
-    rate = _best_rate()
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER)
+    rate = lanes.aggregate(best=Max("peak_bytes_per_second"))["best"]
     return Facts(
         node_id=node_id,
         buckets=len(now.buckets),
@@ -120,7 +113,7 @@ def _facts_without(node_id: str, step: Step) -> Facts:
             for node in cluster_selectors.members()
             if node.awaits is not None and node_id in node.awaits.nodes
         ),
-        outage=without_nodes([node_id], left),
+        outage=without_nodes([node_id], remaining),
         moves=moves,
         seconds=size_bytes / rate if rate else None,
         free={
@@ -134,8 +127,3 @@ def _facts_without(node_id: str, step: Step) -> Facts:
 def _copies(plan: Plan, factor: int) -> int:
     takers = sum(member.weight > 0 for member in plan.members)
     return min(factor or takers, takers)
-
-
-def _best_rate() -> float:
-    members = Lane.objects.filter(destination_kind=DestinationKind.MEMBER)
-    return float(members.aggregate(best=Max("peak_bytes_per_second"))["best"] or 0)

@@ -24,6 +24,7 @@ from replication.regions.core.outage import (
 from replication.repair.healing import report
 from rs3gw.common import clock, identity
 from rs3gw.storage import selectors as storage
+from rs3gw.storage.models import Bucket
 
 RATE_WINDOW = timedelta(minutes=5)
 LASTS_SECONDS_MAX = 30 * 86_400
@@ -31,12 +32,12 @@ LASTS_SECONDS_MAX = 30 * 86_400
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
-    """What an outage would mean.
+    """The predicted effects of an outage.
 
     Attributes:
-        region: With the named members gone.
-        weakest: For each single member that is up, what its loss alone would mean.
-        regions: For each named remote region, what it would miss.
+        region: The effects of losing the named members.
+        weakest: The effects of losing each single member that is up.
+        regions: What each named remote region would miss.
     """
 
     region: Outage
@@ -46,11 +47,7 @@ class Answer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Parts:
-    """The nodes and regions that a simulated outage can include.
-
-    Attributes:
-        silent: Those of them that do not work now; they count as gone already.
-    """
+    """The nodes and regions that a simulated outage can include; `silent` nodes are down now."""
 
     nodes: tuple[str, ...]
     silent: tuple[str, ...]
@@ -60,10 +57,10 @@ class Parts:
 def parts() -> Parts:
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION)
     nodes = sorted(node.node_id for node in cluster_selectors.members())
-    at_work = {node.node_id for node in cluster_selectors.routable()}
+    up = {node.node_id for node in cluster_selectors.routable()}
     return Parts(
         nodes=tuple(nodes),
-        silent=tuple(name for name in nodes if name not in at_work),
+        silent=tuple(name for name in nodes if name not in up),
         regions=tuple(
             lanes.order_by("destination").values_list("destination", flat=True).distinct()
         ),
@@ -86,10 +83,10 @@ def simulate(
         raise ControlError(f"There is no {', '.join(sorted(unknown))} here, only {known}.")
     if not 0 <= lasts_seconds <= LASTS_SECONDS_MAX:
         raise ControlError("The duration must be between 0 seconds and 30 days.")
-    now = region_facts()
+    facts = region_facts()
     return Answer(
-        region=without_nodes(nodes, now),
-        weakest=tuple(without_nodes([node_id], now) for node_id in sorted(now.reachable)),
+        region=without_nodes(nodes, facts),
+        weakest=tuple(without_nodes([node_id], facts) for node_id in sorted(facts.reachable)),
         regions=tuple(
             without_region(backlogs[name], lasts_seconds=lasts_seconds) for name in sorted(regions)
         ),
@@ -100,7 +97,7 @@ def region_facts() -> RegionFacts:
     return RegionFacts(
         electorate=cluster_selectors.electorate(),
         reachable=frozenset(node.node_id for node in cluster_selectors.routable()),
-        buckets=tuple(_buckets()),
+        buckets=tuple(map(_bucket_facts, storage.list_buckets())),
         shards=report.shard_loads(),
         plan=placement.current(),
         replication_factor=settings.RS3GW_REPLICATION_FACTOR,
@@ -108,18 +105,13 @@ def region_facts() -> RegionFacts:
     )
 
 
-def _buckets() -> list[BucketFacts]:
-    found = []
-    for bucket in storage.list_buckets():
-        wanted = consistency.of(bucket)
-        found.append(
-            BucketFacts(
-                name=bucket.name,
-                mode=wanted.write or default_mode(),
-                degrade_after_seconds=wanted.degrade_after_seconds,
-            )
-        )
-    return found
+def _bucket_facts(bucket: Bucket) -> BucketFacts:
+    modes = consistency.of(bucket)
+    return BucketFacts(
+        name=bucket.name,
+        mode=modes.write or default_mode(),
+        degrade_after_seconds=modes.degrade_after_seconds,
+    )
 
 
 def _backlogs() -> dict[str, Backlog]:
@@ -129,21 +121,21 @@ def _backlogs() -> dict[str, Backlog]:
         total=Sum("body_size_bytes")
     )
     rate = float(written["total"] or 0) / RATE_WINDOW.total_seconds()
-    found: dict[str, Backlog] = {}
+    backlogs: dict[str, Backlog] = {}
     for status in selectors.lanes_overview():
         lane = status.lane
         if lane.destination_kind != DestinationKind.REGION:
             continue
-        known = found.get(lane.destination, Backlog(destination=lane.destination))
-        found[lane.destination] = Backlog(
+        total = backlogs.get(lane.destination, Backlog(destination=lane.destination))
+        backlogs[lane.destination] = Backlog(
             destination=lane.destination,
-            changes=known.changes + status.pending + status.retrying,
-            size_bytes=known.size_bytes + status.pending_bytes,
-            age_seconds=max(known.age_seconds, status.lag_seconds),
+            changes=total.changes + status.pending + status.retrying,
+            size_bytes=total.size_bytes + status.pending_bytes,
+            age_seconds=max(total.age_seconds, status.lag_seconds),
             written_bytes_per_second=rate,
-            rate_bytes_per_second=max(known.rate_bytes_per_second, lane.peak_bytes_per_second),
+            rate_bytes_per_second=max(total.rate_bytes_per_second, lane.peak_bytes_per_second),
         )
-    return found
+    return backlogs
 
 
 def _only_there() -> dict[str, int]:
@@ -152,11 +144,11 @@ def _only_there() -> dict[str, int]:
     reported = {row.node_id: (row.actor, row.frontiers) for row in MemberFrontier.objects.all()}
     own = selectors.frontiers()
     reported[own_id] = identity.load().actor, {str(actor): seq for actor, seq in own.items()}
-    found: dict[str, int] = {}
+    counts: dict[str, int] = {}
     for node_id, (actor, frontiers) in reported.items():
         for text, seq in frontiers.items():
             if int(text) & ~0xFF != actor:
                 continue
             others = [int(f.get(text, 0)) for name, (_, f) in reported.items() if name != node_id]
-            found[node_id] = found.get(node_id, 0) + max(0, int(seq) - max(others, default=0))
-    return found
+            counts[node_id] = counts.get(node_id, 0) + max(0, int(seq) - max(others, default=0))
+    return counts

@@ -10,6 +10,7 @@ from cluster import transport as cluster_transport
 from replication.core.filters import Facts
 from replication.core.rules import Rule, by_rank
 from replication.log import bodies, entries, transport
+from replication.log.entries import facts_of_entry
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, Lane, ReplicationRegion
 from replication.regions import routing
@@ -40,14 +41,13 @@ class Preview:
     """What a rule would do.
 
     Attributes:
-        is_complete: Whether all objects were counted; else the counts are those of a part.
-        overlaps: Objects that another rule decides about, by its name.
-        unmatched: Some that do not, with the reason.
-        wire_bytes: What crosses the link, after the compression that samples show.
-        seconds_left: How long that takes at the rule's limit, else at the link's best rate so far;
-            None when neither is known.
-        leaving: What the rule of that name has sent, and this one would leave there.
-        free_bytes: Free space of the node that answers there; None when nothing is known.
+        is_complete: False if the time ran out before all objects were counted.
+        overlaps: The number of objects for which another rule wins, by that rule's name.
+        wire_bytes: Bytes on the link, with the compression ratio of some samples.
+        seconds_left: Duration at the rule's limit, else at the link's best rate so far; None if
+            neither is known.
+        leaving: Copies that the saved rule has sent and that this one would no longer select.
+        free_bytes: Free space of the node that answers there; None if unknown.
     """
 
     is_complete: bool
@@ -72,8 +72,7 @@ class Preview:
 class Trial:
     """What a rule would do with one key.
 
-    Attributes:
-        is_there: Whether the bucket holds it, so that its own tags, size and type were used.
+    With `is_there`, the object exists, and its tags, size and type were used.
     """
 
     key: str
@@ -83,35 +82,28 @@ class Trial:
 
 
 def try_key(rule: Rule, key: str, tags: Mapping[str, str]) -> Trial:
-    """Return what a rule would do with a key, which need not exist.
-
-    It is tried with these tags; without any, with those that the object has.
-    """
+    """Test a rule with a key, which need not exist; `tags`, if any, replace the object's."""
     bucket = selectors.find_bucket(rule.bucket)
     entry = None if bucket is None else selectors.find_entry(bucket, key)
-    facts = Facts(key=key) if entry is None else _facts(entry)
+    facts = Facts(key=key) if entry is None else facts_of_entry(entry)
     if tags:
         facts = replace(facts, tags=tags)
-    reason = "" if rule.is_enabled else "the rule is off"
-    reason = reason or rule.filter.mismatch(facts)
+    reason = rule.filter.mismatch(facts) if rule.is_enabled else "the rule is off"
     if not reason:
-        decides = deciding(rule, _rivals(rule), facts)
-        if decides is not rule:
-            reason = f"the rule {decides.name} has a higher priority, and decides"
+        winner = deciding(rule, _rivals(rule), facts)
+        if winner is not rule:
+            reason = f"the rule {winner.name} has a higher priority, and decides"
     return Trial(key=key, is_sent=not reason, reason=reason, is_there=entry is not None)
 
 
 def _rivals(rule: Rule) -> list[Rule]:
+    """Return the other saved rules from the same bucket to the same region."""
     others = BucketReplicationConfig.objects.filter(bucket=rule.bucket, region__name=rule.region)
     return [row.to_rule() for row in others.exclude(name=rule.name).select_related("region")]
 
 
 def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
-    """Return what a rule would do with what its bucket holds now.
-
-    Raises:
-        ControlError: There is no such bucket.
-    """
+    """Return what a rule would do with its bucket's objects; raise `ControlError` without one."""
     bucket = selectors.find_bucket(rule.bucket)
     if bucket is None:
         raise ControlError(f"There is no bucket {rule.bucket!r}.")
@@ -119,9 +111,9 @@ def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
     samples: list[Entry] = []
     limit_seconds = SECONDS_MAX if seconds_max is None else seconds_max
     deadline, is_complete = clock.monotonic() + limit_seconds, True
-    for entry in _objects(bucket.pk):
+    for entry in _current_objects(bucket.pk):
         before = tally.objects
-        tally.add(_facts(entry))
+        tally.add(facts_of_entry(entry))
         if tally.objects > before and len(samples) < COMPRESSED_OBJECTS_MAX:
             samples.append(entry)
         if clock.monotonic() > deadline:
@@ -139,56 +131,42 @@ def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
         matched=tally.matched,
         unmatched=tally.unmatched,
         wire_bytes=wire_bytes,
-        seconds_left=time_left_seconds(wire_bytes, _rate(rule)),
+        seconds_left=time_left_seconds(wire_bytes, _bytes_per_second(rule)),
         leaving=leaving(rule, seconds_max=limit_seconds),
         free_bytes=free_bytes,
         warnings=_warnings(tally, free_bytes),
     )
 
 
-def leaving(wanted: Rule, *, seconds_max: float | None = None) -> Leaving:
+def leaving(edited: Rule, *, seconds_max: float | None = None) -> Leaving:
     """Return the objects that the saved rule has copied and that no rule selects after the edit."""
-    found = Leaving()
-    row = BucketReplicationConfig.objects.filter(name=wanted.name).select_related("region").first()
-    former = wanted if row is None else row.to_rule()
+    result = Leaving()
+    row = BucketReplicationConfig.objects.filter(name=edited.name).select_related("region").first()
+    former = edited if row is None else row.to_rule()
     bucket = selectors.find_bucket(former.bucket)
-    if bucket is None or not may_leave(former, wanted):
-        return found
-    others = BucketReplicationConfig.objects.filter(
-        bucket=former.bucket, region__name=former.region
-    )
-    rules = [row.to_rule() for row in others.exclude(name=former.name).select_related("region")]
-    if (wanted.bucket, wanted.region) == (former.bucket, former.region):
-        rules.append(wanted)
+    if bucket is None or not may_leave(former, edited):
+        return result
+    rules = _rivals(former)
+    if (edited.bucket, edited.region) == (former.bucket, former.region):
+        rules.append(edited)
     ranked, sent_by = by_rank(rules), [replace(former, is_enabled=True)]
     limit_seconds = SECONDS_MAX if seconds_max is None else seconds_max
     own, deadline = settings.RS3GW_REGION, clock.monotonic() + limit_seconds
-    for entry in _objects(bucket.pk):
+    for entry in _current_objects(bucket.pk):
         event = entries.entry_event(entry, bucket, origin_region=entry.origin_region or own)
         if choose_former(sent_by, ranked, event, own_region=own) is not None:
-            found.add(_facts(entry))
+            result.add(facts_of_entry(entry))
         if clock.monotonic() > deadline:
-            found.is_complete = False
+            result.is_complete = False
             break
-    return found
+    return result
 
 
-def _objects(bucket_id: int) -> Iterator[Entry]:
+def _current_objects(bucket_id: int) -> Iterator[Entry]:
     last = ""
     while page := database.fetch_all(_PAGE, (bucket_id, last, PAGE_ROWS)):
         yield from rows.intact_entries(page)
         last = page[-1][2]
-
-
-def _facts(entry: Entry) -> Facts:
-    headers = entry.headers
-    return Facts(
-        key=entry.key,
-        tags=headers.tags,
-        size_bytes=entry.size_bytes,
-        content_type=headers.content_type,
-        metadata=headers.metadata,
-    )
 
 
 def _compressed_share(samples: list[Entry], level: int) -> float:
@@ -206,7 +184,7 @@ def _compressed_share(samples: list[Entry], level: int) -> float:
     return compressed / plain if plain else 1.0
 
 
-def _rate(rule: Rule) -> float:
+def _bytes_per_second(rule: Rule) -> float:
     if rule.bandwidth_bytes_per_second:
         return float(rule.bandwidth_bytes_per_second)
     lanes = Lane.objects.filter(destination_kind="region", destination=rule.region)
@@ -214,12 +192,12 @@ def _rate(rule: Rule) -> float:
 
 
 def _free_bytes(region_name: str) -> int | None:
-    asked_at, known = _spaces.get(region_name, (-SPACE_KEPT_SECONDS, None))
+    asked_at, free_bytes = _spaces.get(region_name, (-SPACE_KEPT_SECONDS, None))
     now = clock.monotonic()
     if now - asked_at >= SPACE_KEPT_SECONDS:
-        known = _ask_for_space(region_name)
-        _spaces[region_name] = now, known
-    return known
+        free_bytes = _ask_for_space(region_name)
+        _spaces[region_name] = now, free_bytes
+    return free_bytes
 
 
 def _ask_for_space(region_name: str) -> int | None:
@@ -235,11 +213,11 @@ def _ask_for_space(region_name: str) -> int | None:
 
 
 def _warnings(tally: Tally, free_bytes: int | None) -> list[str]:
-    found = []
+    warnings = []
     if not tally.objects and not tally.overlaps:
-        found.append("No object matches now. New ones may.")
+        warnings.append("No object matches now. New ones may.")
     for name, count in tally.overlaps.items():
-        found.append(f"{count} objects match, but the rule {name} has a higher priority.")
+        warnings.append(f"{count} objects match, but the rule {name} has a higher priority.")
     if free_bytes is not None and tally.size_bytes > free_bytes:
-        found.append("The destination has less free space than these objects need.")
-    return found
+        warnings.append("The destination has less free space than these objects need.")
+    return warnings

@@ -28,22 +28,18 @@ from replication.regions.core.topology import Edge, Place, shared_with
 from replication.regions.serving import offers
 from rs3gw.common.database import release_connections
 
+logger = logging.getLogger(__name__)
 T = TypeVar("T")
+LINKS_PATH = "/_cluster/links"
 RULES_PATH = "/_cluster/rules"
 ASK_SECONDS = 2.0
 ASKED_MAX = 8
 EDGES_MAX = 10_000
-logger = logging.getLogger(__name__)
-LINKS_PATH = "/_cluster/links"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Topology:
-    """Which bucket is copied where.
-
-    Attributes:
-        silent: Paired regions that did not report their rules.
-    """
+    """Which bucket is copied where; `silent` are paired regions that did not report."""
 
     edges: tuple[Edge, ...]
     warnings: tuple[str, ...]
@@ -61,8 +57,8 @@ def edge_of(rule: Rule) -> Edge:
 
 
 def own_edges() -> list[Edge]:
-    found = BucketReplicationConfig.objects.filter(is_enabled=True).select_related("region")
-    return [edge_of(row.to_rule()) for row in found]
+    rules = BucketReplicationConfig.objects.filter(is_enabled=True).select_related("region")
+    return [edge_of(row.to_rule()) for row in rules]
 
 
 def _ask_paired(ask: Callable[[transport.Destination], T]) -> dict[str, T]:
@@ -87,26 +83,26 @@ def ask_rules(region: transport.Destination) -> list[Edge] | None:
 
 def overview() -> Topology:
     reported = _ask_paired(ask_rules)
-    edges = own_edges() + [edge for found in reported.values() for edge in found or []]
+    edges = own_edges() + [edge for rules in reported.values() for edge in rules or []]
     return Topology(
         edges=tuple(edges),
         warnings=tuple(core.warnings(edges)),
-        silent=tuple(name for name, found in reported.items() if found is None),
+        silent=tuple(name for name, rules in reported.items() if rules is None),
     )
 
 
 def links_answer(asking: str) -> dict[str, object]:
     """Return what a paired region may know: links to regions that it has buckets in common with."""
     edges = shared_with(asking, own_edges())
-    may_know = frozenset(place.region for edge in edges for place in (edge.source, edge.target))
+    visible = frozenset(place.region for edge in edges for place in (edge.source, edge.target))
     members = [
         report.links for report in link_reports.recent() if report.kind == DestinationKind.MEMBER
     ]
     nodes = cluster_selectors.members()
     up = sum(node.state != NodeState.FAILED for node in nodes)
-    words = of_region([link_reports.own_links(), *members], may_know)
+    links = of_region([link_reports.own_links(), *members], visible)
     return {
-        "links": [report.to_json() for report in words],
+        "links": [report.to_json() for report in links],
         "nodes": [up, len(nodes)],
         "read_through": offers.made_to(asking),
     }
@@ -114,22 +110,22 @@ def links_answer(asking: str) -> dict[str, object]:
 
 def ask_links() -> None:
     """Ask every paired region for its links, and store the answers."""
-    for name, said in _ask_paired(_ask).items():
-        if said is not None:
-            links, nodes, offered = said
+    for name, answer in _ask_paired(_fetch_links).items():
+        if answer is not None:
+            links, nodes, offered = answer
             link_reports.save(DestinationKind.REGION, name, links, nodes)
             offers.save(name, offered)
 
 
-def _ask(
+def _fetch_links(
     region: transport.Destination,
 ) -> tuple[list[ReportedLink], tuple[int, int], list[str]] | None:
     try:
         client = transport.reachable_client(region)
-        found = json.loads(client.request("GET", LINKS_PATH, timeout_seconds=ASK_SECONDS).body)
-        up, nodes = (min(10_000, max(0, int(count))) for count in found["nodes"])
-        offered = [str(name) for name in found.get("read_through", [])[:EDGES_MAX]]
-        return links_from_json(found["links"]), (up, nodes), offered
+        answer = json.loads(client.request("GET", LINKS_PATH, timeout_seconds=ASK_SECONDS).body)
+        up, nodes = (min(10_000, max(0, int(count))) for count in answer["nodes"])
+        offered = [str(name) for name in answer.get("read_through", [])[:EDGES_MAX]]
+        return links_from_json(answer["links"]), (up, nodes), offered
     except (cluster_transport.PeerError, ValueError, KeyError, TypeError) as error:
         logger.info("%s does not report its links: %s", region.name, error)
         return None

@@ -29,6 +29,7 @@ MEMBER_PATH = "/_cluster/read/offered"
 
 
 def made_to(region: str) -> list[str]:
+    """Return the buckets of a region that may read through to this one."""
     rules = BucketReplicationConfig.objects.filter(
         region__name=region, is_enabled=True, read_through=True
     )
@@ -37,20 +38,20 @@ def made_to(region: str) -> list[str]:
 
 def send(rule: Rule) -> None:
     """Offer a rule that is about to be saved; refuse it if a release is too old for it."""
-    old = cluster_selectors.nodes_without("read-through")
+    older = cluster_selectors.nodes_without("read-through")
     try:
         questions.ask(rule.region, PATH, {"buckets": [*made_to(rule.region), rule.target_bucket]})
     except PeerError as error:
         if isinstance(error, PeerRefused) and error.status == HTTPStatus.NOT_FOUND:
-            old.append(rule.region)
-    if old:
-        raise ControlError(f"Upgrade {', '.join(old)} first: older releases cannot read through.")
+            older.append(rule.region)
+    if older:
+        raise ControlError(f"Upgrade {', '.join(older)} first: older releases cannot read through.")
 
 
 def sources_of(bucket_name: str) -> tuple[str, ...]:
     """Return the regions that a bucket here may read from, by priority."""
-    found = ReplicationRegion.objects.values_list("name", "read_through_buckets")
-    return tuple(region for region, buckets in found if bucket_name in (buckets or ()))
+    regions = ReplicationRegion.objects.values_list("name", "read_through_buckets")
+    return tuple(region for region, buckets in regions if bucket_name in (buckets or ()))
 
 
 def save(region: str, buckets: Iterable[str]) -> None:

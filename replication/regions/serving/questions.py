@@ -38,7 +38,7 @@ def ask(region: str, path: str, question: Question, wait_seconds: float = WAIT_S
         if not _skipped_until.get(client.address, 0) <= now < deadline:
             continue
         if client.address in _skipped_until:
-            # Only this request finds out whether it is back.
+            # Only this request tests whether the address answers again.
             _skipped_until[client.address] = deadline
         try:
             answer = client.request(

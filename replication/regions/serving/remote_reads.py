@@ -28,7 +28,7 @@ PIECE_SECONDS = 15.0
 # The other region needs most threads of its cluster port for its own nodes.
 _lookups = threading.BoundedSemaphore(6)
 _pieces = threading.BoundedSemaphore(3)
-_counted = Counter(
+_lookups_total = Counter(
     "rs3gw_read_through_total",
     "Times that another region was asked for an object that is not here.",
     ["region", "outcome"],
@@ -39,36 +39,36 @@ def find(
     regions: Sequence[str], bucket: Bucket, key: str, version_id: str | None
 ) -> tuple[Entry | None, str, str]:
     """Return a version, the other region that has it, and a region that did not answer, or ""."""
-    silent = ""
+    unreachable = ""
     question = {"bucket": bucket.name, "key": key, "version_id": version_id}
-    with _one_of(_lookups, questions.WAIT_SECONDS + 1):
+    with _acquired(_lookups, questions.WAIT_SECONDS + 1):
         deadline = clock.monotonic() + questions.WAIT_SECONDS
         for region in regions:
             try:
                 answer = questions.ask(region, ENTRY_PATH, question, deadline - clock.monotonic())
             except PeerError:
-                _counted.labels(region, "unreachable").inc()
-                silent = region
+                _lookups_total.labels(region, "unreachable").inc()
+                unreachable = region
                 continue
             entry = _pending_entry(region, bucket, answer) if answer else None
             if entry is not None and not _is_deleted_here(entry, is_current=version_id is None):
-                _counted.labels(region, "found").inc()
+                _lookups_total.labels(region, "found").inc()
                 return entry, region, ""
-            _counted.labels(region, "missing").inc()
+            _lookups_total.labels(region, "missing").inc()
     # It may have arrived meanwhile.
-    return selectors.find_version(bucket, key, version_id), "", silent
+    return selectors.find_version(bucket, key, version_id), "", unreachable
 
 
 def _pending_entry(region: str, bucket: Bucket, answer: bytes) -> Entry | None:
     """Return the version in an answer, if replication has yet to bring it to this bucket."""
-    found = json.loads(answer)
-    event = ReplicationEvent.from_wire(found["event"])
+    reply = json.loads(answer)
+    event = ReplicationEvent.from_wire(reply["event"])
     # A bucket of the same name may belong to another account.
     if selectors.find_incarnation(event.bucket_incarnation) != bucket:
         return None
     # What has arrived and is gone was deleted here, even if its tombstone is forgotten.
     arrived = applied().get(event.actor)
-    if arrived is not None and arrived.contains(event.seq) and not found["is_being_copied"]:
+    if arrived is not None and arrived.contains(event.seq) and not reply["is_being_copied"]:
         return None
     return entries.event_entry(from_region(event, pairing_keys.accepted_secrets(region)), bucket)
 
@@ -100,7 +100,7 @@ def open_body(
             "length": min(PIECE_BYTES, end - start),
         }
         try:
-            with _one_of(_pieces, PIECE_SECONDS):
+            with _acquired(_pieces, PIECE_SECONDS):
                 data = questions.ask(region, PIECE_PATH, question, PIECE_SECONDS)
         except PeerError:
             raise ReadRefused(
@@ -115,10 +115,10 @@ def open_body(
 
 
 @contextmanager
-def _one_of(places: threading.BoundedSemaphore, wait_seconds: float) -> Iterator[None]:
-    if not places.acquire(timeout=wait_seconds):
+def _acquired(slots: threading.BoundedSemaphore, wait_seconds: float) -> Iterator[None]:
+    if not slots.acquire(timeout=wait_seconds):
         raise ReadRefused("Too many reads wait for another region. Retry.")
     try:
         yield
     finally:
-        places.release()
+        slots.release()

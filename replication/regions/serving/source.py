@@ -20,7 +20,7 @@ from replication.repair import reads
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 
-# Bodies travel in pieces, so that a slow client does not occupy a thread of the cluster port.
+# Bodies are sent in pieces, so that a slow client does not occupy a thread of the cluster port.
 PIECE_BYTES = 4 * 2**20
 
 
@@ -37,12 +37,10 @@ def is_being_copied(rule: Rule) -> bool:
 
 @answering
 def entry(region: str, question: Question) -> bytes:
-    found = max(
-        _offered(region, question, asks_members=True), key=lambda one: one[1].hlc, default=None
-    )
-    if found is None:
+    offered = list(_offered(region, question, asks_members=True))
+    if not offered:
         return b""
-    rule, _, event = found
+    rule, _, event = max(offered, key=lambda one: one[1].hlc)
     event = for_region(event, pairing_keys.signing_secret(region))
     return json.dumps({"event": event.to_wire(), "is_being_copied": is_being_copied(rule)}).encode()
 
@@ -52,19 +50,19 @@ def piece(region: str, question: Question) -> bytes:
     start, length = int(question["start"]), int(question["length"])
     if start < 0 or not 0 < length <= PIECE_BYTES:
         raise ValueError("invalid range")
-    for _, found, _ in _offered(region, question, asks_members=False):
-        if [found.actor, found.seq] == question["dot"]:
+    for _, version, _ in _offered(region, question, asks_members=False):
+        if [version.actor, version.seq] == question["dot"]:
             key = bytes.fromhex(question["data_key"]) or None
-            return b"".join(bodies.open_body(found, start, length, key=key))
+            return b"".join(bodies.open_body(version, start, length, key=key))
     return b""
 
 
 def _offered(
     region: str, question: Question, *, asks_members: bool
 ) -> Iterator[tuple[Rule, Entry, ReplicationEvent]]:
-    """Yield the objects that would get the asked bucket and key there, each as it would arrive."""
+    """Yield each object that a rule would copy to the requested key, with its rule and event."""
     rows = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
-    name, own = str(question["bucket"]), settings.RS3GW_REGION
+    name, local = str(question["bucket"]), settings.RS3GW_REGION
     rows = rows.filter(destination_bucket=name) | rows.filter(destination_bucket="", bucket=name)
     ranked = by_rank(row.to_rule() for row in rows.select_related("region"))
     for rule in ranked:
@@ -73,9 +71,9 @@ def _offered(
         if not rule.read_through or not key or bucket is None:
             continue
         reads.prepare_read(bucket, key, is_behind=asks_members)
-        found = selectors.find_entry(bucket, key, question["version_id"])
-        if found is None:
+        version = selectors.find_entry(bucket, key, question["version_id"])
+        if version is None:
             continue
-        event = entries.entry_event(found, bucket, origin_region=found.origin_region or own)
-        if choose(ranked, event, own_region=own) is rule:
-            yield rule, found, rewriting.reshape(event, rule, own_region=own)
+        event = entries.entry_event(version, bucket, origin_region=version.origin_region or local)
+        if choose(ranked, event, own_region=local) is rule:
+            yield rule, version, rewriting.reshape(event, rule, own_region=local)
