@@ -31,9 +31,9 @@ def define() -> None:
         ),
     }
     of_one_node: dict[str, Kind] = {
-        JobKind.AUDIT: Kind(work=walk.look_at_all),
-        JobKind.REBUILD: Kind(work=walk.look_at_all),
-        JobKind.REPAIR: Kind(work=walk.fetch_noted),
+        JobKind.AUDIT: Kind(work=walk.check_all),
+        JobKind.REBUILD: Kind(work=walk.check_all),
+        JobKind.REPAIR: Kind(work=walk.fetch_known_missing),
         JobKind.DRAIN: Kind(work=leaving.copy_bodies_out),
         JobKind.SCRUB: Kind(work=scrub.read_all),
         Comparison.kind: Kind(work=comparisons.compare, ends_on_error=True),

@@ -1,10 +1,10 @@
-"""Evicting members that were away for longer than their changes are kept.
+"""Evicts members that were down for longer than their changes are kept.
 
-Nobody waits for an evicted member any more: its lanes are dropped, and what it sends is refused.
-The nodes tell each other, and it, by gossip. When it hears that it was evicted, it joins again: it
-copies what a member holds, and what only it has goes into quarantine
-(`replication.repair.returned_members`), where an operator accepts or discards it. Then it tells the
-others that it is back, and the lanes to it begin again.
+Nobody waits for an evicted member any more: its lanes are dropped, and its events are refused.
+Gossip spreads the eviction. When the member learns of it, it joins again: it copies another
+member's index, and objects that only it has go into quarantine
+(`replication.repair.returned_members`), where an operator accepts or discards them. Then it reports
+that it is back, and the lanes to it restart.
 """
 
 import logging
@@ -50,14 +50,10 @@ REASON_CHARS_MAX = 255
 
 
 def evict(node: NodeInfo, *, reason: str, decided_by: str, incarnation: int | None = None) -> bool:
-    """Stop waiting for a member; return whether it was not evicted already.
+    """Stop waiting for another member; return False if it was evicted already.
 
-    Args:
-        node: Which; not this one.
-        reason: Why, in words that an operator reads.
-        decided_by: Node that decided, or the operator.
-        incarnation: The member's incarnation when another node evicted it; it is back when it has
-            joined again under this one or a later one.
+    `decided_by` is a node or an operator. `incarnation` is the member's when another node evicted
+    it; the member is back when it has joined again under that one or a later one.
     """
     try:
         with transaction.atomic():
@@ -79,7 +75,7 @@ def evict(node: NodeInfo, *, reason: str, decided_by: str, incarnation: int | No
 
 
 def evict_by_limit(node: NodeInfo, reason: str) -> bool:
-    """Evict a member that is beyond a limit, unless this node must not decide that alone."""
+    """Evict a member that exceeds a limit, unless this node must not decide that alone."""
     now = cluster_selectors.read()
     decides = may_evict(
         registered=len(now.registered),
@@ -93,7 +89,7 @@ def evict_by_limit(node: NodeInfo, reason: str) -> bool:
 
 
 def evict_member(node_id: str, *, reason: str, author: str) -> None:
-    """Evict a member because an operator says so.
+    """Evict a member at an operator's request.
 
     Raises:
         ControlError: It is this node, no member, or evicted already.
@@ -146,10 +142,10 @@ def _rejoined(own_id: str) -> int:
 
 
 def _skips() -> dict[str, list[list[int]]]:
-    found: dict[str, list[list[int]]] = {}
+    skips: dict[str, list[list[int]]] = {}
     for row in _first_skips():
-        found.setdefault(row.destination, []).append([row.actor, row.low, row.high])
-    return found
+        skips.setdefault(row.destination, []).append([row.actor, row.low, row.high])
+    return skips
 
 
 def save_from_gossip(node_id: str, section: object) -> None:
@@ -158,16 +154,16 @@ def save_from_gossip(node_id: str, section: object) -> None:
     if node is None or node.is_self or not isinstance(section, dict):
         return
     try:
-        _take_rejoined(node, int(section.get("rejoined", 0)))
-        _take_evictions(node, dict(section.get("evicted", {})))
-        _take_skips(node, dict(section.get("skipped", {})))
+        _apply_rejoined(node, int(section.get("rejoined", 0)))
+        _apply_evictions(node, dict(section.get("evicted", {})))
+        _apply_skips(node, dict(section.get("skipped", {})))
         if node.node_id not in progress.evicted_ids():
             progress.save_reported(node, section)
     except (ValueError, TypeError, LookupError, AttributeError):
         logger.warning("%s sent malformed frontiers", node_id)
 
 
-def _take_rejoined(node: NodeInfo, incarnation: int) -> None:
+def _apply_rejoined(node: NodeInfo, incarnation: int) -> None:
     if not incarnation:
         return
     for row in progress.open_evictions():
@@ -175,13 +171,13 @@ def _take_rejoined(node: NodeInfo, incarnation: int) -> None:
             end(row, "joined again")
 
 
-def _take_evictions(sender: NodeInfo, evicted: dict[str, list[object]]) -> None:
+def _apply_evictions(sender: NodeInfo, evicted: dict[str, list[object]]) -> None:
     if not sender.is_member:
         return
     for node_id, (number, reason) in evicted.items():
         incarnation = int(str(number))
         if node_id == identity.load().node_id:
-            _take_own_eviction(incarnation, str(reason), sender)
+            _apply_own_eviction(incarnation, str(reason), sender)
             continue
         node = cluster_selectors.member(node_id)
         was_back = Eviction.objects.filter(
@@ -191,19 +187,19 @@ def _take_evictions(sender: NodeInfo, evicted: dict[str, list[object]]) -> None:
             evict(node, reason=str(reason), decided_by=sender.node_id, incarnation=incarnation)
 
 
-def _take_own_eviction(incarnation: int, reason: str, sender: NodeInfo) -> None:
+def _apply_own_eviction(incarnation: int, reason: str, sender: NodeInfo) -> None:
     own = cluster_selectors.self_info()
     if not progress.is_active_member() or incarnation > own.incarnation:
         return
     if incarnation <= _rejoined(own.node_id) or progress.is_rejoining():
         return
     logger.warning("this node was evicted by %s, so it joins again: %s", sender.node_id, reason)
-    commit.run(lambda: _note_own(own, reason, sender))
+    commit.run(lambda: _record_own_eviction(own, reason, sender))
     go_on_joining()
 
 
 def go_on_joining() -> None:
-    """Begin to join again, if this node was told to and has not begun."""
+    """Start to join again, if this node was evicted and has not started yet."""
     if progress.is_rejoining() and progress.is_active_member():
         try:
             joining.join()
@@ -218,10 +214,10 @@ def note_removal(node_id: str) -> None:
         return
     last = next(iter(cluster_selectors.transitions(node_id, limit=1)), None)
     if last is not None and last.reason == REMOVED_WHILE_AWAY:
-        commit.run(lambda: _note_own(own, last.reason, own))
+        commit.run(lambda: _record_own_eviction(own, last.reason, own))
 
 
-def _note_own(own: NodeInfo, reason: str, sender: NodeInfo) -> None:
+def _record_own_eviction(own: NodeInfo, reason: str, sender: NodeInfo) -> None:
     # The node was evicted under its present incarnation or an earlier one.
     Eviction.objects.create(
         node_id=own.node_id,
@@ -235,7 +231,7 @@ def _note_own(own: NodeInfo, reason: str, sender: NodeInfo) -> None:
     )
 
 
-def _take_skips(sender: NodeInfo, skipped: dict[str, list[list[int]]]) -> None:
+def _apply_skips(sender: NodeInfo, skipped: dict[str, list[list[int]]]) -> None:
     """Close the gaps that a member reports it will never fill, for its own writers only."""
     own_id = identity.load().node_id
     ranges = [
@@ -256,7 +252,7 @@ def _close(ranges: list[tuple[int, int, int]]) -> None:
 
 
 def close_gap(actor: int, low: int, high: int) -> None:
-    """Count changes of a writer as applied that will never arrive, inside a transaction."""
+    """Count a writer's changes that will never arrive as applied; needs a transaction."""
     row, _ = AppliedActor.objects.select_for_update().get_or_create(actor=actor)
     ranges = AppliedRanges.from_json({"frontier": row.frontier, "islands": row.islands})
     state = ranges.add_through(low, high).to_json()
@@ -276,8 +272,8 @@ def accept_quarantined(row: QuarantinedVersion, *, author: str) -> None:
 
     def change() -> ReplicationEvent:
         stamp, position = rows.take_stamp(shard, clock.now_ms())
-        _settle(row, QuarantineOutcome.ACCEPTED, author)
-        bucket = _free_place(row)
+        _decide(row, QuarantineOutcome.ACCEPTED, author)
+        bucket = _target_bucket(row)
         entry = entries.event_entry(event, bucket)
         own = identity.load().node_id
         entry = replace(entry, origin_node=own, origin_region=settings.RS3GW_REGION)
@@ -289,7 +285,8 @@ def accept_quarantined(row: QuarantinedVersion, *, author: str) -> None:
     engine.complete(commit.run(change), shard=shard)
 
 
-def _free_place(row: QuarantinedVersion) -> Bucket:
+def _target_bucket(row: QuarantinedVersion) -> Bucket:
+    """Return the bucket of a quarantined object; raise `ControlError` if its key is in use."""
     bucket = storage_selectors.find_bucket(row.bucket)
     if bucket is None:
         raise ControlError(f"There is no bucket {row.bucket!r} any more. Create it, then accept.")
@@ -302,15 +299,11 @@ def _free_place(row: QuarantinedVersion) -> Bucket:
 
 
 def discard_quarantined(row: QuarantinedVersion, *, author: str) -> None:
-    """Give up an object in quarantine; its bodies are deleted when nothing else needs them.
-
-    Raises:
-        ControlError: It was decided already.
-    """
-    commit.run(lambda: _settle(row, QuarantineOutcome.DISCARDED, author))
+    """Discard a quarantined object; its bodies are deleted when nothing else needs them."""
+    commit.run(lambda: _decide(row, QuarantineOutcome.DISCARDED, author))
 
 
-def _settle(row: QuarantinedVersion, outcome: QuarantineOutcome, author: str) -> None:
+def _decide(row: QuarantinedVersion, outcome: QuarantineOutcome, author: str) -> None:
     open_rows = QuarantinedVersion.objects.filter(pk=row.pk, outcome=QuarantineOutcome.OPEN)
     if not open_rows.update(outcome=outcome, decided_by=author, decided_at=clock.utcnow()):
         raise ControlError(f"{row} was decided already.")

@@ -84,39 +84,41 @@ _ORPHANS = (
     "ORDER BY a.id LIMIT %s"
 )
 # Where the last run stopped: (hlc, row id).
-_reached: list[tuple[int, int]] = [(-1, 0)]
+_cursor: list[tuple[int, int]] = [(-1, 0)]
 EVENTS_AT_ONCE = 1000
 OPEN_STATES = (DeliveryState.RETRY, DeliveryState.PARKED)
 SKIPS_KEPT = timedelta(days=30)
 
 
 def forget_tombstones() -> int:
-    """Delete settled tombstones that are old enough; return how many rows went."""
+    """Delete settled tombstones that are old enough; return how many."""
     region = progress.of_region()
     if region.blocked_because:
         logger.debug("tombstones cannot be cleaned up: %s", region.blocked_because)
         return 0
     age_ms = int(settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS * 1000)
     before = hlc.pack(clock.now_ms() - age_ms) if age_ms else 2**62
-    removed = _walk(region.common, before)
+    removed = _delete_settled_tombstones(region.common, before)
     count("tombstones", removed)
     return removed
 
 
-def _walk(common: CommonProgress, before: int) -> int:
-    removed = looked_at = 0
+def _delete_settled_tombstones(common: CommonProgress, before: int) -> int:
+    removed = checked = 0
     # An import must not bring back keys that were deleted here, however long ago.
     kept = set(Bucket.objects.filter(name__in=selectors.importing_buckets()).values_list("pk"))
-    while looked_at < TOMBSTONES_LOOKED_AT_MAX:
-        at_hlc, at_id = _reached[0]
-        found = database.fetch_all(_TOMBSTONES, (before, before, at_hlc, at_hlc, at_id, BATCH_ROWS))
-        going = [row for row in found if (row[1],) not in kept and common.is_settled(_sibling(row))]
-        places = sorted({(row[1], row[2], row[3]) for row in going})
+    while checked < TOMBSTONES_LOOKED_AT_MAX:
+        at_hlc, at_id = _cursor[0]
+        page = database.fetch_all(_TOMBSTONES, (before, before, at_hlc, at_hlc, at_id, BATCH_ROWS))
+        settled = [
+            row for row in page if (row[1],) not in kept and common.is_settled(_sibling(row))
+        ]
+        places = sorted({(row[1], row[2], row[3]) for row in settled})
         if places:
-            removed += commit.run(partial(_forget, places, common, before))
-        looked_at += len(found)
-        _reached[0] = (found[-1][6], found[-1][0]) if len(found) == BATCH_ROWS else (-1, 0)
-        if len(found) < BATCH_ROWS:
+            removed += commit.run(partial(_forget_versions, places, common, before))
+        checked += len(page)
+        _cursor[0] = (page[-1][6], page[-1][0]) if len(page) == BATCH_ROWS else (-1, 0)
+        if len(page) < BATCH_ROWS:
             break
     return removed
 
@@ -127,7 +129,9 @@ def _sibling(row: Sequence[object]) -> Sibling:
     return Sibling(Stamp(actor, seq, stamp), context, is_tombstone=True)
 
 
-def _forget(places: Sequence[tuple[int, str, str]], common: CommonProgress, before: int) -> int:
+def _forget_versions(
+    places: Sequence[tuple[int, str, str]], common: CommonProgress, before: int
+) -> int:
     def may_go(sibling: Sibling) -> bool:
         # The age of a copy that was taken away counts from that decision.
         age = max(sibling.stamp.hlc, decided_hlc(sibling.placing))
@@ -150,7 +154,7 @@ def tidy() -> None:
     eviction.end_settled()
     progress.forget_former_members()
     region = progress.of_region()
-    _learn_of_remote_writers(region)
+    _close_remote_gaps(region)
     if not region.blocked_because:
         count("buckets", _forget_buckets(region.common))
     age_seconds = settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS
@@ -167,8 +171,8 @@ def count(name: str, removed: int) -> None:
         UpkeepCount.objects.filter(name=name).update(removed=F("removed") + removed)
 
 
-def _learn_of_remote_writers(region: RegionProgress) -> None:
-    """Close the gaps in what was applied of remote regions that nobody will fill any more."""
+def _close_remote_gaps(region: RegionProgress) -> None:
+    """Close the gaps in the applied ranges of remote writers that nobody will fill any more."""
     reported = [one for one in region.others.values() if one is not None]
     remote = remote_writers([progress.own_progress(), *reported])
     for actor in remote:
@@ -185,19 +189,19 @@ def _learn_of_remote_writers(region: RegionProgress) -> None:
 def _forget_attributes(before: int) -> int:
     """Delete the attribute changes of versions that are gone for good."""
     applied = selectors.applied()
-    removed = looked_at = after = 0
-    while looked_at < ATTRIBUTES_MAX:
-        found = database.fetch_all(_ORPHANS, (after, before, BATCH_ROWS))
+    removed = checked = after = 0
+    while checked < ATTRIBUTES_MAX:
+        orphans = database.fetch_all(_ORPHANS, (after, before, BATCH_ROWS))
         gone = [
             row_id
-            for row_id, actor, seq in found
+            for row_id, actor, seq in orphans
             if applied.get(actor, AppliedRanges()).contains(seq)
         ]
         removed += VersionAttribute.objects.filter(pk__in=gone).delete()[0]
-        looked_at += len(found)
-        if len(found) < BATCH_ROWS:
+        checked += len(orphans)
+        if len(orphans) < BATCH_ROWS:
             break
-        after = found[-1][0]
+        after = orphans[-1][0]
     return removed
 
 
@@ -229,9 +233,9 @@ def _forget_buckets(common: CommonProgress) -> int:
     everyone must have all that was written until then.
     """
     here = {a: seq for a, seq in selectors.frontiers().items() if a in common.settled}
-    over = Bucket.objects.filter(state=BucketState.DELETED, delete_hlc__isnull=False)
+    deleted = Bucket.objects.filter(state=BucketState.DELETED, delete_hlc__isnull=False)
     removed = 0
-    for bucket in over.order_by("pk")[:BUCKETS_MAX]:
+    for bucket in deleted.order_by("pk")[:BUCKETS_MAX]:
         step, is_new = BucketFarewell.objects.get_or_create(
             bucket_id=bucket.pk, defaults={"mark": here}
         )
@@ -261,11 +265,11 @@ def _may_be_named_again(bucket: Bucket) -> bool:
 
 def _remove_entries(bucket: Bucket) -> bool:
     """Lock a deleted bucket and delete its entries; return False if it is in use again."""
-    still = Bucket.objects.select_for_update().filter(pk=bucket.pk, state=BucketState.DELETED)
-    if not still.exists():
+    locked = Bucket.objects.select_for_update().filter(pk=bucket.pk, state=BucketState.DELETED)
+    if not locked.exists():
         return False
-    held = ObjectVersion.objects.filter(bucket=bucket).values_list("pk", flat=True)
-    rows.delete_versions(list(held))
+    ids = ObjectVersion.objects.filter(bucket=bucket).values_list("pk", flat=True)
+    rows.delete_versions(list(ids))
     return True
 
 
@@ -289,34 +293,33 @@ def trim_log(*, before: datetime) -> int:
     """
     if cluster_selectors.own_removal() is not None:
         return 0
-    moving = Lane.objects.exclude(state=LaneState.RESYNC)
+    active = Lane.objects.exclude(state=LaneState.RESYNC)
     cursors = dict(
-        moving.values("shard").annotate(least=Min("cursor")).values_list("shard", "least")
+        active.values("shard").annotate(least=Min("cursor")).values_list("shard", "least")
     )
     for shard, floor in paused_rules.floors().items():
         cursors[shard] = min(cursors.get(shard, floor), floor)
     stable = progress.of_region().common.stable
     deleted = 0
     for shard, actor in list(ClockShard.objects.values_list("shard", "actor")):
-        # For events of remote regions that this node passes on, only the lanes count: a
-        # remote writer sends this region only some of its events, so its frontiers have
-        # gaps.
+        # For events of remote regions that this node passes on, only the lanes count: a remote
+        # writer sends this region only some of its events, so its frontiers have gaps.
         applied = Q(seq__lte=stable.get(actor, 0)) | ~Q(actor=actor)
-        found = ReplicationEventRecord.objects.filter(applied, shard=shard, created_at__lt=before)
+        events = ReplicationEventRecord.objects.filter(applied, shard=shard, created_at__lt=before)
         if shard in cursors:
-            found = found.filter(position__lte=cursors[shard])
+            events = events.filter(position__lte=cursors[shard])
         open_ids = Delivery.objects.filter(
-            state__in=OPEN_STATES, lane__in=moving.filter(shard=shard)
+            state__in=OPEN_STATES, lane__in=active.filter(shard=shard)
         ).values("event_id")
-        deleted += _delete(found.exclude(pk__in=open_ids))
+        deleted += _delete_events(events.exclude(pk__in=open_ids))
     _forget_skips()
     return deleted
 
 
-def _delete(found: QuerySet[ReplicationEventRecord]) -> int:
+def _delete_events(events: QuerySet[ReplicationEventRecord]) -> int:
     deleted = 0
     while True:
-        ids = list(found.values_list("pk", flat=True)[:EVENTS_AT_ONCE])
+        ids = list(events.values_list("pk", flat=True)[:EVENTS_AT_ONCE])
         if ids:
             commit.run(ReplicationEventRecord.objects.filter(pk__in=ids).delete)
         deleted += len(ids)
@@ -344,15 +347,15 @@ def enforce_limits() -> None:
         lane = status.lane
         links.setdefault((lane.destination_kind, lane.destination), []).append(status)
     for (kind, destination), link in links.items():
-        reason = _beyond(kind, link)
+        reason = _exceeded_limit(kind, link)
         if kind == DestinationKind.MEMBER:
-            _judge_member(destination, reason)
+            _evict_if_needed(destination, reason)
         elif reason:
-            _hold_region(destination, reason)
+            _stop_for_resync(destination, reason)
     paused_rules.enforce_limits()
 
 
-def _beyond(kind: str, link: Sequence[LaneStatus]) -> str:
+def _exceeded_limit(kind: str, link: Sequence[LaneStatus]) -> str:
     prefix = "RS3GW_OUTBOX_MAX" if kind == DestinationKind.MEMBER else "RS3GW_REGION_OUTBOX_MAX"
     limits = Limits(
         events=getattr(settings, f"{prefix}_EVENTS"),
@@ -367,7 +370,7 @@ def _beyond(kind: str, link: Sequence[LaneStatus]) -> str:
     )
 
 
-def _judge_member(node_id: str, reason: str) -> None:
+def _evict_if_needed(node_id: str, reason: str) -> None:
     node = cluster_selectors.member(node_id)
     if node is None:
         return
@@ -396,7 +399,7 @@ def _needs_trimmed_events(reported: MemberFrontier | None) -> str:
     return ""
 
 
-def _hold_region(name: str, reason: str) -> None:
+def _stop_for_resync(name: str, reason: str) -> None:
     link = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=name)
     changed = link.exclude(state=LaneState.RESYNC).update(
         state=LaneState.RESYNC,

@@ -18,7 +18,6 @@ from django.conf import settings
 from django.db import DatabaseError
 
 from cluster import selectors as cluster_selectors
-from cluster import transport
 from replication.log import backfill, polling
 from replication.log.core.envelope import Batch, MalformedBatch, decode_batch
 from replication.log.quorum_reads import KEY_PATH
@@ -31,7 +30,7 @@ from rs3gw.storage.models import Bucket, ObjectVersion
 
 logger = logging.getLogger(__name__)
 ENTRIES_PATH = "/_cluster/entries"
-REST_SECONDS = 30.0
+RETRY_SECONDS = 30.0
 ROWS_AT_ONCE = 20
 _KEY_ROWS = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
@@ -41,14 +40,14 @@ _SURROGATE = re.compile("[\ud800-\udfff]")
 _NAMES = [name.strip('"') for name in rows.ENTRY_COLUMNS.split(", ")]
 
 # When to try each row again that could not be repaired, in monotonic seconds.
-_tried: dict[int, float] = {}
+_retry_at: dict[int, float] = {}
 _lock = threading.Lock()
 
 
 def forget() -> None:
     """Reset this process's record of damaged rows; for tests."""
     damaged_rows.take_noted()
-    _tried.clear()
+    _retry_at.clear()
 
 
 def repair_rows(*row_ids: int) -> bool:
@@ -56,23 +55,23 @@ def repair_rows(*row_ids: int) -> bool:
 
     It asks members, so no transaction may be open.
     """
-    found = sorted({*row_ids, *damaged_rows.take_noted()})
-    for row_id in found[ROWS_AT_ONCE:]:
+    damaged = sorted({*row_ids, *damaged_rows.take_noted()})
+    for row_id in damaged[ROWS_AT_ONCE:]:
         damaged_rows.note(row_id)
     with _lock:
-        tried = [_try(row_id) for row_id in found[:ROWS_AT_ONCE]]
-    return any(tried)
+        repaired = [_try_repair(row_id) for row_id in damaged[:ROWS_AT_ONCE]]
+    return any(repaired)
 
 
-def _try(row_id: int) -> bool:
+def _try_repair(row_id: int) -> bool:
     """Repair a row, unless that failed a moment ago."""
-    if clock.monotonic() < _tried.get(row_id, 0.0):
+    if clock.monotonic() < _retry_at.get(row_id, 0.0):
         return False
     with contextlib.suppress(EntryDamaged):
         if _repair(row_id):
-            _tried.pop(row_id, None)
+            _retry_at.pop(row_id, None)
             return True
-    _tried[row_id] = clock.monotonic() + REST_SECONDS
+    _retry_at[row_id] = clock.monotonic() + RETRY_SECONDS
     return False
 
 
@@ -100,30 +99,30 @@ def join(batch: Batch) -> None:
 def repair_dots(dots: Sequence[tuple[int, int]]) -> None:
     """Repair the damaged rows among these dots, which a comparison did not find here."""
     for actor, seq in dots:
-        found = ObjectVersion.objects.filter(actor=actor, seq=seq).values_list("pk", flat=True)
-        rows.intact_entries(rows.read_rows(list(found)))
+        row_ids = ObjectVersion.objects.filter(actor=actor, seq=seq).values_list("pk", flat=True)
+        rows.intact_entries(rows.read_rows(list(row_ids)))
     repair_rows()
 
 
 def _repair(row_id: int) -> bool:
-    """Repair a row; return whether it is sound now, or gone."""
+    """Repair a row; return whether it is intact now, or gone."""
     row = next(iter(rows.read_rows([row_id])), None)
     if row is None or row_sums.is_intact(row):
-        _close([row_id])
+        _mark_repaired([row_id])
         return True
     if row_sums.has_wrong_mark(row):
         # Only the flag for the latest version is wrong, and it can be recomputed.
         _commit_repair(partial(_recompute_latest, row[1], row[2]))
         return True
-    known = _damaged_beside(row)
-    for found in known:
-        _keep(found)
-    row_ids = [int(found[0]) for found in known]
-    batches = _ask(known)
-    if not _is_known(known, batches):
+    damaged = _damaged_rows_of_key(row)
+    for one in damaged:
+        _quarantine(one)
+    row_ids = [int(one[0]) for one in damaged]
+    batches = _fetch_replacements(damaged)
+    if not _has_replacements(damaged, batches):
         return False
     _commit_repair(partial(_replace, row_ids, row[1], row[2], batches))
-    _close(row_ids)
+    _mark_repaired(row_ids)
     logger.warning("fetched %s of bucket %s again from a member", row[2], row[1])
     return True
 
@@ -150,10 +149,10 @@ def _lock_key(bucket_id: int, key: str) -> None:
     rows.observe_clock(clock_shards.shard_of(name, key), 0)
 
 
-def _damaged_beside(row: database.Row) -> list[database.Row]:
+def _damaged_rows_of_key(row: database.Row) -> list[database.Row]:
     """Return a damaged row and the others of its key: none can be replaced while one is left."""
-    beside = database.fetch_all(_KEY_ROWS, (row[1], row[2])) if is_text(row[2]) else []
-    return [row, *(r for r in beside if r[0] != row[0] and not row_sums.is_intact(r))]
+    of_key = database.fetch_all(_KEY_ROWS, (row[1], row[2])) if is_text(row[2]) else []
+    return [row, *(r for r in of_key if r[0] != row[0] and not row_sums.is_intact(r))]
 
 
 def is_text(value: object) -> bool:
@@ -161,28 +160,23 @@ def is_text(value: object) -> bool:
     return isinstance(value, str) and not _SURROGATE.search(value)
 
 
-def _ask(known: Sequence[database.Row]) -> list[Batch]:
+def _fetch_replacements(damaged: Sequence[database.Row]) -> list[Batch]:
     """Return what members hold under the dots of damaged rows, and of their key."""
     members = [node for node in cluster_selectors.routable() if not node.is_self]
-    questions = [(ENTRIES_PATH, {"dots": [[row[4], row[5]] for row in known]})]
-    bucket = Bucket.objects.filter(pk=known[0][1]).first()
-    if bucket is not None and is_text(known[0][2]):
-        asked = {"bucket": bucket.name, "key": known[0][2], "digest": ""}
+    questions = [(ENTRIES_PATH, {"dots": [[row[4], row[5]] for row in damaged]})]
+    bucket = Bucket.objects.filter(pk=damaged[0][1]).first()
+    if bucket is not None and is_text(damaged[0][2]):
+        asked = {"bucket": bucket.name, "key": damaged[0][2], "digest": ""}
         questions.append((KEY_PATH, asked))
     batches = []
     for path, question in questions if members else ():
         answers = polling.ask(
             members,
-            partial(_post, path, json.dumps(question).encode()),
+            polling.request("POST", path, body=json.dumps(question).encode()),
             is_enough=lambda answers: len(answers) >= len(members),
         )
         batches += [_decoded(data) for data in answers.values() if data]
     return [batch for batch in batches if batch is not None and batch.events]
-
-
-def _post(path: str, body: bytes, client: transport.PeerClient) -> bytes:
-    timeout_seconds = polling.ASK_TIMEOUT_SECONDS
-    return client.request("POST", path, body=body, timeout_seconds=timeout_seconds).body
 
 
 def _decoded(data: bytes) -> Batch | None:
@@ -193,20 +187,20 @@ def _decoded(data: bytes) -> Batch | None:
         return None
 
 
-def _is_known(known: Sequence[database.Row], batches: Iterable[Batch]) -> bool:
+def _has_replacements(damaged: Sequence[database.Row], batches: Iterable[Batch]) -> bool:
     """Return whether members returned as many entries as are damaged here.
 
     An entry is recognised by its dot. If its dot is damaged too, it is among those that are not
     here.
     """
     received = {(event.actor, event.seq) for batch in batches for event in batch.events}
-    named = received & {(row[4], row[5]) for row in known}
+    named = received & {(row[4], row[5]) for row in damaged}
     others = [
         (actor, seq)
         for actor, seq in received - named
         if not ObjectVersion.objects.filter(actor=actor, seq=seq).exists()
     ]
-    return len(named) + len(others) >= len(known)
+    return len(named) + len(others) >= len(damaged)
 
 
 def _replace(row_ids: Sequence[int], bucket_id: int, key: str, batches: Iterable[Batch]) -> None:
@@ -219,50 +213,49 @@ def _replace(row_ids: Sequence[int], bucket_id: int, key: str, batches: Iterable
         backfill.join_page(batch)
 
 
-def _keep(row: database.Row) -> None:
+def _quarantine(row: database.Row) -> None:
     """Save a damaged row in quarantine, and record the damage once."""
     if DamagedBody.objects.filter(entry_row=row[0], repaired_at=None).exists():
         return
-    place = Path("quarantine") / f"entry-{row[0]}.{clock.now_ms()}"
-    path = Path(settings.RS3GW_DATA_DIR) / place
+    relative = Path("quarantine") / f"entry-{row[0]}.{clock.now_ms()}"
+    path = Path(settings.RS3GW_DATA_DIR) / relative
     text = json.dumps(dict(zip(_NAMES, row, strict=True)), default=str, indent=1)
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
         bucket = Bucket.objects.filter(pk=row[1]).first()
         name = f"{bucket or row[1]}/{row[2]}".encode(errors="replace").decode()
-        found = DamagedBody(
+        record = DamagedBody(
             entry_row=row[0],
             entry=name.replace("\0", "?"),
-            path=str(place),
+            path=str(relative),
             size_bytes=len(text),
             reason="the index entry does not match its checksums",
             found_at=clock.utcnow(),
         )
-        commit.run(found.save)
+        commit.run(record.save)
     except (DatabaseError, OSError):
         logger.exception(
             "row %s of the index is damaged, and the damage cannot be recorded", row[0]
         )
 
 
-def _close(row_ids: Sequence[int]) -> None:
-    found = DamagedBody.objects.filter(entry_row__in=row_ids, repaired_at=None)
-    if found.exists():
-        commit.run(lambda: found.update(repaired_at=clock.utcnow()))
+def _mark_repaired(row_ids: Sequence[int]) -> None:
+    records = DamagedBody.objects.filter(entry_row__in=row_ids, repaired_at=None)
+    if records.exists():
+        commit.run(lambda: records.update(repaired_at=clock.utcnow()))
 
 
 def give_up() -> int:
-    """Delete the damaged rows that no member has; return how many went.
+    """Delete the damaged rows that no member has; return how many.
 
-    Their objects are gone then, and can be written anew. What was left of each row stays in the
-    quarantine.
+    Their objects are lost then, and can be written anew. The damaged rows stay in quarantine.
     """
     removed = 0
-    while found := [row_id for row_id in waiting() if not _repair(row_id)]:
-        for row_id in found:
+    while hopeless := [row_id for row_id in waiting() if not _repair(row_id)]:
+        for row_id in hopeless:
             for row in rows.read_rows([row_id]):
-                row_ids = [int(beside[0]) for beside in _damaged_beside(row)]
+                row_ids = [int(one[0]) for one in _damaged_rows_of_key(row)]
                 _commit_repair(partial(_replace, row_ids, row[1], row[2], ()))
                 DamagedBody.objects.filter(entry_row__in=row_ids).update(is_needed=False)
                 removed += len(row_ids)

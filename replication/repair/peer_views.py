@@ -87,12 +87,8 @@ def _for_members(view: View) -> SignedView:
 
 
 @contextmanager
-def _reading(form: str = "") -> Iterator[None]:
-    """Refuse a malformed request.
-
-    Args:
-        form: What to send instead; "" for what the error says.
-    """
+def _parsing(form: str = "") -> Iterator[None]:
+    """Refuse a malformed request; the message is `form`, or else the parser's error."""
     try:
         yield
     except _UNREADABLE as error:
@@ -104,9 +100,9 @@ def _body(request: HttpRequest) -> Any:
 
 
 def _texts(request: HttpRequest, *names: str) -> list[str]:
-    with _reading():
-        found = json.loads(_body(request))
-        texts = [found[name] for name in names]
+    with _parsing():
+        fields = json.loads(_body(request))
+        texts = [fields[name] for name in names]
         if not all(isinstance(text, str) for text in texts):
             raise TypeError("These must be texts: " + ", ".join(names))
     return texts
@@ -114,7 +110,7 @@ def _texts(request: HttpRequest, *names: str) -> list[str]:
 
 def _join_batch(request: HttpRequest) -> HttpResponse:
     _require_current(request)
-    with _reading():
+    with _parsing():
         index_repair.join(decode_batch(_body(request)))
     return HttpResponse(b"joined", content_type="text/plain")
 
@@ -127,7 +123,7 @@ def _require_current(request: HttpRequest) -> None:
 @_for_members
 def digest(request: HttpRequest) -> HttpResponse:
     """Answer a question of a node that compares its index with this one."""
-    with _reading():
+    with _parsing():
         question = answers.Question.from_json(json.loads(_body(request)))
     return JsonResponse(answers.answer(question))
 
@@ -146,7 +142,7 @@ def written(request: HttpRequest) -> HttpResponse:
 @_for_members
 def blobs_held(request: HttpRequest) -> HttpResponse:
     """Answer which of the named bodies are `present` here, and which are `held` for good."""
-    with _reading("Send {'bodies': [[sha256, size], ...]}."):
+    with _parsing("Send {'bodies': [[sha256, size], ...]}."):
         named = json.loads(_body(request))["bodies"][:NAMED_MAX]
         wanted = {str(sha256): int(size_bytes) for sha256, size_bytes in named}
     return JsonResponse(holding_of(wanted))
@@ -156,13 +152,13 @@ def holding_of(wanted: Mapping[str, int]) -> dict[str, list[str]]:
     """Return which of these bodies, given with their sizes, are here and which are held."""
     names = [sha256 for sha256 in wanted if _SHA256.match(sha256)]
     # The marks must be read before the disk; see `replication.log.core.body_placement`.
-    unsure = _unsure(names)
+    unreliable = _unreliable(names)
     present = [sha256 for sha256 in names if _is_present(sha256, wanted[sha256])]
     held = [
         sha256
         for sha256 in present
         if says_held(
-            is_marked=sha256 in unsure,
+            is_marked=sha256 in unreliable,
             is_on_disk=blobs.is_installed(sha256),
             is_named=collector.is_named(sha256),
         )
@@ -170,19 +166,19 @@ def holding_of(wanted: Mapping[str, int]) -> dict[str, list[str]]:
     return {"held": held, "present": present}
 
 
-def _unsure(names: Sequence[str]) -> set[str]:
-    """Return those that are about to be deleted, are missing, or may be damaged."""
+def _unreliable(names: Sequence[str]) -> set[str]:
+    """Return those bodies that are about to be deleted, are missing, or may be damaged."""
     marked = DropMark.objects.filter(sha256__in=names).values_list("sha256", flat=True)
-    ailing = HealingItem.objects.filter(sha256__in=names).values_list("sha256", flat=True)
-    return {*marked, *ailing}
+    damaged = HealingItem.objects.filter(sha256__in=names).values_list("sha256", flat=True)
+    return {*marked, *damaged}
 
 
 def _is_present(sha256: str, size_bytes: int) -> bool:
-    found_bytes = blobs.stored_bytes(sha256)
-    if found_bytes is None:
+    stored_bytes = blobs.stored_bytes(sha256)
+    if stored_bytes is None:
         inline = rows.read_inline(sha256)
-        found_bytes = None if inline is None else len(inline)
-    return found_bytes == size_bytes
+        stored_bytes = None if inline is None else len(inline)
+    return stored_bytes == size_bytes
 
 
 @signed(body="hash", scopes=("cluster", "pair"))
@@ -198,8 +194,8 @@ def frontier(request: HttpRequest) -> HttpResponse:
             # Its answer would count towards a majority.
             return problem(409, HasNoVote())
         return JsonResponse(catch_up.answer(request.GET["ranges"]))
-    found = selectors.highest_applied() if "highest" in request.GET else selectors.frontiers()
-    answer: dict[str, object] = {str(actor): seq for actor, seq in found.items()}
+    applied = selectors.highest_applied() if "highest" in request.GET else selectors.frontiers()
+    answer: dict[str, object] = {str(actor): seq for actor, seq in applied.items()}
     disk, sender = parse_count(request.GET.get("told", "")), sender_of(request)
     if disk is not None and sender.is_member():
         answer["told"] = progress.last_reported(sender.node_id, disk)
@@ -214,7 +210,7 @@ def entries(request: HttpRequest) -> HttpResponse:
     if request.method == "GET":
         page = backfill.encode_page(parse_count(request.GET.get("after", "")) or 0)
         return HttpResponse(page, content_type="application/octet-stream")
-    with _reading():
+    with _parsing():
         named = json.loads(_body(request))["dots"][:DOTS_AT_ONCE]
         dots = [(int(actor), int(seq)) for actor, seq in named]
     return HttpResponse(backfill.encode_dots(dots), content_type=BATCH_TYPE)
@@ -223,7 +219,7 @@ def entries(request: HttpRequest) -> HttpResponse:
 @_for_members
 def entries_known(request: HttpRequest) -> HttpResponse:
     """Answer what this node knows of the named values: a node that joins again asks."""
-    with _reading("Send {'keys': [[incarnation, key, version, actor, seq]]}."):
+    with _parsing("Send {'keys': [[incarnation, key, version, actor, seq]]}."):
         named = json.loads(_body(request))["keys"]
         keys = [(str(UUID(i)), str(key), str(v), int(a), int(n)) for i, key, v, a, n in named]
     return JsonResponse({"known": returned_members.what_is_known(keys)})
@@ -237,7 +233,7 @@ def registers(request: HttpRequest) -> HttpResponse:
     """
     if request.method == "PUT":
         _require_current(request)
-        with _reading():
+        with _parsing():
             backfill.join_control(json.loads(_body(request)))
         return JsonResponse({})
     return JsonResponse(backfill.control_snapshot(request.GET.get("bucket", "")))

@@ -1,10 +1,10 @@
-"""Comparing what an evicted member brings back with what the region holds.
+"""Compares the objects of an evicted member that joins again with those of the region.
 
 The member was down for longer than tombstones are kept, so any of its objects may have been
 deleted. `replication.repair.core.returned_members` decides about each object: most are in the
-region and stay; one that no member took is written again if it wins, and one that no member knows
-waits in quarantine for a person. Changes that waited in its log are dropped: sent now, they could
-bring back objects whose deletes the others have forgotten.
+region and stay; one that no member received is written again if it wins, and one that no member
+knows waits in quarantine for an operator. Changes that waited in its log are dropped: sent now,
+they could bring back objects whose deletes the others have forgotten.
 """
 
 import json
@@ -91,7 +91,7 @@ def review(node: NodeInfo) -> int:
 def _review_context(node: NodeInfo, old: Mapping[int, int]) -> _ReviewContext:
     registered = cluster_selectors.registered_peers()
     reported = {row.node_id: row.frontiers for row in MemberFrontier.objects.all()}
-    reachable = [n for n in cluster_selectors.routable() if not n.is_self and n != node]
+    reachable = [n for n in cluster_selectors.routable() if not n.is_self]
     return _ReviewContext(
         source=transport.client(node),
         others=[transport.client(n) for n in reachable if n.node_id != node.node_id],
@@ -122,10 +122,10 @@ def _review_rows(
 
 def _page(after: int, *, deletes: bool) -> list[Entry]:
     # Values that this review writes again get higher row ids, and count as new.
-    found = ObjectVersion.objects.filter(pk__gt=after).order_by("pk")
+    values = ObjectVersion.objects.filter(pk__gt=after).order_by("pk")
     tombstone = ObjectState.TOMBSTONE
-    found = found.filter(state=tombstone) if deletes else found.exclude(state=tombstone)
-    ids = list(found.values_list("pk", flat=True)[:PAGE_ROWS])
+    values = values.filter(state=tombstone) if deletes else values.exclude(state=tombstone)
+    ids = list(values.values_list("pk", flat=True)[:PAGE_ROWS])
     return rows.intact_entries(rows.read_rows(ids))
 
 
@@ -158,13 +158,13 @@ def _ask(client: transport.PeerClient, page: Sequence[Entry]) -> list[Answer]:
     response = client.request("POST", KNOWN_PATH, body=body, timeout_seconds=TIMEOUT_SECONDS)
     return [
         Answer(
-            has_row="row" in words,
-            has_version="version" in words,
-            was_applied="applied" in words,
-            will_send="sends" in words,
-            refuses="refuses" in words,
+            has_row="row" in facts,
+            has_version="version" in facts,
+            was_applied="applied" in facts,
+            will_send="sends" in facts,
+            refuses="refuses" in facts,
         )
-        for words in json.loads(response.body)["known"]
+        for facts in json.loads(response.body)["known"]
     ]
 
 
@@ -179,17 +179,17 @@ def what_is_known(keys: Iterable[Sequence[object]]) -> list[list[str]]:
         of that version; `applied`, it has applied the change that made it; `sends`, that change is
         in its log; `refuses`, it has evicted the writer.
     """
-    homes: dict[str, int] = {}
+    home_ids: dict[str, int] = {}
     applied = selectors.applied()
     evicted = {row.actor for row in progress.open_evictions()}
     may_send = not progress.is_rejoining()
-    found = []
+    answers = []
     for incarnation, key, version_id, writer, number in list(keys)[:KEYS_MAX]:
         name, actor, seq = str(incarnation), int(str(writer)), int(str(number))
-        if name not in homes:
+        if name not in home_ids:
             bucket = Bucket.objects.filter(incarnation=name).first()
-            homes[name] = 0 if bucket is None else bucket_state.home_of(bucket).pk
-        values = ObjectVersion.objects.filter(bucket=homes[name], key=key, version_id=version_id)
+            home_ids[name] = 0 if bucket is None else bucket_state.home_of(bucket).pk
+        values = ObjectVersion.objects.filter(bucket=home_ids[name], key=key, version_id=version_id)
         dots = set(values.values_list("actor", "seq"))
         ranges = applied.get(actor, AppliedRanges())
         logged = ReplicationEventRecord.objects.filter(actor=actor, seq=seq)
@@ -200,8 +200,8 @@ def what_is_known(keys: Iterable[Sequence[object]]) -> list[list[str]]:
             "sends": may_send and logged.exists(),
             "refuses": actor & ~progress.SHARD_MASK in evicted,
         }
-        found.append([name for name, is_so in facts.items() if is_so])
-    return found
+        answers.append([name for name, is_so in facts.items() if is_so])
+    return answers
 
 
 def _judge(context: _ReviewContext, entry: Entry, known: Known) -> Fate:
@@ -211,17 +211,20 @@ def _judge(context: _ReviewContext, entry: Entry, known: Known) -> Fate:
         is_own=is_own,
         is_old=entry.seq <= context.old.get(entry.actor, entry.seq),
         is_shared=is_own and entry.seq <= context.shared[entry.actor],
-        is_winner=best is not None
-        and (best.stamp.actor, best.stamp.seq) == (entry.actor, entry.seq),
+        is_winner=best is not None and _is_entry(best, entry),
         is_named=entry.version_id != NULL_VERSION,
         is_tombstone=entry.is_tombstone,
     )
     return judge(known, value)
 
 
+def _is_entry(value: Sibling, entry: Entry) -> bool:
+    return (value.stamp.actor, value.stamp.seq) == (entry.actor, entry.seq)
+
+
 def _same_version(entry: Entry) -> list[Sibling]:
-    held = rows.read_siblings(entry.bucket_id, entry.key)
-    return [sibling for sibling in held if sibling.version_id == entry.version_id]
+    siblings = rows.read_siblings(entry.bucket_id, entry.key)
+    return [sibling for sibling in siblings if sibling.version_id == entry.version_id]
 
 
 def _carry_out(fates: Sequence[tuple[Entry, Fate]], node: NodeInfo) -> None:
@@ -236,7 +239,7 @@ def _carry_out(fates: Sequence[tuple[Entry, Fate]], node: NodeInfo) -> None:
         elif fate == Fate.SET_ASIDE:
             _set_aside(entry, bucket, node)
         elif fate == Fate.DROP:
-            _take_out(entry)
+            _remove_from_index(entry)
 
 
 def _write_again(entry: Entry, bucket: Bucket) -> None:
@@ -253,17 +256,15 @@ def _write_again(entry: Entry, bucket: Bucket) -> None:
 def _set_aside(entry: Entry, bucket: Bucket, node: NodeInfo) -> None:
     if not QuarantinedVersion.objects.filter(actor=entry.actor, seq=entry.seq).exists():
         _quarantine(entry, bucket, node)
-    _take_out(entry)
+    _remove_from_index(entry)
 
 
-def _take_out(entry: Entry) -> None:
+def _remove_from_index(entry: Entry) -> None:
     versions.forget_values(
         entry.bucket_id,
         entry.key,
         entry.version_id,
-        lambda values: [
-            v for v in values if (v.stamp.actor, v.stamp.seq) == (entry.actor, entry.seq)
-        ],
+        lambda values: [value for value in values if _is_entry(value, entry)],
     )
 
 
@@ -304,10 +305,10 @@ def _drop_unsent(notice: Eviction, old: Mapping[int, int], sent: set[tuple[int, 
     waiting = ReplicationEventRecord.objects.filter(
         pk__lte=notice.own_log_id, kind__in=[str(kind) for kind in entries.KEY_KINDS]
     )
-    found = list(waiting.values_list("pk", "actor", "seq"))
-    going = [row for row in found if (row[1], row[2]) not in sent]
-    for start in range(0, len(going), PAGE_ROWS):
-        chunk = [row_id for row_id, _, _ in going[start : start + PAGE_ROWS]]
+    events = list(waiting.values_list("pk", "actor", "seq"))
+    dropped = [row for row in events if (row[1], row[2]) not in sent]
+    for start in range(0, len(dropped), PAGE_ROWS):
+        chunk = [row_id for row_id, _, _ in dropped[start : start + PAGE_ROWS]]
         ReplicationEventRecord.objects.filter(pk__in=chunk).delete()
     for actor in old:
-        progress.skip(actor, [seq for _, writer, seq in going if writer == actor])
+        progress.skip(actor, [seq for _, writer, seq in dropped if writer == actor])

@@ -69,8 +69,8 @@ def _ask(peer: NodeInfo) -> tuple[dict[int, int], dict[int, int]]:
         release_connections()
 
 
-def _numbers(found: Mapping[str, object]) -> dict[int, int]:
-    return {int(actor): int(str(seq)) for actor, seq in found.items()}
+def _numbers(frontiers: Mapping[str, object]) -> dict[int, int]:
+    return {int(actor): int(str(seq)) for actor, seq in frontiers.items()}
 
 
 def renew_actor() -> int:

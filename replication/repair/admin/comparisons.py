@@ -1,4 +1,4 @@
-"""Comparisons of this node's index with other nodes' in the admin."""
+"""The admin page of index comparisons with other nodes."""
 
 from django.contrib import admin
 from django.utils.safestring import SafeString

@@ -1,4 +1,4 @@
-"""Evictions and the objects in quarantine in the admin."""
+"""The admin pages of evictions and quarantined objects."""
 
 from django.contrib import admin
 from django.db.models import QuerySet
@@ -29,7 +29,7 @@ class EvictionAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="State", ordering="ended_at")
     def status(self, row: Eviction) -> SafeString:
-        return badge("Back", "ok") if row.ended_at else badge("Has to join again", "warn")
+        return badge("Back", "ok") if row.ended_at else badge("Must join again", "warn")
 
 
 @admin.register(QuarantinedVersion)

@@ -1,4 +1,4 @@
-"""Jobs that heal bodies, and bodies that were damaged, in the admin."""
+"""The admin pages of healing jobs, and of missing and damaged bodies."""
 
 from typing import Any
 
@@ -15,7 +15,7 @@ from rs3gw.common.units import format_bytes, format_rate
 
 @admin.register(HealingJob)
 class HealingJobAdmin(JobAdmin):
-    list_title = "healing of bodies"
+    list_title = "healing jobs"
     list_display = [
         "kind",
         "status",
@@ -35,7 +35,7 @@ class HealingJobAdmin(JobAdmin):
         "kind",
         "status",
         "progress",
-        "looked_at",
+        "checked",
         "moved",
         "dropped",
         "damaged_bodies",
@@ -52,8 +52,8 @@ class HealingJobAdmin(JobAdmin):
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Show unmet placement requirements above the list."""
-        found = report.summary()
-        for text in (*found.violations, found.withheld):
+        summary = report.summary()
+        for text in (*summary.violations, summary.withheld):
             if text:
                 messages.warning(request, text)
         return super().changelist_view(request, extra_context)
@@ -61,11 +61,11 @@ class HealingJobAdmin(JobAdmin):
     @admin.display(description="State", ordering="state")
     def status(self, job: HealingJob) -> SafeString:
         if job.state == JobState.DONE and job.last_error:
-            return badge("Done in part", "warn")
+            return badge("Partly done", "warn")
         return super().status(job)
 
     @admin.display(description="Checked")
-    def looked_at(self, job: HealingJob) -> str:
+    def checked(self, job: HealingJob) -> str:
         return (
             f"{job.done_bodies:,} of {job.total_bodies:,} bodies, "
             f"{format_bytes(job.done_bytes)} of {format_bytes(job.total_bytes)}"
@@ -73,11 +73,11 @@ class HealingJobAdmin(JobAdmin):
 
     @admin.display(description="Fetched or sent")
     def moved(self, job: HealingJob) -> str:
-        return _load(job.moved_bodies, job.moved_bytes)
+        return _count_and_size(job.moved_bodies, job.moved_bytes)
 
     @admin.display(description="Dropped here")
     def dropped(self, job: HealingJob) -> str:
-        return _load(job.dropped_bodies, job.dropped_bytes)
+        return _count_and_size(job.dropped_bodies, job.dropped_bytes)
 
     @admin.display(description="Rate")
     def rate(self, job: HealingJob) -> str:
@@ -88,7 +88,7 @@ class HealingJobAdmin(JobAdmin):
         return long_text(job.reason)
 
 
-def _load(bodies: int, size_bytes: int) -> str:
+def _count_and_size(bodies: int, size_bytes: int) -> str:
     return f"{bodies:,} ({format_bytes(size_bytes)})" if bodies else "–"
 
 
@@ -99,7 +99,7 @@ class HealingItemAdmin(ReadOnlyModelAdmin):
     search_fields = ["=sha256"]
     search_help_text = "Search by full hash"
 
-    @admin.display(description="To be done")
+    @admin.display(description="Action")
     def what(self, item: HealingItem) -> SafeString:
         tone = "info" if item.kind == ItemKind.CHECK else "warn"
         return badge(item.get_kind_display(), tone)

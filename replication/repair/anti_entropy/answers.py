@@ -71,10 +71,10 @@ class Question:
 
 
 def _ranges(pairs: Iterable[Sequence[int]]) -> list[Range]:
-    found = [(int(actor), int(number)) for actor, number in pairs]
-    if len(found) > RANGES_MAX or any(max(abs(a), abs(n) * SPAN_ENTRIES) >> 63 for a, n in found):
+    ranges = [(int(actor), int(number)) for actor, number in pairs]
+    if len(ranges) > RANGES_MAX or any(max(abs(a), abs(n) * SPAN_ENTRIES) >> 63 for a, n in ranges):
         raise ValueError(f"Send at most {RANGES_MAX} pairs of writer and number.")
-    return found
+    return ranges
 
 
 def answer(question: Question) -> dict[str, Any]:
@@ -88,24 +88,24 @@ def answer(question: Question) -> dict[str, Any]:
     if question.bucket == CONTROL:
         return {"control": control_root(through)}
     buckets = compared_buckets(question.bucket)
-    found: list[Row] = []
+    items: list[Row] = []
     if question.spans:
         for actor, span in question.spans:
             first = span * SPAN_ENTRIES
-            found += _items(through, _IN_SPAN, actor, first, first + SPAN_ENTRIES - 1)
-        return {"items": [(buckets[row[0]], *row[1:]) for row in found if row[0] in buckets]}
+            items += _items(through, _IN_SPAN, actor, first, first + SPAN_ENTRIES - 1)
+        return {"items": [(buckets[row[0]], *row[1:]) for row in items if row[0] in buckets]}
     if question.keys:
         where = _OF_KEYS.format(", ".join(["%s"] * len(question.keys)))
         for bucket_id in buckets:
-            found += _items(through, where, bucket_id, *question.keys)
-        return {"items": [row[1:] for row in found]}
+            items += _items(through, where, bucket_id, *question.keys)
+        return {"items": [row[1:] for row in items]}
     return _answer_by_leaves(question, buckets)
 
 
 def compared_buckets(name: str = "") -> dict[int, str]:
     """Return the names of all buckets, or of one, by id; aliases are part of another bucket."""
-    found = Bucket.objects.filter(state__in=SERVED_STATES, alias_of=None)
-    return dict((found.filter(name=name) if name else found).values_list("pk", "name"))
+    buckets = Bucket.objects.filter(state__in=SERVED_STATES, alias_of=None)
+    return dict((buckets.filter(name=name) if name else buckets).values_list("pk", "name"))
 
 
 def control_root(through: int) -> str:
@@ -122,16 +122,16 @@ def control_root(through: int) -> str:
 
 def _items(through: int, where: str, *values: object) -> list[Row]:
     """Return some items. One whose key is damaged beyond reading counts as missing."""
-    found = fetch_all(_ITEMS.format(where=where), (*(through, *values) * 2, through))
-    return [row for row in found if is_text(row[1])]
+    items = fetch_all(_ITEMS.format(where=where), (*(through, *values) * 2, through))
+    return [row for row in items if is_text(row[1])]
 
 
 def _answer_by_leaves(question: Question, buckets: Mapping[int, str]) -> dict[str, Any]:
-    found = _scan(question, buckets)
+    items = _scan(question, buckets)
     if leaves := set(question.items):
-        return {"items": [row[1:] for row in found if leaf_of(row[1]) in leaves]}
+        return {"items": [row[1:] for row in items if leaf_of(row[1]) in leaves]}
     digests = {name: Digest() for name in buckets.values()}
-    add_entries({bucket_id: digests[name] for bucket_id, name in buckets.items()}, found)
+    add_entries({bucket_id: digests[name] for bucket_id, name in buckets.items()}, items)
     if question.wants_leaves:
         return {"leaves": digests.get(question.bucket, Digest()).to_json()}
     roots = {name: digest.root() for name, digest in digests.items()}
@@ -145,5 +145,5 @@ def _scan(question: Question, buckets: Mapping[int, str]) -> Iterator[Row]:
     where = f"v.bucket_id = {min(buckets, default=0)}" if question.bucket else "1 = 1"
     with connection.chunked_cursor() as cursor:
         cursor.execute(_ITEMS.format(where=where), [question.through] * 3)
-        while found := cursor.fetchmany(CHUNK_ROWS):
-            yield from (row for row in found if row[0] in buckets)
+        while chunk := cursor.fetchmany(CHUNK_ROWS):
+            yield from (row for row in chunk if row[0] in buckets)

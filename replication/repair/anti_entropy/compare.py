@@ -1,6 +1,6 @@
 """Compares this node's index with another node's, and gives each the entries that it lacks.
 
-The search narrows from sections to spans to keys. Changes may be on their way, so young entries are
+The search narrows from sections to spans to keys. Changes may be in transit, so young entries are
 ignored and each difference is checked twice. Repairs resolve conflicts as events do.
 """
 
@@ -118,13 +118,13 @@ class _Comparer:
             clock.sleep(SECOND_LOOK_SECONDS)
 
     def _compare_sections(self, sections: Sequence[Range]) -> None:
-        for number, some in enumerate(_chunks(sections, RANGES_MAX)):
+        for number, chunk in enumerate(_chunks(sections, RANGES_MAX)):
             self._job.done = self._job.total * number * RANGES_MAX // len(sections)
-            spans = self._differing_spans(some)
+            spans = self._differing_spans(chunk)
             if len(spans) > RANGES_MAX:
-                # Under load most of them differ only by changes that are on their way.
+                # Under load most of them differ only by changes that are in transit.
                 clock.sleep(SECOND_LOOK_SECONDS)
-                spans &= self._differing_spans(some)
+                spans &= self._differing_spans(chunk)
             self._compare_spans(sorted(spans))
 
     def _differing_spans(self, sections: Sequence[Range]) -> set[Range]:
@@ -134,13 +134,13 @@ class _Comparer:
     def _compare_spans(self, spans: Sequence[Range]) -> None:
         suspects: dict[str, set[str]] = defaultdict(set)
         read: list[Range] = []
-        for some in _chunks(spans, RANGES_MAX):
-            here, there = self._ask_both(bucket=self._job.bucket, spans=some)
+        for chunk in _chunks(spans, RANGES_MAX):
+            here, there = self._ask_both(bucket=self._job.bucket, spans=chunk)
             for bucket, key, *_ in set(here["items"]) ^ set(map(tuple, there["items"])):
                 suspects[bucket].add(key)
-            read += some
-            if some[-1] == spans[-1] or sum(map(len, suspects.values())) >= SUSPECTS_AT_ONCE:
-                self._settle(
+            read += chunk
+            if chunk[-1] == spans[-1] or sum(map(len, suspects.values())) >= SUSPECTS_AT_ONCE:
+                self._confirm_and_repair(
                     [
                         {"bucket": bucket, "keys": keys}
                         for bucket in sorted(suspects)
@@ -153,30 +153,30 @@ class _Comparer:
 
     def _compare_leaves(self) -> None:
         """Compare with a node of an earlier release. Both nodes read their whole index."""
-        here, there = (found["buckets"] for found in self._ask_both(bucket=self._job.bucket))
+        here, there = (answer["buckets"] for answer in self._ask_both(bucket=self._job.bucket))
         names = sorted(here.keys() | there.keys())
         self._job.total = len(names)
         for done, name in enumerate(names):
             self._job.done = done
             if here.get(name) != there.get(name):
                 both = self._ask_both(bucket=name, wants_leaves=True)
-                own, theirs = (digest.digest_from_json(found["leaves"]) for found in both)
-                leaves = _chunks(own.differing(theirs), RANGES_MAX)
-                self._settle([{"bucket": name, "items": some} for some in leaves])
+                ours, theirs = (digest.digest_from_json(answer["leaves"]) for answer in both)
+                leaves = _chunks(ours.differing(theirs), RANGES_MAX)
+                self._confirm_and_repair([{"bucket": name, "items": chunk} for chunk in leaves])
 
-    def _settle(self, questions: Iterable[Mapping[str, Any]]) -> None:
+    def _confirm_and_repair(self, questions: Iterable[Mapping[str, Any]]) -> None:
         """Ask for entries twice; count and repair the keys that differ the same way both times."""
         job = self._job
-        first_look = [(asked, found) for asked in questions if (found := self._differences(asked))]
-        if first_look:
+        suspects = [(asked, found) for asked in questions if (found := self._differences(asked))]
+        if suspects:
             clock.sleep(SECOND_LOOK_SECONDS)
-        for question, first in first_look:
+        for question, first in suspects:
             lasting = sorted(first & self._differences(question), key=lambda one: one.key)
             for difference in lasting:
                 job.note_difference(difference.cause, question["bucket"], difference.key)
             chosen = lasting[: max(0, self._repairs_max - job.keys_repaired)]
-            for some in _chunks(chosen, DOTS_AT_ONCE):
-                self._repair(some)
+            for chunk in _chunks(chosen, DOTS_AT_ONCE):
+                self._repair(chunk)
             job.keys_in_flight += len(first) - len(lasting)
             job.keys_differing += len(lasting)
             job.keys_repaired += len(chosen)
@@ -186,10 +186,12 @@ class _Comparer:
         """Return differing keys, except forgotten deletes and keys that an earlier span showed."""
         applied_there, applied_here = read_frontiers(self._client), frontiers()
         here, there = ([Item(*row) for row in one["items"]] for one in self._ask_both(**question))
-        found = digest.compare(here, there, applied_here=applied_here, applied_there=applied_there)
+        unequal = digest.compare(
+            here, there, applied_here=applied_here, applied_there=applied_there
+        )
         return {
             one
-            for one in found
+            for one in unequal
             if one.cause != Cause.COLLECTED
             and self._done_spans.isdisjoint(
                 (item.actor, item.seq // SPAN_ENTRIES) for item in one.only_here + one.only_there

@@ -32,10 +32,10 @@ def start(
     nodes = {node.node_id: node for node in _peers()}
     if peer and peer not in nodes:
         raise ControlError(f"{peer} is not another node of this region.")
-    wanted = [peer] if peer else [n for n, i in nodes.items() if i.liveness == Liveness.ALIVE]
-    if not wanted:
+    peers = [peer] if peer else [n for n, i in nodes.items() if i.liveness == Liveness.ALIVE]
+    if not peers:
         raise ControlError("No other node of this region is alive.")
-    if open_comparisons().count() + len(wanted) > WAITING_MAX:
+    if open_comparisons().count() + len(peers) > WAITING_MAX:
         raise ControlError("Too many comparisons are waiting; wait for them or cancel some.")
     return [
         Comparison.objects.create(
@@ -45,7 +45,7 @@ def start(
             changed_by=author,
             created_at=clock.utcnow(),
         )
-        for name in wanted
+        for name in peers
     ]
 
 

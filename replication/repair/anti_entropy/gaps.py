@@ -32,12 +32,13 @@ from replication.log.errors import ControlError
 from replication.log.selectors import frontiers
 from replication.models import AppliedActor
 from replication.repair import index_repair
+from replication.repair.anti_entropy.compare import CONTROL_PATH
 from replication.repair.core.missing_changes import have_applied, highest_applied
 from rs3gw.common import clock, identity, ids
 
 logger = logging.getLogger(__name__)
 WRITTEN_PATH = "/_cluster/written"
-CONTROL_PATH = "/_cluster/registers"
+
 PAGE_TIMEOUT_SECONDS = 30.0
 Frontiers = Mapping[int, int]
 LEAVE_SECONDS_MAX = 600.0
@@ -46,7 +47,7 @@ LOOK_SECONDS = 1.0
 
 @dataclass(slots=True)
 class GapWatch:
-    """Since when this node lacks changes of a writer that a member has."""
+    """Tracks since when this node lacks changes of a writer that a member has."""
 
     _since: dict[int, float] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
@@ -59,13 +60,10 @@ class GapWatch:
         now: float,
         grace_seconds: float,
     ) -> list[tuple[int, str]]:
-        """Return (writer, member that has most of it) for each gap that is older than its grace.
+        """Return (writer, member that has most of it) for each gap older than `grace_seconds`.
 
-        Args:
-            own: The last change of each writer that was applied here.
-            known: The same of each member that answers.
-            now: Monotonic seconds.
-            grace_seconds: How long a lane may take.
+        `own` are this node's frontiers, `known` those of each member that answers. `now` is
+        monotonic.
         """
         best: dict[int, tuple[int, str]] = {}
         for node_id, applied in known.items():
@@ -98,7 +96,7 @@ def close_gaps() -> int:
             known[node.node_id] = replication_transport.read_frontiers(transport.client(node))
         except transport.PeerError as error:
             logger.info("%s did not report which changes it has applied: %s", node.node_id, error)
-    look(known)
+    _check_hand_over(known)
     overdue = watch.overdue(
         frontiers(), known, now=clock.monotonic(), grace_seconds=settings.RS3GW_GAP_GRACE_SECONDS
     )
@@ -165,59 +163,65 @@ def _pull(actor: int, node: NodeInfo, frontier: int) -> int:
     return count
 
 
-class _Watch:
-    """The remaining members' frontiers at the time when a membership change became known."""
+@dataclass(slots=True)
+class _HandOver:
+    """The state of a membership change.
 
-    def __init__(self) -> None:
-        self.lock = threading.Lock()
-        self.wanted: Electorate | None = None
-        self.marked: Electorate | None = None
-        self.done: Electorate | None = None
-        self.mark: Frontiers = {}
+    Attributes:
+        wanted: The electorate that `is_handed_over` was last asked about.
+        marked: The electorate for which `mark` was taken.
+        mark: The members' highest frontiers when the change became known.
+        done: The electorate of which a majority has reached `mark`.
+    """
+
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    wanted: Electorate | None = None
+    marked: Electorate | None = None
+    mark: Frontiers = field(default_factory=dict)
+    done: Electorate | None = None
 
 
-_watch = _Watch()
+_hand_over = _HandOver()
 
 
 def is_handed_over(electorate: Electorate) -> bool:
     """Return whether most remaining members have all writes that departed members confirmed.
 
-    The answer comes from the last `look`. The first call makes `look` start checking.
+    The answer comes from the last run of `close_gaps`, which starts checking after the first call.
     """
-    with _watch.lock:
-        _watch.wanted = electorate
-        return _watch.done == electorate
+    with _hand_over.lock:
+        _hand_over.wanted = electorate
+        return _hand_over.done == electorate
 
 
-def look(known: Mapping[str, Frontiers]) -> None:
+def _check_hand_over(known: Mapping[str, Frontiers]) -> None:
     """Note how far this node and the members that answered are, if `is_handed_over` was asked."""
-    with _watch.lock:
-        wanted = _watch.wanted
-        if wanted is None or _watch.done == wanted:
+    with _hand_over.lock:
+        wanted = _hand_over.wanted
+        if wanted is None or _hand_over.done == wanted:
             return
         remote = _remote_writers()
         everyone = {**known, identity.load().node_id: frontiers()}
-        reported = {name: _without(found, remote) for name, found in everyone.items()}
-        if _watch.marked != wanted:
+        reported = {name: _except_writers(applied, remote) for name, applied in everyone.items()}
+        if _hand_over.marked != wanted:
             before = wanted.settled or wanted.current
             needed = min(len(wanted.current), len(before) - majority(len(before)) + 1)
             if len(before.intersection(reported)) < needed:
                 return
-            _watch.marked, _watch.mark = wanted, highest_applied(reported.values())
-        if len(wanted.current & have_applied(_watch.mark, reported)) >= majority(
-            len(wanted.current)
-        ):
-            _watch.done = wanted
+            _hand_over.marked, _hand_over.mark = wanted, highest_applied(reported.values())
+        caught_up = wanted.current & have_applied(_hand_over.mark, reported)
+        if len(caught_up) >= majority(len(wanted.current)):
+            _hand_over.done = wanted
 
 
 def hand_over(progress: LeaveProgress) -> None:
     """Wait until a majority of the others has all that this node has applied, before it leaves.
 
     Raises:
-        ControlError: They do not get it; the node stays.
-        LeaveCancelled: The leave was called off.
+        ControlError: They did not catch up in time; the node stays.
+        LeaveCancelled: An operator cancelled the leave.
     """
-    mark = _without(frontiers(), _remote_writers())
+    mark = _except_writers(frontiers(), _remote_writers())
     deadline = clock.monotonic() + LEAVE_SECONDS_MAX
     while True:
         peers = cluster_selectors.registered_peers()
@@ -248,5 +252,5 @@ def _remote_writers() -> set[int]:
     return set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
 
 
-def _without(found: Frontiers, writers: set[int]) -> Frontiers:
-    return {actor: seq for actor, seq in found.items() if actor not in writers}
+def _except_writers(applied: Frontiers, writers: set[int]) -> Frontiers:
+    return {actor: seq for actor, seq in applied.items() if actor not in writers}

@@ -105,25 +105,21 @@ def fold() -> bool:
     ends_at = clock.monotonic() + TURN_SECONDS
     while _has_time(ends_at):
         state = _state()
-        found = fetch_all(_CHANGES, (FOLD_ROWS,))
-        changes = [row[1:] for row in found]
+        records = fetch_all(_CHANGES, (FOLD_ROWS,))
+        changes = [row[1:] for row in records]
         buckets = _incarnations(changes)
-        if found and not _add(state, sum_by_span(changes, buckets), [row[0] for row in found]):
+        if records and not _add(state, sum_by_span(changes, buckets), [row[0] for row in records]):
             continue
         # The hash of an entry cannot be computed any more once its bucket's row is gone.
         for actor, span in {(c[2], c[3] // SPAN_ENTRIES) for c in changes if c[1] not in buckets}:
             _recount_spans(actor, span, span, warns=False)
-        if len(found) < FOLD_ROWS:
+        if len(records) < FOLD_ROWS:
             return True
     return False
 
 
 def recount(start: Range) -> tuple[Range | None, int]:
-    """Compute the sums of some spans from the index itself.
-
-    Returns:
-        The span at which to continue, or None at the end, and the number of rows that were read.
-    """
+    """Recompute sums from the index; return the next span (None at the end) and the rows read."""
     actor, first = start
     end = fetch_all(_END_OF_STEP, (actor, first * SPAN_ENTRIES, RECOUNT_ROWS))
     last = max(first, end[0][0] // SPAN_ENTRIES) if end else _LAST_SPAN
@@ -139,13 +135,13 @@ def recount(start: Range) -> tuple[Range | None, int]:
 def _recount_spans(actor: int, first: int, last: int, *, warns: bool) -> int | None:
     """Correct sums; return the number of rows read, or None if another process interfered."""
     state = _state()
-    found = fetch_all(_RECOUNT, (actor, first * SPAN_ENTRIES, (last + 1) * SPAN_ENTRIES - 1) * 3)
-    errors = sum_by_span(found, _incarnations(found))
+    entries = fetch_all(_RECOUNT, (actor, first * SPAN_ENTRIES, (last + 1) * SPAN_ENTRIES - 1) * 3)
+    errors = sum_by_span(entries, _incarnations(entries))
     for _, span, total in fetch_all(_SPANS, (actor, first // SECTION_SPANS, last // SECTION_SPANS)):
         if first <= span <= last:
             errors[actor, span] = errors.get((actor, span), 0) - total
     if not any(errors.values()):
-        return len(found) if _state().revision == state.revision else None
+        return len(entries) if _state().revision == state.revision else None
     if not _add(state, errors):
         return None
     if warns and state.is_complete:
@@ -154,7 +150,7 @@ def _recount_spans(actor: int, first: int, last: int, *, warns: bool) -> int | N
             "The next comparison repairs entries that differ from another node's",
             actor,
         )
-    return len(found)
+    return len(entries)
 
 
 def _add(
@@ -179,7 +175,7 @@ def _add(
 
 def _incarnations(changes: Iterable[Row]) -> dict[int, str]:
     buckets = Bucket.objects.filter(pk__in={change[1] for change in changes})
-    return {0: ""} | {pk: found.hex for pk, found in buckets.values_list("pk", "incarnation")}
+    return {0: ""} | {pk: value.hex for pk, value in buckets.values_list("pk", "incarnation")}
 
 
 def _state() -> IndexSumState:

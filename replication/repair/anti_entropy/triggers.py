@@ -15,7 +15,7 @@ from rs3gw.common.database import fetch_all
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """A table of the index, and the columns that two nodes must agree on beside the dot."""
+    """A table of the index, and the columns that two nodes must agree on besides the dot."""
 
     table: str
     columns: tuple[str, ...]
@@ -36,6 +36,7 @@ SOURCES = (
     Source("storage_objectversion", ("version_id", "state", "key"), has_bucket=True),
     Source("storage_versionattribute", ("name", "set_actor", "set_seq"), has_bucket=False),
 )
+_INSERT = "INSERT INTO replication_indexchange (sign, bucket_id, actor, seq, text) VALUES "
 _EXISTING = {
     "sqlite": "SELECT name FROM sqlite_master WHERE type = 'trigger'",
     "postgresql": "SELECT tgname FROM pg_trigger WHERE pg_table_is_visible(tgrelid)",
@@ -73,11 +74,7 @@ def _definitions() -> Iterator[tuple[str, str]]:
         events = {"insert": new, "delete": old, f"update of {columns}": f"{old}, {new}"}
         for event, rows in events.items():
             name = f"{source.table}_sum_{event.split()[0]}"
-            insert = (
-                "INSERT INTO replication_indexchange (sign, bucket_id, actor, seq, text) VALUES "
+            statement = _CREATE[connection.vendor].format(
+                name=name, event=f"{event} ON {source.table}", insert=_INSERT + rows
             )
-            create = _CREATE[connection.vendor]
-            yield (
-                name,
-                create.format(name=name, event=f"{event} ON {source.table}", insert=insert + rows),
-            )
+            yield name, statement

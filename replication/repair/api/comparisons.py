@@ -1,4 +1,4 @@
-"""Comparisons with other nodes by REST."""
+"""REST API of index comparisons with other nodes."""
 
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers, status
@@ -71,8 +71,8 @@ class ComparisonViewSet(JobViewSet):
     )
     def create(self, request: Request) -> Response:
         """Let the worker compare this node with one peer, or with every one that is alive."""
-        wish = ComparisonWishSerializer(data=request.data)
-        wish.is_valid(raise_exception=True)
-        made = comparisons.start(**wish.validated_data, author=request.user.get_username())
-        answer = ComparisonSerializer(made, many=True)
+        form = ComparisonWishSerializer(data=request.data)
+        form.is_valid(raise_exception=True)
+        started = comparisons.start(**form.validated_data, author=request.user.get_username())
+        answer = ComparisonSerializer(started, many=True)
         return Response(answer.data, status=status.HTTP_202_ACCEPTED)

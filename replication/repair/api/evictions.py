@@ -54,10 +54,10 @@ class EvictionViewSet(mixins.CreateModelMixin, ReadOnlyViewSet):
 
     def perform_create(self, serializer: Any) -> None:
         """Stop waiting for a member: its lanes are dropped, and it must join again."""
-        asked = serializer.validated_data
+        data = serializer.validated_data
         author = str(self.request.user.get_username())
-        eviction.evict_member(asked["node_id"], reason=asked["reason"], author=author)
-        serializer.instance = Eviction.objects.filter(node_id=asked["node_id"]).first()
+        eviction.evict_member(data["node_id"], reason=data["reason"], author=author)
+        serializer.instance = Eviction.objects.filter(node_id=data["node_id"]).first()
 
 
 class QuarantineViewSet(ChangedByServices):
@@ -77,5 +77,5 @@ class QuarantineViewSet(ChangedByServices):
     @extend_schema(request=None)
     @action(detail=True, methods=["post"])
     def discard(self, request: Request, pk: str) -> Response:
-        """Give the object up; its bytes are deleted when nothing else needs them."""
+        """Discard the object; its bytes are deleted when nothing else needs them."""
         return self.changed(eviction.discard_quarantined)

@@ -3,21 +3,20 @@
 from dataclasses import asdict
 from typing import Any
 
-from drf_spectacular.utils import extend_schema
-from rest_framework import mixins, serializers, status
+from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.jobs.api import JobViewSet
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
-from replication.log.core.body_placement import Load, Plan
+from replication.log.core.body_placement import Load
 from replication.log.placement import current
 from replication.models import DamagedBody, HealingJob, JobKind
 from replication.repair.healing import report, worker
 from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation
 
-STARTED_BY_HAND = (JobKind.AUDIT.value, JobKind.SCRUB.value)
+MANUAL_KINDS = (JobKind.AUDIT.value, JobKind.SCRUB.value)
 
 
 class JobSerializer(ModelSerializer):
@@ -48,9 +47,9 @@ class JobSerializer(ModelSerializer):
 
 
 class StartSerializer(Serializer):
-    """Which job to begin."""
+    """The kind of job to start."""
 
-    kind = serializers.ChoiceField(choices=STARTED_BY_HAND, help_text="audit or scrub.")
+    kind = serializers.ChoiceField(choices=MANUAL_KINDS, help_text="audit or scrub.")
 
 
 class DamagedSerializer(ModelSerializer):
@@ -133,7 +132,7 @@ class PlacementSerializer(Serializer):
     violations = serializers.ListField(child=serializers.CharField())
 
 
-class HealingJobViewSet(mixins.CreateModelMixin, JobViewSet):
+class HealingJobViewSet(JobViewSet):
     """Healing jobs of this node, the newest first."""
 
     queryset = HealingJob.objects.all()
@@ -141,17 +140,13 @@ class HealingJobViewSet(mixins.CreateModelMixin, JobViewSet):
     pagination_class = NewestFirst
     filterset_fields = ["kind", "state"]
 
-    @extend_schema(request=StartSerializer, responses={201: JobSerializer})
-    def create(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+    @operation(body=StartSerializer, answer=JobSerializer, status=201)
+    def create(self, request: Request, data: Data) -> HealingJob:
         """Start a check of placement (`audit`) or of checksums (`scrub`) for all bodies."""
-        form = StartSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
         author = request.user.get_username()
-        if form.validated_data["kind"] == JobKind.SCRUB:
-            job = worker.start_scrub("asked for", author=author)
-        else:
-            job = worker.start_walk(JobKind.AUDIT, "asked for", current(), author=author)
-        return Response(self.get_serializer(job).data, status=status.HTTP_201_CREATED)
+        if data["kind"] == JobKind.SCRUB:
+            return worker.start_scrub("asked for", author=author)
+        return worker.start_walk(JobKind.AUDIT, "asked for", current(), author=author)
 
 
 class DamagedViewSet(ReadOnlyViewSet):
@@ -179,14 +174,11 @@ class PlacementView(APIView):
     @operation("cluster_placement", query=PlanQuerySerializer, answer=PlacementSerializer)
     def get(self, request: Request, data: Data) -> Response:
         """Return the placement of bodies now, and after `node` left or had another weight."""
-        found = report.preview(_plan(data))
+        plan = None
+        if data.get("node"):
+            plan = report.plan_with(data["node"], weight=0.0 if data["leaving"] else data["weight"])
+        preview = report.preview(plan)
         moved = Load()
-        for move in found.moves:
+        for move in preview.moves:
             moved = moved.plus(move.load)
-        return Response({**asdict(found), "moved": asdict(moved)})
-
-
-def _plan(wish: dict[str, Any]) -> Plan | None:
-    if not wish.get("node"):
-        return None
-    return report.plan_with(wish["node"], weight=0.0 if wish["leaving"] else wish["weight"])
+        return Response({**asdict(preview), "moved": asdict(moved)})

@@ -40,10 +40,10 @@ def differing(here: Iterable[Sequence[int]], there: Iterable[Sequence[int]]) -> 
 
 def runs(numbers: Iterable[int]) -> list[list[int]]:
     """Return ascending numbers as [first, last] of each run without a gap."""
-    found: list[list[int]] = []
+    ranges: list[list[int]] = []
     for number in numbers:
-        if found and found[-1][1] == number - 1:
-            found[-1][1] = number
+        if ranges and ranges[-1][1] == number - 1:
+            ranges[-1][1] = number
         else:
-            found.append([number, number])
-    return found
+            ranges.append([number, number])
+    return ranges

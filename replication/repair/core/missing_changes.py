@@ -14,13 +14,8 @@ START_SECONDS_MAX = 15.0
 
 
 @dataclass(frozen=True, slots=True)
-class Lack:
-    """A change that a peer had and this node had not.
-
-    Attributes:
-        seq: Its number in its writer's log.
-        since: When this node learned of them, in monotonic seconds.
-    """
+class MissingChange:
+    """A change that a peer had and this node lacked, `since` a monotonic time."""
 
     seq: int
     since: float
@@ -28,44 +23,44 @@ class Lack:
 
 @dataclass(slots=True)
 class Shortfall:
-    """For each writer, the change that has been lacking for longest."""
+    """Tracks for each writer the change that has been missing for longest."""
 
     started_at: float
-    _lacks: dict[int, Lack] = field(default_factory=dict)
-    _heard: set[str] = field(default_factory=set)
+    _missing: dict[int, MissingChange] = field(default_factory=dict)
+    _reported: set[str] = field(default_factory=set)
 
     def hear(
         self, node_id: str, theirs: Mapping[int, int], own: Mapping[int, int], now: float
     ) -> None:
         """Record a peer's frontiers; read `own` after receiving them."""
-        self._heard.add(node_id)
+        self._reported.add(node_id)
         self.settle(own)
         for actor, seq in theirs.items():
-            if seq > own.get(actor, 0) and actor not in self._lacks:
-                self._lacks[actor] = Lack(seq, now)
+            if seq > own.get(actor, 0) and actor not in self._missing:
+                self._missing[actor] = MissingChange(seq, now)
 
     def forget(self, now: float) -> None:
-        """Begin anew, as after a start."""
-        self.started_at, self._lacks, self._heard = now, {}, set()
+        """Reset to the state after a start."""
+        self.started_at, self._missing, self._reported = now, {}, set()
 
     def settle(self, own: Mapping[int, int]) -> None:
-        """Forget what has arrived."""
-        self._lacks = {
-            actor: lack for actor, lack in self._lacks.items() if lack.seq > own.get(actor, 0)
+        """Drop the changes that have arrived."""
+        self._missing = {
+            actor: one for actor, one in self._missing.items() if one.seq > own.get(actor, 0)
         }
 
     def is_behind(self, peers: Collection[str], now: float) -> bool:
-        """Return whether a change has been lacking for more than a moment, or may be lacking."""
-        if now - self.started_at < START_SECONDS_MAX and not self._heard.issuperset(peers):
+        """Return whether a change has been missing for more than a moment, or may be missing."""
+        if now - self.started_at < START_SECONDS_MAX and not self._reported.issuperset(peers):
             return True
-        return any(now - lack.since >= MOMENT_SECONDS for lack in self._lacks.values())
+        return any(now - change.since >= MOMENT_SECONDS for change in self._missing.values())
 
 
 def highest_applied(frontiers: Iterable[Mapping[int, int]]) -> dict[int, int]:
     """Return for each writer the last change that any of these members has applied."""
     mark: dict[int, int] = {}
-    for known in frontiers:
-        for actor, seq in known.items():
+    for applied in frontiers:
+        for actor, seq in applied.items():
             mark[actor] = max(seq, mark.get(actor, 0))
     return mark
 
@@ -74,6 +69,6 @@ def have_applied(mark: Mapping[int, int], frontiers: Mapping[str, Mapping[int, i
     """Return the members that have applied each writer at least as far as a mark."""
     return {
         name
-        for name, known in frontiers.items()
-        if all(known.get(actor, 0) >= seq for actor, seq in mark.items())
+        for name, applied in frontiers.items()
+        if all(applied.get(actor, 0) >= seq for actor, seq in mark.items())
     }

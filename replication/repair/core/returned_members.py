@@ -10,10 +10,10 @@ from enum import StrEnum
 
 
 class Fate(StrEnum):
-    """What is done with a value.
+    """What happens to a value.
 
-    KEEP leaves it, SEND leaves it and its event too, WRITE_AGAIN makes a new change of it; DROP and
-    SET_ASIDE take it out of the index.
+    KEEP leaves it in the index. SEND also keeps its event in the log. WRITE_AGAIN writes it as a
+    new change. DROP removes it from the index, and SET_ASIDE moves it into quarantine.
     """
 
     KEEP = "keep"
@@ -49,11 +49,10 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """What the members that were asked know of a value.
+    """The answers of all members about a value.
 
-    Attributes:
-        source: The member that the index and the frontiers were copied from. What it has replaced
-            must be replaced here now: no change will do it later.
+    `source` is the member that the index and the frontiers were copied from. A value that it has
+    replaced must be replaced here now: no later change will do that.
     """
 
     source: Answer

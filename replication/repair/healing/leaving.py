@@ -1,10 +1,10 @@
-"""Copying this node's bodies to the others before it leaves the cluster.
+"""Copies this node's bodies to the others before it leaves the cluster.
 
-A leaving node has no weight, so all of its bodies belong to other nodes. Both the worker and
-the leave itself work on the job. A second attempt to leave goes on where the first one stopped.
+A leaving node has no weight, so all of its bodies belong to other nodes. Both the worker and the
+leave itself work on the job. A second attempt to leave continues where the first one stopped.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 from django.conf import settings
 
@@ -30,16 +30,17 @@ RETRY_SECONDS = 1.0
 
 
 def copy_out(progress: LeaveProgress) -> None:
-    """Return when enough of the nodes that stay have every body of this node.
+    """Wait until enough of the remaining nodes have every body of this node.
 
     Raises:
         ControlError: Nothing was copied for `STALL_SECONDS_MAX`, or an operator stopped the job.
-            The node is still leaving, and to leave again goes on.
-        LeaveCancelled: The leave was called off.
+            The node is still leaving, and a second attempt continues the job.
+        LeaveCancelled: An operator cancelled the leave.
     """
     if not _staying():
         return
-    job = _open_job()
+    job = HealingJob.objects.filter(kind=JobKind.DRAIN, state__in=OPEN_STATES).first()
+    job = job or start_here(JobKind.DRAIN, "this node leaves", fields=walk.totals(JobKind.DRAIN))
     deadline, seen = clock.monotonic() + STALL_SECONDS_MAX, -1
     while job.state == JobState.RUNNING:
         turns.work_on(job, TURN_SECONDS)
@@ -50,14 +51,14 @@ def copy_out(progress: LeaveProgress) -> None:
         if job.state == JobState.RUNNING and clock.monotonic() > deadline:
             raise ControlError(
                 f"Objects are still being copied to other nodes: {job.done_bodies} of "
-                f"{job.total_bodies} are done. The node stays and goes on; leave again in a while."
+                f"{job.total_bodies} are done. The node stays and keeps copying; leave again later."
                 + (f" {job.last_error}" if job.last_error else "")
             )
         clock.sleep(PAUSE_SECONDS)
     if job.state != JobState.DONE:
         raise ControlError(
             f"Copying objects to other nodes was {job.get_state_display().lower()}; the node "
-            "stays. Resume that job, or leave again to begin anew."
+            "stays. Resume that job, or leave again to start a new one."
         )
 
 
@@ -66,14 +67,9 @@ def _staying() -> list[str]:
     return [m.node_id for m in current().members if m.weight > 0 and m.node_id != own]
 
 
-def _open_job() -> HealingJob:
-    known = HealingJob.objects.filter(kind=JobKind.DRAIN, state__in=OPEN_STATES).first()
-    return known or start_here(JobKind.DRAIN, "this node leaves", fields=walk.totals(JobKind.DRAIN))
-
-
 def copy_bodies_out(turn: Turn[HealingJob]) -> None:
     if cluster_selectors.read().own.lifecycle != Lifecycle.LEAVING:
-        turn.finish("The node no longer leaves.")
+        turn.finish("The node is no longer leaving.")
         return
     while turn.goes_on():
         page = walk.next_page(turn.job)
@@ -92,31 +88,30 @@ def _is_here(sha256: str, size_bytes: int) -> bool:
     return not bodies.is_inline(size_bytes) and blobs.stored_bytes(sha256) == size_bytes
 
 
-def _copy_all(turn: Turn[HealingJob], found: Sequence[Body]) -> bool:
+def _copy_all(turn: Turn[HealingJob], local: Sequence[Body]) -> bool:
     """Send bodies to nodes that stay; return whether enough of them have each one.
 
     If a node where a body belongs cannot be reached, the next one in order takes the copy.
     """
-    if not found:
+    if not local:
         return True
     nodes = {node.node_id: node for node in peers.reachable()}
-    takers = len(_staying())
-    needed = min(settings.RS3GW_REPLICATION_FACTOR or takers, takers)
-    targets = _reachable_targets(set(nodes), needed)
-    if not transfers.send_to(turn, found, nodes, targets):
+    staying = len(_staying())
+    needed = min(settings.RS3GW_REPLICATION_FACTOR or staying, staying)
+    plan = current()
+
+    def targets(sha256: str) -> list[str]:
+        return [node_id for node_id in plan.holders(sha256, 0) if node_id in nodes][:needed]
+
+    if not transfers.send_to(turn, local, nodes, targets):
         return False
-    answers = transfers.ask_targets(found, nodes, targets)
-    for sha256, _ in found:
-        having = [n for n in targets(sha256) if sha256 in answers.get(n, NOTHING).present]
-        if len(having) < needed:
+    answers = transfers.ask_targets(local, nodes, targets)
+    for sha256, _ in local:
+        holders = [n for n in targets(sha256) if sha256 in answers.get(n, NOTHING).present]
+        if len(holders) < needed:
             turn.set_error(
-                f"{sha256[:16]}… is on {len(having)} of the {needed} nodes that it must be on; "
+                f"{sha256[:16]}… is on {len(holders)} of the {needed} nodes that it must be on; "
                 f"{len(nodes)} can be reached."
             )
             return False
     return True
-
-
-def _reachable_targets(node_ids: set[str], needed: int) -> Callable[[str], Sequence[str]]:
-    plan = current()
-    return lambda sha256: [n for n in plan.holders(sha256, 0) if n in node_ids][:needed]

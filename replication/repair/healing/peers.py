@@ -1,4 +1,4 @@
-"""Asking other nodes which bodies they have, and sending and fetching bodies."""
+"""Asks other nodes which bodies they have, and sends and fetches bodies."""
 
 import contextlib
 import json
@@ -32,7 +32,7 @@ pace = Pace(lambda: settings.RS3GW_HEAL_BYTES_PER_SECOND)
 
 @dataclass(frozen=True, slots=True)
 class Holding:
-    """Which of the bodies that a node was asked for it has.
+    """The bodies that a node has, of those that it was asked about.
 
     Attributes:
         held: It has them durably, needs them, and is not about to drop them.
@@ -61,9 +61,9 @@ def ask(node: NodeInfo, bodies: Iterable[Body]) -> Holding:
             answer = transport.client(node).request(
                 "POST", HELD_PATH, body=body, timeout_seconds=ASK_SECONDS
             )
-            found = json.loads(answer.body)
-            held |= set(map(str, found["held"]))
-            present |= set(map(str, found["present"]))
+            reply = json.loads(answer.body)
+            held |= set(map(str, reply["held"]))
+            present |= set(map(str, reply["present"]))
         except (transport.PeerError, ValueError, KeyError, TypeError):
             peer_memory.failed(node.node_id)
             return NOTHING

@@ -1,5 +1,6 @@
 """How complete the bodies of this node are, and what a change of the members would move."""
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
@@ -42,12 +43,12 @@ class Summary:
     """How complete the bodies of this node are.
 
     Attributes:
-        violations: What placement cannot keep, as sentences.
-        withheld: Why the copies of failed members are not made anew; "" if nothing prevents it.
-        given_up: Members whose copies are made anew on others.
+        violations: The placement requirements that are not met, as sentences.
+        withheld: Why the copies of failed members are not rebuilt; "" if nothing prevents it.
+        given_up: Members whose copies are rebuilt on others.
         missing: Bodies that this node should have and lacks, as far as it knows.
-        lost: Those of them that no node that answers has.
-        suspects: Bodies to be read because somebody found them to have a wrong size.
+        lost: Missing bodies that no reachable node has.
+        suspects: Bodies that wait for a checksum test because their size was wrong.
         damaged: Damaged bodies without a good copy here yet.
         damaged_entries: Damaged entries of the index without a good copy here yet.
     """
@@ -65,13 +66,13 @@ class Summary:
 def summary() -> Summary:
     plan = current()
     fetch = HealingItem.objects.filter(kind=ItemKind.FETCH)
-    found = fetch.aggregate(count=Count("pk"), size=Sum("size_bytes"))
+    missing = fetch.aggregate(count=Count("pk"), size=Sum("size_bytes"))
     damaged = DamagedBody.objects.filter(repaired_at__isnull=True, is_needed=True)
     return Summary(
         violations=current_violations(),
         withheld=plan.withheld,
         given_up=plan.given_up,
-        missing=Load(found["count"], int(found["size"] or 0)),
+        missing=Load(missing["count"], int(missing["size"] or 0)),
         lost=transfers.lost(),
         suspects=HealingItem.objects.filter(kind=ItemKind.CHECK).count(),
         damaged=damaged.filter(entry_row__isnull=True).count(),
@@ -81,18 +82,15 @@ def summary() -> Summary:
 
 def counts() -> dict[str, Load]:
     """Return what was done so far, by each name of `COUNTS`."""
-    known = {row.name: Load(row.bodies, row.size_bytes) for row in HealingCount.objects.all()}
-    return {name: known.get(name, Load()) for name in COUNTS}
+    stored = {row.name: Load(row.bodies, row.size_bytes) for row in HealingCount.objects.all()}
+    return {name: stored.get(name, Load()) for name in COUNTS}
 
 
 def open_job_counts() -> dict[tuple[str, str], int]:
     """Return how many jobs are running and paused, by kind and state."""
     states = (JobState.RUNNING, JobState.PAUSED)
-    found = HealingJob.objects.filter(state__in=states).values_list("kind", "state")
-    counted = {(str(kind), str(state)): 0 for kind in JobKind for state in states}
-    for kind, state in found:
-        counted[kind, state] += 1
-    return counted
+    jobs = Counter(HealingJob.objects.filter(state__in=states).values_list("kind", "state"))
+    return {(str(kind), str(state)): jobs[kind, state] for kind in JobKind for state in states}
 
 
 def last_scrub_at() -> float:
@@ -104,12 +102,7 @@ def last_scrub_at() -> float:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Preview:
-    """What a change of the members would move.
-
-    Attributes:
-        moves: What would be copied from where to where, the largest first.
-        violations: What the new placement could not keep.
-    """
+    """What a membership change would move, the largest moves first."""
 
     before: Mapping[str, Load]
     after: Mapping[str, Load]
@@ -131,11 +124,7 @@ def preview(plan: Plan | None = None) -> Preview:
 
 
 def plan_with(node_id: str, *, weight: float) -> Plan:
-    """Return the present plan with another weight for one member; 0 is a member that leaves.
-
-    Raises:
-        ControlError: No such member takes bodies.
-    """
+    """Return the current plan with another weight for one member; 0 is a member that leaves."""
     plan = current()
     known = [member.node_id for member in plan.members]
     if node_id not in known:
@@ -153,12 +142,12 @@ def shard_loads() -> dict[int, Load]:
     versions, total_bytes = whole_usage()
     if versions > READ_MAX:
         return dict.fromkeys(range(SHARDS), Load(versions // SHARDS, total_bytes // SHARDS))
-    found: dict[int, Load] = {}
+    loads: dict[int, Load] = {}
     for sha256, size_bytes in _all_bodies():
         if size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
             shard = shard_of(sha256)
-            found[shard] = found.get(shard, Load()).plus(Load(1, size_bytes))
-    return found
+            loads[shard] = loads.get(shard, Load()).plus(Load(1, size_bytes))
+    return loads
 
 
 def _all_bodies() -> Iterator[tuple[str, int]]:
@@ -173,12 +162,8 @@ def _bodies_of_parts() -> Iterator[tuple[str, int]]:
     """Yield the parts of objects that were uploaded in parts; a part of two objects comes twice."""
     after = 0
     parted = ObjectVersion.objects.filter(sha256="", state="live").exclude(parts=[])
-    while True:
-        ids = list(
-            parted.filter(pk__gt=after).order_by("pk").values_list("pk", flat=True)[:PARTED_ROWS]
-        )
-        if not ids:
-            return
+    multipart_ids = parted.order_by("pk").values_list("pk", flat=True)
+    while ids := list(multipart_ids.filter(pk__gt=after)[:PARTED_ROWS]):
         for entry in rows.intact_entries(rows.read_rows(ids)):
             yield from entry.bodies()
         after = ids[-1]

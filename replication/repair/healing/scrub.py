@@ -47,25 +47,29 @@ def totals() -> dict[str, int]:
 
 
 def read_all(turn: Turn[HealingJob], *, tranquility: float | None = None) -> None:
-    """Read on until the turn ends: first files, then small bodies, then the rows of the index.
+    """Read until the turn ends: first files, then small bodies, then the rows of the index.
 
-    The scrub pauses `tranquility` times as long as it works; None is the setting.
+    The scrub pauses `tranquility` times as long as it works; None uses `RS3GW_SCRUB_TRANQUILITY`.
     """
     pause = float(settings.RS3GW_SCRUB_TRANQUILITY) if tranquility is None else tranquility
     job = turn.job
     bodies, size_bytes = job.done_bodies, job.done_bytes
     try:
-        is_done = job.cursor.startswith(MOVED) or (
-            (job.cursor.startswith((SMALL, ENTRIES, SUMS)) or _read_files(turn, pause))
-            and (job.cursor.startswith((ENTRIES, SUMS)) or _read_small(turn, pause))
-            and (job.cursor.startswith(SUMS) or _read_index(turn, pause))
-            and _recount_sums(turn, pause)
-        )
+        is_done = _read_local(turn, pause)
     finally:
         transfers.count("scrubbed", job.done_bodies - bodies, job.done_bytes - size_bytes)
     if is_done and all(check(turn) for check in moved_checks):
         _forget_old()
         turn.finish()
+
+
+def _read_local(turn: Turn[HealingJob], tranquility: float) -> bool:
+    """Run the phase that the cursor names, and the later ones; return whether all are done."""
+    phases = {SMALL: _read_small, ENTRIES: _read_index, SUMS: _recount_sums}
+    while (prefix := turn.job.cursor.partition(":")[0] + ":") != MOVED:
+        if not phases.get(prefix, _read_files)(turn, tranquility):
+            return False
+    return True
 
 
 def _read_files(turn: Turn[HealingJob], tranquility: float) -> bool:
@@ -124,12 +128,12 @@ def _recount_sums(turn: Turn[HealingJob], tranquility: float) -> bool:
 def _read(
     turn: Turn[HealingJob],
     sha256: str,
-    look: Callable[[str], Reading | None],
+    read_body: Callable[[str], Reading | None],
     tranquility: float,
 ) -> None:
     """Read a body and set it aside if it is damaged, then pause."""
     began_at = clock.monotonic()
-    reading = look(sha256)
+    reading = read_body(sha256)
     if reading is not None:
         turn.job.done_bodies += 1
         turn.job.done_bytes += reading.size_bytes
@@ -139,25 +143,24 @@ def _read(
 
 
 def set_aside(sha256: str, reading: Reading) -> bool:
-    """Move a damaged body into quarantine, record it, and have a good one fetched.
+    """Move a damaged body into quarantine, record it, and schedule the fetch of a good copy.
 
-    Returns:
-        False if the body was replaced or deleted in the meantime, and if the disk failed to read
-        the only copy that there is: it may succeed later.
+    Returns False if the body was replaced or deleted in the meantime, and if the disk failed to
+    read the only copy: it may succeed later.
     """
     if not reading.is_certain and not _is_elsewhere(sha256, reading):
         logger.error("the body %s stays, no other node has it: %s", sha256, reading.problem)
         return False
     if reading.inode:
-        place = body_upkeep.set_file_aside(sha256, inode=reading.inode, now_ms=clock.now_ms())
+        path = body_upkeep.set_file_aside(sha256, inode=reading.inode, now_ms=clock.now_ms())
     else:
-        place = body_upkeep.keep_inline_aside(sha256, now_ms=clock.now_ms())
-    if place is None:
+        path = body_upkeep.keep_inline_aside(sha256, now_ms=clock.now_ms())
+    if path is None:
         return False
     is_needed = collector.is_named(sha256)
     row = DamagedBody(
         sha256=sha256,
-        path=_relative(place),
+        path=str(path.relative_to(settings.RS3GW_DATA_DIR)),
         size_bytes=reading.size_bytes,
         reason=reading.problem,
         is_needed=is_needed,
@@ -181,15 +184,11 @@ def _is_elsewhere(sha256: str, reading: Reading) -> bool:
     return any(answer.present for answer in answers.values())
 
 
-def _relative(place: Path) -> str:
-    return str(place.relative_to(Path(settings.RS3GW_DATA_DIR)))
-
-
 def _size_of(sha256: str, reading: Reading) -> int:
     """Return the size that a body must have, as far as the index says."""
-    known = HealingItem.objects.filter(sha256=sha256).values_list("size_bytes", flat=True).first()
-    if known is not None:
-        return int(known)
+    noted = HealingItem.objects.filter(sha256=sha256).values_list("size_bytes", flat=True).first()
+    if noted is not None:
+        return int(noted)
     return named_size(sha256) or reading.size_bytes
 
 
@@ -206,30 +205,30 @@ def named_size(sha256: str) -> int | None:
 
 
 def check_suspects(turn_ends_at: float) -> int:
-    """Read the bodies that somebody found to have a wrong size; return how many were damaged.
+    """Read the bodies that had a wrong size; return how many were damaged.
 
-    No further one is begun after `turn_ends_at`, in monotonic seconds.
+    No further read starts after `turn_ends_at`, in monotonic seconds.
     """
-    found = 0
+    damaged = 0
     suspects = HealingItem.objects.filter(kind=ItemKind.CHECK).order_by("id")
     for item in suspects[:SMALL_AT_ONCE]:
         if clock.monotonic() > turn_ends_at:
             break
         try:
-            found += _check(item)
+            damaged += _check(item)
         except BodyStoreDown:
             break
-    return found
+    return damaged
 
 
 def _check(item: HealingItem) -> int:
     reading = body_upkeep.read_file(item.sha256)
     if reading is None or not reading.problem:
-        small = body_upkeep.read_inline(item.sha256)
-        reading = small if small is not None and small.problem else reading or small
+        inline = body_upkeep.read_inline(item.sha256)
+        reading = inline if inline is not None and inline.problem else reading or inline
     if reading is not None and reading.problem and set_aside(item.sha256, reading):
         return 1
-    # It is sound after all, or gone.
+    # The body is intact after all, or gone.
     if reading is None and collector.is_named(item.sha256):
         note_damage(ItemKind.FETCH, [(item.sha256, item.size_bytes, 0)])
     else:

@@ -1,4 +1,4 @@
-"""Fetching the bodies that this node lacks, and moving away those that belong to other nodes.
+"""Fetches the bodies that this node lacks, and moves away those that belong to other nodes.
 
 Bodies with the fewest copies are fetched first. A few threads read from other nodes into files, and
 only the thread that runs the job uses the database. It records many results in one transaction: a
@@ -55,12 +55,12 @@ class Outcome:
 
 
 def missing() -> QuerySet[HealingItem]:
-    """Return the bodies to be fetched that are still tried."""
+    """Return the missing bodies that have attempts left."""
     return HealingItem.objects.filter(kind=ItemKind.FETCH, attempts__lt=ATTEMPTS_MAX)
 
 
 def lost() -> int:
-    """Return how many bodies no node that answers had in `ATTEMPTS_MAX` attempts."""
+    """Return how many bodies no reachable node had in `ATTEMPTS_MAX` attempts."""
     return HealingItem.objects.filter(kind=ItemKind.FETCH, attempts__gte=ATTEMPTS_MAX).count()
 
 
@@ -72,11 +72,11 @@ def count(name: str, bodies: int, size_bytes: int) -> None:
     )
 
 
-def note_missing(found: Sequence[Body], *, is_urgent: bool) -> None:
-    """Note bodies to be fetched; if urgent, only those that one other node has or none."""
-    answers = peers.ask_all(peers.reachable(), found)
+def note_missing(lacking: Sequence[Body], *, is_urgent: bool) -> None:
+    """Queue bodies for fetching; with `is_urgent`, only those with at most one copy elsewhere."""
+    answers = peers.ask_all(peers.reachable(), lacking)
     counted = []
-    for sha256, size_bytes in found:
+    for sha256, size_bytes in lacking:
         copies = sum(sha256 in answer.present for answer in answers.values())
         if copies <= 1 or not is_urgent:
             counted.append((sha256, size_bytes, copies))
@@ -101,7 +101,7 @@ def _fetch_batch(turn: Turn[HealingJob], batch: Sequence[HealingItem]) -> None:
         at_nodes = {sha256 for answer in answers.values() for sha256 in answer.present}
         for item in needed:
             if item.sha256 not in at_nodes and turn.goes_on():
-                _record(turn, [_fetch_moved(turn, item)])
+                _record(turn, [_fetch_from_storage_class(turn, item)])
         needed = [item for item in needed if item.sha256 in at_nodes]
     slots = {node.node_id: threading.Semaphore(PER_SOURCE_MAX) for node in nodes}
     halted = threading.Event()
@@ -109,8 +109,8 @@ def _fetch_batch(turn: Turn[HealingJob], batch: Sequence[HealingItem]) -> None:
     with ThreadPoolExecutor(WORKERS, thread_name_prefix="heal") as pool:
         running: set[Future[Outcome]] = set()
         for item in needed:
-            having = [n for n in nodes if item.sha256 in answers[n.node_id].present]
-            running.add(pool.submit(_fetch, item, having, slots, halted))
+            holders = [n for n in nodes if item.sha256 in answers[n.node_id].present]
+            running.add(pool.submit(_fetch, item, holders, slots, halted))
         recorded_at = clock.monotonic()
         while running:
             done, running = wait(running, timeout=LOOK_SECONDS, return_when="FIRST_COMPLETED")
@@ -134,11 +134,11 @@ def _is_needed(item: HealingItem) -> bool:
 
 
 def _fetch(
-    item: HealingItem, having: Sequence[NodeInfo], slots: Slots, halted: threading.Event
+    item: HealingItem, holders: Sequence[NodeInfo], slots: Slots, halted: threading.Event
 ) -> Outcome:
     """Try the nodes that have a body, one after the other; runs in a thread without database."""
     problem = NO_SOURCE
-    for node in having:
+    for node in holders:
         with slots[node.node_id]:
             try:
                 staged = peers.fetch(node, item.sha256, item.size_bytes, halted.is_set)
@@ -156,7 +156,7 @@ def _fetch(
     return Outcome(item, problem=problem)
 
 
-def _fetch_moved(turn: Turn[HealingJob], item: HealingItem) -> Outcome:
+def _fetch_from_storage_class(turn: Turn[HealingJob], item: HealingItem) -> Outcome:
     """Fetch a body that no node has from a storage class."""
     chunks = moved_bodies.read(item.sha256, item.size_bytes, 0, item.size_bytes)
     try:
@@ -177,7 +177,7 @@ def _record(turn: Turn[HealingJob], outcomes: Sequence[Outcome]) -> None:
     def write() -> None:
         for outcome in outcomes:
             if outcome.staged is None:
-                _put_off(outcome)
+                _postpone(outcome)
             elif outcome.staged.inline is not None:
                 rows.upsert_inline(outcome.item.sha256, outcome.staged.inline)
         if fetched:
@@ -192,7 +192,7 @@ def _record(turn: Turn[HealingJob], outcomes: Sequence[Outcome]) -> None:
             turn.set_error(f"{outcome.item.sha256[:16]}…: {outcome.problem}")
 
 
-def _put_off(outcome: Outcome) -> None:
+def _postpone(outcome: Outcome) -> None:
     """Try an item again later, with a pause that grows with each attempt."""
     attempts = outcome.item.attempts + 1
     HealingItem.objects.filter(pk=outcome.item.pk).update(
@@ -210,30 +210,30 @@ def _delete(items: Sequence[HealingItem], *, is_repaired: bool) -> None:
         open_rows.update(repaired_at=clock.utcnow())
 
 
-def move_away(turn: Turn[HealingJob], found: Sequence[Body]) -> None:
+def move_away(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
     """Send bodies to the nodes where they belong, and delete them here.
 
     A body stays here while fewer than `RS3GW_REPLICATION_FACTOR` of those nodes say that they have
     it, if it arrived within `RS3GW_BLOB_GRACE`, and if it is a part of an open upload.
     """
     nodes = {node.node_id: node for node in peers.reachable()}
-    if send_to(turn, found, nodes, holder_ids):
-        _drop_confirmed(turn, found)
+    if send_to(turn, misplaced, nodes, holder_ids):
+        _drop_confirmed(turn, misplaced)
 
 
 def send_to(
-    turn: Turn[HealingJob], found: Sequence[Body], nodes: Mapping[str, NodeInfo], targets: Targets
+    turn: Turn[HealingJob], to_send: Sequence[Body], nodes: Mapping[str, NodeInfo], targets: Targets
 ) -> bool:
     """Send each body to those of its targets that lack it; return whether all of it was done.
 
     `targets` returns the nodes that should have a body, by its hash. Only those in `nodes` are
     asked.
     """
-    answers = ask_targets(found, nodes, targets)
+    answers = ask_targets(to_send, nodes, targets)
     own = identity.load().node_id
     return all(
         _send(turn, nodes[node_id], body)
-        for body in found
+        for body in to_send
         for node_id in targets(body[0])
         if node_id != own
         and node_id in nodes
@@ -242,11 +242,11 @@ def send_to(
 
 
 def ask_targets(
-    found: Sequence[Body], nodes: Mapping[str, NodeInfo], targets: Targets
+    to_ask: Sequence[Body], nodes: Mapping[str, NodeInfo], targets: Targets
 ) -> dict[str, Holding]:
     """Ask the targets of each body whether they have it; only those in `nodes` are asked."""
     wanted: dict[str, list[Body]] = {}
-    for body in found:
+    for body in to_ask:
         for node_id in targets(body[0]):
             if node_id in nodes:
                 wanted.setdefault(node_id, []).append(body)
@@ -261,7 +261,7 @@ def _send(turn: Turn[HealingJob], node: NodeInfo, body: Body) -> bool:
     except Halted:
         return False
     except PeerError as error:
-        turn.set_error(f"{node.node_id} did not take {body[0][:16]}…: {error.message}")
+        turn.set_error(f"{node.node_id} did not accept {body[0][:16]}…: {error.message}")
         return False
     if is_sent:
         count("sent", 1, body[1])
@@ -270,22 +270,22 @@ def _send(turn: Turn[HealingJob], node: NodeInfo, body: Body) -> bool:
     return True
 
 
-def _drop_confirmed(turn: Turn[HealingJob], found: Sequence[Body]) -> None:
+def _drop_confirmed(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
     """Delete the bodies that enough other nodes have.
 
     Two nodes must not delete the last two copies because each has counted on the other. So this
     node marks its copies, and from then on does not say that it holds them, before it asks.
     """
-    names = [sha256 for sha256, _ in found]
+    names = [sha256 for sha256, _ in misplaced]
     DropMark.objects.all().delete()
     marks = [DropMark(sha256=sha256, marked_at=clock.utcnow()) for sha256 in names]
     commit.run(lambda: DropMark.objects.bulk_create(marks))
     try:
         nodes = {node.node_id: node for node in peers.reachable()}
-        answers = ask_targets(found, nodes, holder_ids)
+        answers = ask_targets(misplaced, nodes, holder_ids)
         if turn.is_halted():
             return
-        for sha256, size_bytes in found:
+        for sha256, size_bytes in misplaced:
             confirmed = [n for n, answer in answers.items() if sha256 in answer.held]
             if _drop(sha256, confirmed):
                 count("dropped", 1, size_bytes)

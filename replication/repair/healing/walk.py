@@ -1,4 +1,4 @@
-"""Looking at every body that the index names: is it missing here, damaged, or on the wrong node?
+"""Checks every body that the index names: is it missing here, damaged, or on the wrong node?
 
 The walk goes from the newest row of the index to the oldest, so that new objects do not lengthen
 it: lanes bring those. A rebuild walks twice, first for bodies with one copy or none.
@@ -32,7 +32,7 @@ _END = 2**62
 
 
 def totals(kind: str) -> dict[str, int]:
-    """Return roughly how much a walk of this kind has to look at."""
+    """Return roughly how many bodies and bytes a walk of this kind checks."""
     live = ObjectVersion.objects.filter(state=ObjectState.LIVE)
     rounds = 2 if kind == JobKind.REBUILD else 1
     single = live.exclude(sha256="").count()
@@ -43,7 +43,7 @@ def totals(kind: str) -> dict[str, int]:
     }
 
 
-def look_at_all(turn: Turn[HealingJob]) -> None:
+def check_all(turn: Turn[HealingJob]) -> None:
     job = turn.job
     last_phase = 1 if job.kind == JobKind.REBUILD else 0
     while turn.goes_on():
@@ -52,30 +52,30 @@ def look_at_all(turn: Turn[HealingJob]) -> None:
             if transfers.missing().count() >= ITEMS_AHEAD_MAX:
                 return
             continue
-        if _look_at_page(turn, is_urgent=job.phase < last_phase):
+        if _check_page(turn, is_urgent=job.phase < last_phase):
             continue
         transfers.fetch_missing(turn)
         if transfers.missing().exists():
             # The job waits for their next attempts, and shows why they failed.
             return
         if job.phase >= last_phase:
-            turn.finish(lost_text())
+            turn.finish(_lost_message())
             return
         job.phase, job.cursor = job.phase + 1, ""
         turn.save()
 
 
-def fetch_noted(turn: Turn[HealingJob]) -> None:
+def fetch_known_missing(turn: Turn[HealingJob]) -> None:
     """Fetch the bodies that were noted as missing, without a walk."""
     before = transfers.missing().count()
     transfers.fetch_missing(turn)
     left = transfers.missing().count()
     turn.job.done_bodies += max(0, before - left)
     if turn.goes_on() and not left:
-        turn.finish(lost_text())
+        turn.finish(_lost_message())
 
 
-def lost_text() -> str:
+def _lost_message() -> str:
     count = transfers.lost()
     return f"Objects without a copy on any node that answers: {count}." if count else ""
 
@@ -87,21 +87,21 @@ def next_page(job: HealingJob) -> list[Entry]:
 
 def page_done(turn: Turn[HealingJob], page: Sequence[Entry]) -> None:
     """Move the job's cursor behind a page, and count its bodies."""
-    found = [body for entry in page for body in entry.bodies()]
+    named = [body for entry in page for body in entry.bodies()]
     turn.job.cursor = str(page[-1].row_id)
-    turn.job.done_bodies += len(found)
-    turn.job.done_bytes += sum(size_bytes for _, size_bytes in found)
+    turn.job.done_bodies += len(named)
+    turn.job.done_bytes += sum(size_bytes for _, size_bytes in named)
     turn.save()
 
 
-def _look_at_page(turn: Turn[HealingJob], *, is_urgent: bool) -> bool:
-    """Look at the next rows; return False when there are none."""
+def _check_page(turn: Turn[HealingJob], *, is_urgent: bool) -> bool:
+    """Check the bodies of the next rows; return False when there are none."""
     page = next_page(turn.job)
     if not page:
         return False
     wanted = list(dict(body for entry in page for body in _on_disks(entry)).items())
     for start in range(0, len(wanted), BODIES_AT_ONCE):
-        _look_at(turn, wanted[start : start + BODIES_AT_ONCE], is_urgent=is_urgent)
+        _check_bodies(turn, wanted[start : start + BODIES_AT_ONCE], is_urgent=is_urgent)
     if not turn.is_halted():
         page_done(turn, page)
     return True
@@ -112,8 +112,8 @@ def _on_disks(entry: Entry) -> list[Body]:
     return [body for body in entry.bodies() if not entry.headers.tier or bodies.is_inline(body[1])]
 
 
-def _look_at(turn: Turn[HealingJob], found: Sequence[Body], *, is_urgent: bool) -> None:
-    verdicts = [(body, verdict_of(*body)) for body in found]
+def _check_bodies(turn: Turn[HealingJob], named: Sequence[Body], *, is_urgent: bool) -> None:
+    verdicts = [(body, verdict_of(*body)) for body in named]
     missing = [body for body, verdict in verdicts if verdict == Verdict.FETCH]
     if missing:
         transfers.note_missing(missing, is_urgent=is_urgent)

@@ -1,4 +1,4 @@
-"""Running the jobs that keep bodies whole: one round of healing, or of the scrub, at a time."""
+"""Starts and runs healing jobs and scrubs, one round at a time."""
 
 import contextlib
 from typing import Any
@@ -24,26 +24,18 @@ WALK_KINDS = (JobKind.AUDIT, JobKind.REBUILD)
 _last_plan = [""]
 
 
-def _open_jobs(*wanted: str) -> Any:
-    return HealingJob.objects.filter(kind__in=wanted, state__in=OPEN_STATES).order_by("id")
+def _open_jobs(*kinds: str) -> Any:
+    return HealingJob.objects.filter(kind__in=kinds, state__in=OPEN_STATES).order_by("id")
 
 
 def start_walk(kind: JobKind, reason: str, plan: Plan, *, author: str = "") -> HealingJob:
-    """Start to look at all bodies.
-
-    Raises:
-        ControlError: A job of that kind is open already.
-    """
+    """Start to check all bodies; raise `ControlError` if a job of that kind is open."""
     fields = {"plan_key": plan.key(), "given_up": list(plan.given_up), **walk.totals(kind)}
     return start_here(kind, reason, author=author, fields=fields)
 
 
 def start_scrub(reason: str, *, author: str = "") -> HealingJob:
-    """Start to read all bodies.
-
-    Raises:
-        ControlError: A scrub is open already.
-    """
+    """Start to read all bodies; raise `ControlError` if a scrub is open."""
     return start_here(JobKind.SCRUB, reason, author=author, fields=scrub.totals())
 
 
@@ -60,11 +52,7 @@ def call_for_one() -> None:
 
 
 def heal_round() -> bool:
-    """Check damaged bodies, start the jobs that are due, and work on the open ones.
-
-    Returns:
-        Whether the next round should follow at once.
-    """
+    """Check suspect bodies, start due jobs, run open ones; return whether to repeat at once."""
     lifecycle = cluster_selectors.read().own.lifecycle
     if lifecycle not in {Lifecycle.ACTIVE, Lifecycle.LEAVING}:
         return False

@@ -267,7 +267,7 @@ def test_a_job_can_be_paused_resumed_and_cancelled_and_goes_on_where_it_was(regi
         job = worker.start_walk(JobKind.AUDIT, "test", placement.current())
         turn = Turn.take(job)
         assert Turn.take(job) is None
-        assert walk._look_at_page(turn, is_urgent=False)
+        assert walk._check_page(turn, is_urgent=False)
         steering.pause(job, author="olga")
         turn.save()
         assert not turn.goes_on()
