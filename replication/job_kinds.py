@@ -1,36 +1,36 @@
-"""Every kind of job, and the function that does it."""
+"""Registers every kind of job with the function that runs it."""
 
 from replication.jobs.turns import Kind, kinds
 from replication.models import Comparison, CopyKind, JobKind
 from replication.regions.copying import removal, single_object
 from replication.regions.copying.walk import copy_or_compare
-from replication.regions.copying.worker import over_link, require_rule
+from replication.regions.copying.worker import require_rule, with_connection
 from replication.regions.importing import imports
 from replication.repair.anti_entropy import comparisons
 from replication.repair.healing import leaving, scrub, walk
 
 
 def define() -> None:
-    copying = Kind(work=over_link(copy_or_compare), check=require_rule)
-    of_the_region: dict[str, Kind] = {
+    copying = Kind(work=with_connection(copy_or_compare), check=require_rule)
+    region_jobs: dict[str, Kind] = {
         CopyKind.BACKFILL: copying,
         CopyKind.RESYNC: copying,
         CopyKind.VERIFY: copying,
         CopyKind.LEAVE: Kind(
-            work=over_link(removal.remove_copies),
+            work=with_connection(removal.remove_copies),
             started_by='Edit the rule with "left": "remove"; that starts such a job.',
         ),
         CopyKind.OBJECT: Kind(
-            work=over_link(single_object.copy_object),
+            work=with_connection(single_object.copy_object),
             started_by="Use POST /api/trace/copy/ for one object.",
         ),
         CopyKind.IMPORT: Kind(
-            work=imports.bring_bucket,
+            work=imports.run_import,
             is_due=imports.is_due,
             started_by="Use POST /api/imports/ for a bucket.",
         ),
     }
-    of_one_node: dict[str, Kind] = {
+    node_jobs: dict[str, Kind] = {
         JobKind.AUDIT: Kind(work=walk.check_all),
         JobKind.REBUILD: Kind(work=walk.check_all),
         JobKind.REPAIR: Kind(work=walk.fetch_known_missing),
@@ -38,4 +38,4 @@ def define() -> None:
         JobKind.SCRUB: Kind(work=scrub.read_all),
         Comparison.kind: Kind(work=comparisons.compare, ends_on_error=True),
     }
-    kinds.update(of_the_region | of_one_node)
+    kinds.update(region_jobs | node_jobs)

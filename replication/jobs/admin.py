@@ -1,4 +1,4 @@
-"""What the admin pages of all jobs show, and the actions that steer jobs."""
+"""The columns and actions that the admin pages of all jobs share."""
 
 from collections.abc import Callable
 from typing import Any
@@ -72,7 +72,7 @@ class JobAdmin(ReadOnlyModelAdmin):
 def change_all(
     request: HttpRequest, rows: QuerySet[Any], change: Callable[..., object], done: str
 ) -> None:
-    """Change the chosen rows one by one, and say how many were changed and which could not be."""
+    """Apply `change` to each selected row; report each failure and the number of changed rows."""
     count = 0
     for row in rows:
         try:

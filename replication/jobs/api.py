@@ -1,4 +1,4 @@
-"""Pausing, resuming and cancelling jobs by REST."""
+"""REST actions that pause, resume and cancel jobs."""
 
 from collections.abc import Callable
 from typing import Any

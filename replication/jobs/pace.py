@@ -12,11 +12,7 @@ WAIT_SECONDS_MAX = 0.5
 
 
 class Pace:
-    """A limit that several threads share.
-
-    Args:
-        limit: Returns how many bytes a second may pass now; 0 is no limit.
-    """
+    """A bandwidth limit that threads share; `limit()` returns bytes a second, or 0 for none."""
 
     def __init__(self, limit: Callable[[], int]) -> None:
         self._limit = limit
@@ -24,11 +20,7 @@ class Pace:
         self._bucket: TokenBucket | None = None
 
     def paced(self, chunks: Iterable[bytes], is_halted: Callable[[], bool]) -> Iterator[bytes]:
-        """Yield chunks no faster than allowed; `is_halted` is asked often and must be quick.
-
-        Raises:
-            Halted: The transfer is to be given up.
-        """
+        """Yield chunks within the limit; raise `Halted` once `is_halted`, which must be quick."""
         for chunk in chunks:
             until = clock.monotonic() + self._take(len(chunk))
             while (left := until - clock.monotonic()) > 0 and not is_halted():
@@ -38,7 +30,7 @@ class Pace:
             yield chunk
 
     def _take(self, size_bytes: int) -> float:
-        """Take bytes from the limit; return how long to wait before they may pass."""
+        """Charge bytes to the limit; return how many seconds to wait before sending them."""
         limit = self._limit()
         if not limit:
             return 0.0

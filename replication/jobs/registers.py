@@ -45,32 +45,31 @@ def apply_job(name: str, value: registers.Value) -> None:
     if value is None:
         CopyJob.objects.filter(name=name).delete()
         return
-    asked: Mapping[str, Any] = value
-    known = CopyJob.objects.filter(name=name).first()
-    is_new = known is None or known.run != asked["run"]
-    is_done = known is not None and not is_new and known.state == JobState.DONE
+    order: Mapping[str, Any] = value
+    job = CopyJob.objects.filter(name=name).first()
+    is_new = job is None or job.run != order["run"]
+    is_done = job is not None and not is_new and job.state == JobState.DONE
     fields = {
-        "kind": asked["kind"],
-        "region": asked["region"],
-        "bucket": asked["bucket"],
-        "key": asked.get("key", ""),
-        "rule": asked["rule"],
-        "former": asked.get("former", []),
-        "options": asked.get("options", {}),
-        "is_dry_run": asked["is_dry_run"],
-        "reason": asked["reason"],
-        "changed_by": asked["author"],
-        "run": asked["run"],
-        "wish": asked["wish"],
-        "state": state_of(asked["wish"], is_done=is_done),
-        "started_at": clock.from_ms(asked["started_ms"]),
+        "kind": order["kind"],
+        "region": order["region"],
+        "bucket": order["bucket"],
+        "key": order.get("key", ""),
+        "rule": order["rule"],
+        "former": order.get("former", []),
+        "options": order.get("options", {}),
+        "is_dry_run": order["is_dry_run"],
+        "reason": order["reason"],
+        "changed_by": order["author"],
+        "run": order["run"],
+        "wish": order["wish"],
+        "state": state_of(order["wish"], is_done=is_done),
+        "started_at": clock.from_ms(order["started_ms"]),
     }
     if is_new:
-        fresh = {field: getattr(CopyJob(), field) for field in CopyJob.PROGRESS}
+        fields |= {field: getattr(CopyJob(), field) for field in CopyJob.PROGRESS}
         # This ends the lease of a process that still works on the former run.
-        fields |= {**fresh, "worked_at": None, "finished_at": None, "lease_token": ""}
-        fields["lease_until"] = None
-    elif asked["wish"] == Wish.CANCEL:
+        fields |= {"worked_at": None, "finished_at": None, "lease_token": "", "lease_until": None}
+    elif order["wish"] == Wish.CANCEL:
         fields["finished_at"] = clock.utcnow()
     CopyJob.objects.update_or_create(name=name, defaults=fields)
     progress = registers.read(PROGRESS_SCOPE, name)

@@ -1,6 +1,6 @@
 """Starting, pausing, resuming and cancelling jobs."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from django.db.models import QuerySet
@@ -27,19 +27,19 @@ _STATES = {Wish.PAUSE: JobState.PAUSED, Wish.RUN: JobState.RUNNING, Wish.CANCEL:
 
 
 def start(order: Order, reason: str, *, author: str = "", is_anew: bool = False) -> CopyJob:
-    """Start a job of the region; one of the nodes begins with it within seconds.
+    """Start a region-wide job; one of the nodes picks it up within seconds.
 
-    With `is_anew`, a job that is under way begins again from the first key.
+    With `is_anew`, an open job restarts from the first key.
 
     Raises:
-        ControlError: The same job is under way already, or cannot be done.
+        ControlError: The same job is open already, or the order is invalid.
     """
     if order.region and not ReplicationRegion.objects.filter(name=order.region).exists():
         raise ControlError(f"There is no remote region {order.region!r}. Add it first.")
     kinds[order.kind].check(order)
-    known = CopyJob.objects.filter(name=order.name).first()
-    if known is not None and known.is_open and not is_anew:
-        raise ControlError(f"{known} is under way already. Cancel it, or wait for its end.")
+    previous = CopyJob.objects.filter(name=order.name).first()
+    if previous is not None and previous.is_open and not is_anew:
+        raise ControlError(f"{previous} is under way already. Cancel it, or wait for its end.")
     value = {
         "kind": str(order.kind),
         "region": order.region,
@@ -51,7 +51,7 @@ def start(order: Order, reason: str, *, author: str = "", is_anew: bool = False)
         "is_dry_run": order.is_dry_run,
         "reason": reason[:255],
         "wish": str(Wish.RUN),
-        "run": 1 if known is None else known.run + 1,
+        "run": 1 if previous is None else previous.run + 1,
         "started_ms": clock.now_ms(),
     }
     return publish_job(order.name, value, author)
@@ -65,10 +65,10 @@ def former_of(order: Order) -> list[Mapping[str, Any]]:
     """
     if order.former is None:
         return []
-    known = CopyJob.objects.filter(name=order.name, state__in=OPEN_STATES).first()
-    former = [] if known is None else [one for one in known.former if one != order.former]
+    open_job = CopyJob.objects.filter(name=order.name, state__in=OPEN_STATES).first()
+    former = [] if open_job is None else [one for one in open_job.former if one != order.former]
     if len(former) >= FORMER_MAX:
-        raise ControlError(f"Wait until {known} is done, or cancel it; then edit the rule.")
+        raise ControlError(f"Wait until {open_job} is done, or cancel it; then edit the rule.")
     return [*former, order.former]
 
 
@@ -90,56 +90,36 @@ def start_here(
 
 
 def pause(job: Job, *, author: str) -> None:
-    """Pause a job. It finishes what it is working on and keeps its position.
-
-    Raises:
-        ControlError: It is not running.
-    """
+    """Pause a running job. It finishes its current step and keeps its position."""
     _steer(job, Wish.PAUSE, author, [JobState.WAITING, JobState.RUNNING])
 
 
 def resume(job: Job, *, author: str) -> None:
-    """Resume a paused job from its position.
-
-    Raises:
-        ControlError: It is not paused.
-    """
+    """Resume a paused job from its position."""
     _steer(job, Wish.RUN, author, [JobState.PAUSED])
 
 
 def cancel(job: Job, *, author: str) -> None:
-    """Cancel a job. What it has done stays done.
-
-    Raises:
-        ControlError: It is over already.
-    """
+    """Cancel an open job. Finished work is not undone."""
     _steer(job, Wish.CANCEL, author, OPEN_STATES)
 
 
 def change_options(job: CopyJob, author: str, **options: object) -> None:
-    """Change options of a job that is under way, and resume it if it is paused.
-
-    Raises:
-        ControlError: It is over.
-    """
-    _steer(job, Wish.RUN, author, OPEN_STATES, {**job.options, **options})
+    """Change options of an open job, and resume it if it is paused."""
+    _steer(job, Wish.RUN, author, OPEN_STATES, options={**job.options, **options})
 
 
 def _steer(
-    job: Job,
-    wish: Wish,
-    author: str,
-    allowed: Any,
-    options: Mapping[str, object] | None = None,
+    job: Job, wish: Wish, author: str, allowed: Collection[JobState], **changes: object
 ) -> None:
-    """Run, pause or cancel a job, if it is in one of the allowed states."""
+    """Run, pause or cancel a job; raise `ControlError` unless it is in an allowed state."""
     if isinstance(job, CopyJob):
         job.refresh_from_db()
-        asked: Mapping[str, object] | None = registers.read(JOB_SCOPE, job.name)
-        is_changed = job.state in allowed and asked is not None
-        if is_changed and asked is not None:
-            changed = {} if options is None else {"options": options}
-            publish_job(job.name, {**asked, **changed, "wish": str(wish)}, author)
+        order = registers.read(JOB_SCOPE, job.name)
+        is_changed = False
+        if order is not None and job.state in allowed:
+            publish_job(job.name, {**order, **changes, "wish": str(wish)}, author)
+            is_changed = True
     else:
         fields: dict[str, Any] = {"state": _STATES[wish], "changed_by": author}
         if wish is Wish.CANCEL:
@@ -152,7 +132,7 @@ def _steer(
 
 
 def forget_ended(jobs: QuerySet[Any], kept: int) -> None:
-    """Delete the oldest jobs of one node that are over, so that they do not pile up."""
+    """Delete all but the newest `kept` ended jobs of this node."""
     ended = jobs.exclude(state__in=OPEN_STATES).order_by("-pk")
     oldest_kept = ended.values_list("pk", flat=True)[kept - 1 : kept].first()
     if oldest_kept is not None:

@@ -1,4 +1,4 @@
-"""Working on jobs: one process at a time works on a job, for a bounded time."""
+"""Runs jobs in turns: one process at a time works on a job, for a limited time."""
 
 import logging
 import uuid
@@ -20,7 +20,7 @@ logger = logging.getLogger(__name__)
 J = TypeVar("J", bound=Job)
 TURN_SECONDS_MAX = 25.0
 ROUND_SECONDS_MAX = 120.0
-LOOK_SECONDS = 0.5
+POLL_SECONDS = 0.5
 PROBLEM_CHARS_MAX = 2000
 
 
@@ -34,8 +34,8 @@ class Turn(Generic[J]):
         self.job = job
         self._saved_at = clock.monotonic()
         self._ends_at = self._saved_at + seconds_max
-        self._is_wanted = True
-        self._end: JobState | None = None
+        self._should_run = True
+        self._result: JobState | None = None
         if isinstance(job, CopyJob):
             job.node = identity.load().node_id
 
@@ -44,13 +44,9 @@ class Turn(Generic[J]):
         """Begin a turn; return None when the job does not run, or another process works on it."""
         now = clock.utcnow()
         is_free = Q(lease_until=None) | Q(lease_until__lt=now)
-        states = [JobState.WAITING, JobState.RUNNING]
-        taken = (
-            _rows(job)
-            .filter(is_free, state__in=states)
-            .update(
-                state=JobState.RUNNING, lease_token=uuid.uuid4().hex, lease_until=_lease_of(job)
-            )
+        free = _rows(job).filter(is_free, state__in=[JobState.WAITING, JobState.RUNNING])
+        taken = free.update(
+            state=JobState.RUNNING, lease_token=uuid.uuid4().hex, lease_until=_lease_end(job)
         )
         job.refresh_from_db()
         return cls(job, seconds_max) if taken else None
@@ -61,25 +57,25 @@ class Turn(Generic[J]):
 
     def is_halted(self) -> bool:
         """Return whether the job was paused, cancelled or taken over, or this process stops."""
-        if self._is_wanted and clock.monotonic() - self._saved_at >= LOOK_SECONDS:
+        if self._should_run and clock.monotonic() - self._saved_at >= POLL_SECONDS:
             self.save()
-        return not self._is_wanted or stopping.is_stopping()
+        return not self._should_run or stopping.is_stopping()
 
     def is_over(self) -> bool:
         """Return whether to stop, without reading the database; safe to call from any thread."""
         is_late = clock.monotonic() >= self._ends_at
-        return is_late or not self._is_wanted or stopping.is_stopping()
+        return is_late or not self._should_run or stopping.is_stopping()
 
     def is_cut_off(self) -> bool:
         """Return whether the turn ended only because its time ran out."""
         is_late = clock.monotonic() >= self._ends_at
-        return is_late and self._is_wanted and self._end is None and not stopping.is_stopping()
+        return is_late and self._should_run and self._result is None and not stopping.is_stopping()
 
     def rest(self, seconds: float) -> None:
         """Sleep, at most until the turn ends."""
         until = clock.monotonic() + seconds
         while self.goes_on() and (left := until - clock.monotonic()) > 0:
-            clock.sleep(min(left, LOOK_SECONDS))
+            clock.sleep(min(left, POLL_SECONDS))
 
     def set_error(self, problem: str) -> None:
         """Set the job's error message; "" clears it."""
@@ -88,24 +84,24 @@ class Turn(Generic[J]):
     def save(self) -> None:
         """Save the progress, renew the lease, and check whether the job should still run."""
         rows = _rows(self.job).filter(lease_token=self.job.lease_token, state=JobState.RUNNING)
-        self._is_wanted = bool(rows.update(**self._progress(), lease_until=_lease_of(self.job)))
+        self._should_run = bool(rows.update(**self._progress(), lease_until=_lease_end(self.job)))
 
     def finish(self, problem: str | None = None, state: JobState = JobState.DONE) -> None:
         """End the job with this turn; `problem` replaces its last error message."""
-        self._end = state
+        self._result = state
         if problem is not None:
             self.set_error(problem)
 
     def release(self) -> None:
         """End the turn, so that another one may begin."""
         fields = {**self._progress(), "lease_until": None, "lease_token": ""}
-        end = {"state": self._end, "finished_at": clock.utcnow()} if self._end else {}
+        end = {"state": self._result, "finished_at": clock.utcnow()} if self._result else {}
         rows = _rows(self.job).filter(lease_token=self.job.lease_token)
-        self._is_wanted = bool(rows.filter(state=JobState.RUNNING).update(**fields, **end))
+        self._should_run = bool(rows.filter(state=JobState.RUNNING).update(**fields, **end))
         # A job that was paused meanwhile keeps the position that it has reached.
-        is_ours = self._is_wanted or rows.update(**fields)
+        is_ours = self._should_run or rows.update(**fields)
         if isinstance(self.job, CopyJob) and is_ours:
-            publish_progress(self.job, is_done=self._is_wanted and self._end is not None)
+            publish_progress(self.job, is_done=self._should_run and self._result is not None)
         self.job.refresh_from_db()
 
     def _progress(self) -> dict[str, Any]:
@@ -120,34 +116,25 @@ def _rows(job: Job) -> Any:
     return type(job)._default_manager.filter(pk=job.pk)
 
 
-def _lease_of(job: Job) -> datetime:
+def _lease_end(job: Job) -> datetime:
     return clock.utcnow() + timedelta(seconds=job.LEASE_SECONDS)
-
-
-def _is_always(_: Any) -> bool:
-    return True
-
-
-def _no_check(_: Order) -> None:
-    """Accept every order."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Kind:
-    """How jobs of one kind are done.
+    """How jobs of one kind run.
 
     Attributes:
         work: Works on a job while `turn.goes_on()`, and calls `turn.finish()` at its end.
-        check: Refuses an order that cannot be carried out, by a `ControlError`.
-        is_due: Whether there is anything to do for a job that runs.
-        ends_on_error: Whether an error ends the job as failed; else its next turn tries again.
-        started_by: For people who start a job by `POST /api/jobs/`: where such a job is started
-            instead; "" when it is started there.
+        check: Raises `ControlError` for an invalid order.
+        is_due: Whether a running job has anything to do now.
+        ends_on_error: Whether an error fails the job; otherwise the next turn retries.
+        started_by: If `POST /api/jobs/` cannot start this kind: what to use instead.
     """
 
     work: Callable[[Turn[Any]], None]
-    check: Callable[[Order], None] = _no_check
-    is_due: Callable[[Any], bool] = _is_always
+    check: Callable[[Order], None] = lambda order: None
+    is_due: Callable[[Any], bool] = lambda job: True
     ends_on_error: bool = False
     started_by: str = ""
 

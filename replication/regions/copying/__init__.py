@@ -1,6 +1,6 @@
-"""Copying buckets to other regions, comparing them with their copies, and removing copies.
+"""Copies buckets to other regions, compares them with their copies, and removes copies.
 
-`worker` runs the jobs. `walk` goes over a bucket in the order of its keys, `single_object` copies
-one object, and `removal` deletes what was deleted here or no longer matches a rule. `originals` is
-what this region holds, `remote_index` what another region says that it holds.
+`worker` runs the jobs. `walk` compares a bucket key by key, `single_object` copies one object, and
+`removal` deletes copies of objects that were deleted here or no longer match a rule. `originals`
+reads the local index, and `remote_index` queries the index of the other region.
 """

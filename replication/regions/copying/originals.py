@@ -3,7 +3,6 @@
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from django.conf import settings
 
@@ -47,8 +46,8 @@ class Page:
     """All versions of a range of consecutive keys.
 
     Attributes:
-        until: The last of the keys; "" when there are no more.
-        changes: Changes of these versions since they were written, such as new tags, by their dots.
+        until: The last of the keys; "" on the last page.
+        changes: Attribute changes of these versions, such as new tags, by the version's dot.
     """
 
     entries: Sequence[Entry]
@@ -60,47 +59,45 @@ def read_page(bucket_id: int, after: str, rows_max: int, *, until: str = "") -> 
     """Return all versions of the keys in (`after`, `until`], about `rows_max` in total."""
     statement = _PAGE.format(upper="AND key <= %s" if until else "")
     bounds = (after, until) if until else (after,)
-    found = [
-        rows.to_entry(row) for row in database.fetch_all(statement, (bucket_id, *bounds, rows_max))
-    ]
-    last = ""
-    if len(found) == rows_max:
-        whole = [entry for entry in found if entry.key != found[-1].key]
-        if not whole:
-            key = found[-1].key
-            whole = [rows.to_entry(row) for row in database.fetch_all(_KEY, (bucket_id, key))]
-        found, last = whole, whole[-1].key
-    changes = _changes(bucket_id, after, found[-1].key) if found else {}
-    return Page(found, last, changes)
+    versions = _read_entries(statement, bucket_id, *bounds, rows_max)
+    last_key = ""
+    if len(versions) == rows_max:
+        # The last key may have more versions: leave it for the next page, or read all of them.
+        key = versions[-1].key
+        versions = [e for e in versions if e.key != key] or _read_entries(_KEY, bucket_id, key)
+        last_key = versions[-1].key
+    changes = _changes(bucket_id, after, versions[-1].key) if versions else {}
+    return Page(versions, last_key, changes)
+
+
+def _read_entries(statement: str, *values: object) -> list[Entry]:
+    return [rows.to_entry(row) for row in database.fetch_all(statement, values)]
 
 
 def _changes(bucket_id: int, after: str, until: str) -> dict[Dot, list[Attribute]]:
-    found: dict[Dot, list[Attribute]] = {}
+    changes: dict[Dot, list[Attribute]] = {}
     for actor, seq, name, value, *stamp in database.fetch_all(_CHANGES, (bucket_id, after, until)):
-        attribute = Attribute(str(name), _object(value), Stamp(*stamp))
-        found.setdefault((actor, seq), []).append(attribute)
-    return found
+        fields = dict(json.loads(value) if isinstance(value, str) else value)
+        attribute = Attribute(str(name), fields, Stamp(*stamp))
+        changes.setdefault((actor, seq), []).append(attribute)
+    return changes
 
 
-def _object(value: Any) -> dict[str, Any]:
-    return dict(json.loads(value) if isinstance(value, str) else value)
-
-
-def held_dots(dots: Sequence[Dot]) -> set[Dot]:
-    """Return which of these versions are here, without copies that were taken away."""
-    found: set[Dot] = set()
+def stored_dots(dots: Sequence[Dot]) -> set[Dot]:
+    """Return which of these versions this node stores; withdrawn copies do not count."""
+    stored: set[Dot] = set()
     wanted = sorted(set(dots))
     for start in range(0, len(wanted), DOTS_AT_ONCE):
-        some = wanted[start : start + DOTS_AT_ONCE]
-        marks = ", ".join(["(%s, %s)"] * len(some))
+        chunk = wanted[start : start + DOTS_AT_ONCE]
+        placeholders = ", ".join(["(%s, %s)"] * len(chunk))
         statement = (
             "SELECT actor, seq FROM storage_objectversion "  # noqa: S608
-            f"WHERE (actor, seq) IN (SELECT * FROM (VALUES {marks}) AS dots) "
+            f"WHERE (actor, seq) IN (SELECT * FROM (VALUES {placeholders}) AS dots) "
             f'AND "placing" %% 2 = {HERE}'
         )
-        rows_found = database.fetch_all(statement, [number for dot in some for number in dot])
-        found |= {(int(actor), int(seq)) for actor, seq in rows_found}
-    return found
+        matches = database.fetch_all(statement, [number for dot in chunk for number in dot])
+        stored |= {(int(actor), int(seq)) for actor, seq in matches}
+    return stored
 
 
 def entry_item(entry: Entry) -> Item:
@@ -118,19 +115,23 @@ def detail_of(change: Attribute) -> str:
 
 
 def remote_writers() -> dict[int, str]:
-    """Return the writers of other regions that this node has heard of, with their regions."""
-    found = AppliedActor.objects.filter(is_remote=True)
-    return dict(found.values_list("actor", "region"))
+    """Return the region of each known writer of another region."""
+    return dict(AppliedActor.objects.filter(is_remote=True).values_list("actor", "region"))
+
+
+def parcel_of(event: ReplicationEvent, rule: Rule) -> Parcel:
+    """Wrap an event for a sender. The event is in no log, so its position is 0."""
+    return Parcel(LogEntry(0, clock_shards.shard_of(event.bucket, event.key), 0, event), rule)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Aim:
-    """Selects the objects of a bucket that rules send to one region.
+class Selection:
+    """The objects of a bucket that rules send to one region.
 
     Attributes:
-        ranked: Its enabled rules that lead to the region, as `by_rank` has them.
-        only_rule: Only what this rule decides about; "" for all of them.
-        remote: Writers of other regions, with their regions.
+        ranked: The bucket's enabled rules to that region, sorted by `by_rank`.
+        only_rule: Select only the objects for which this rule wins; "" for all rules.
+        remote: The result of `remote_writers`.
     """
 
     bucket: Bucket
@@ -152,39 +153,37 @@ class Aim:
         rule = choose(self.ranked, event, own_region=settings.RS3GW_REGION)
         if rule is None or rule.is_paused or self.only_rule not in {"", rule.name}:
             return None
-        shard = clock_shards.shard_of(event.bucket, event.key)
-        # The event is in no log, so its position is 0.
-        return Parcel(LogEntry(0, shard, 0, entries.as_copy(event)), rule)
+        return parcel_of(entries.as_copy(event), rule)
 
 
-def of_page(aim: Aim, page: Page, through_hlc: int) -> list[Original]:
+def of_page(selection: Selection, page: Page, through_hlc: int) -> list[Original]:
     """Return the selected events of a page, each entry before its attribute changes."""
     return [
         original
         for entry in page.entries
         if entry.hlc <= through_hlc
-        for original in _of_entry(aim, page, entry)
+        for original in _of_entry(selection, page, entry)
         if original.parcel.event.hlc <= through_hlc
     ]
 
 
-def _of_entry(aim: Aim, page: Page, entry: Entry) -> Iterator[Original]:
-    region = aim.region_of(entry.actor)
+def _of_entry(selection: Selection, page: Page, entry: Entry) -> Iterator[Original]:
+    region = selection.region_of(entry.actor)
     changes = page.changes.get((entry.actor, entry.seq), ())
-    event = entries.entry_event(entry, aim.bucket, origin_region=region)
+    event = entries.entry_event(entry, selection.bucket, origin_region=region)
     if not entry.is_tombstone:
-        event = brought_back(event, decided_hlc(aim.ranked, tagged_hlc(changes)))
-    yield from _original(aim, entry_item(entry), event)
+        event = brought_back(event, decided_hlc(selection.ranked, tagged_hlc(changes)))
+    yield from _original(selection, entry_item(entry), event)
     for change in changes:
         event = entries.attribute_event(
             entry,
-            aim.bucket,
+            selection.bucket,
             change,
             origin_node=identity.load().node_id,
-            origin_region=aim.region_of(change.stamp.actor),
-            is_replica=entry.actor in aim.remote,
+            origin_region=selection.region_of(change.stamp.actor),
+            is_replica=entry.actor in selection.remote,
         )
-        yield from _original(aim, change_item(entry, change), event)
+        yield from _original(selection, change_item(entry, change), event)
 
 
 def tagged_hlc(changes: Iterable[Attribute]) -> int:
@@ -192,53 +191,42 @@ def tagged_hlc(changes: Iterable[Attribute]) -> int:
     return max((change.stamp.hlc for change in changes if change.name == TAGGING), default=0)
 
 
-def _original(aim: Aim, item: Item, event: ReplicationEvent) -> Iterator[Original]:
-    parcel = aim.parcel(event) if event.origin_region else None
+def _original(selection: Selection, item: Item, event: ReplicationEvent) -> Iterator[Original]:
+    parcel = selection.parcel(event) if event.origin_region else None
     if parcel is not None and parcel.rule is not None:
         yield Original(replace(item, key=new_key(item.key, parcel.rule)), parcel)
 
 
-def settings_of(aim: Aim) -> list[Parcel]:
-    """Return the creation of a bucket and its settings, such as versioning, with their own dots."""
-    found = Register.objects.filter(scope=f"bucket:{aim.bucket.incarnation}")
-    events = [_setting_event(aim, row) for row in found if aim.region_of(row.actor)]
-    if aim.bucket.create_seq and aim.region_of(aim.bucket.create_actor):
-        events.insert(0, _create_event(aim))
-    parcels = [aim.parcel(event) for event in events]
+def settings_of(selection: Selection) -> list[Parcel]:
+    """Return the events that create a bucket and its settings, with their original dots."""
+    bucket, events = selection.bucket, []
+    if bucket.create_seq:
+        stamp = Stamp(bucket.create_actor, bucket.create_seq, bucket.create_hlc)
+        payload = {"owner": bucket.owner, "region": bucket.region}
+        events.append(_bucket_event(selection, EventKind.CREATE_BUCKET, stamp, payload))
+    for row in Register.objects.filter(scope=f"bucket:{bucket.incarnation}"):
+        kind = EventKind.DELETE_BUCKET_SETTING if row.is_deleted else EventKind.PUT_BUCKET_SETTING
+        payload = {"name": row.name, "author": row.author}
+        if row.value is not None:
+            payload["text"] = row.value["text"]
+        events.append(_bucket_event(selection, kind, Stamp(row.actor, row.seq, row.hlc), payload))
+    parcels = [selection.parcel(event) for event in events if event.origin_region]
     return [parcel for parcel in parcels if parcel is not None]
 
 
-def _create_event(aim: Aim) -> ReplicationEvent:
-    bucket = aim.bucket
+def _bucket_event(
+    selection: Selection, kind: EventKind, stamp: Stamp, payload: Mapping[str, object]
+) -> ReplicationEvent:
     return ReplicationEvent(
         event_id=request_ids.new_event_id(),
-        actor=bucket.create_actor,
-        seq=bucket.create_seq,
-        hlc=bucket.create_hlc,
-        kind=EventKind.CREATE_BUCKET,
+        actor=stamp.actor,
+        seq=stamp.seq,
+        hlc=stamp.hlc,
+        kind=kind,
         origin_node=identity.load().node_id,
-        origin_region=aim.region_of(bucket.create_actor),
-        bucket=bucket.name,
-        bucket_incarnation=str(bucket.incarnation),
-        payload={"owner": bucket.owner, "region": bucket.region},
-        created_at_ms=hlc.physical_ms(bucket.create_hlc),
-    )
-
-
-def _setting_event(aim: Aim, row: Register) -> ReplicationEvent:
-    payload: dict[str, object] = {"name": row.name, "author": row.author}
-    if row.value is not None:
-        payload["text"] = row.value["text"]
-    return ReplicationEvent(
-        event_id=request_ids.new_event_id(),
-        actor=row.actor,
-        seq=row.seq,
-        hlc=row.hlc,
-        kind=EventKind.DELETE_BUCKET_SETTING if row.is_deleted else EventKind.PUT_BUCKET_SETTING,
-        origin_node=identity.load().node_id,
-        origin_region=aim.region_of(row.actor),
-        bucket=aim.bucket.name,
-        bucket_incarnation=str(aim.bucket.incarnation),
+        origin_region=selection.region_of(stamp.actor),
+        bucket=selection.bucket.name,
+        bucket_incarnation=str(selection.bucket.incarnation),
         payload=payload,
-        created_at_ms=hlc.physical_ms(row.hlc),
+        created_at_ms=hlc.physical_ms(stamp.hlc),
     )

@@ -24,7 +24,6 @@ from replication.jobs.steering import start
 from replication.jobs.turns import Turn
 from replication.log import entries, outbox
 from replication.log.doorbell import doorbell
-from replication.log.outbox import LogEntry
 from replication.log.senders import Parcel, Sender
 from replication.models import (
     BucketReplicationConfig,
@@ -36,7 +35,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.copying import originals
-from replication.regions.copying.originals import Aim, Page, tagged_hlc
+from replication.regions.copying.originals import Page, Selection, parcel_of, tagged_hlc
 from replication.regions.copying.sending import send
 from replication.regions.core.rewriting import choose_former, place_of, taken_away
 from replication.regions.delete_guard import REASON
@@ -44,7 +43,7 @@ from rs3gw.common import clock, hlc, identity
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import clock_shards, commit, rows, selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry, ObjectHeaders
-from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
+from rs3gw.storage.models import Bucket, ObjectVersion
 from rs3gw.storage.versions import write_entry
 
 PAGE_ROWS = 500
@@ -56,36 +55,30 @@ HELD = (
 )
 
 
-def has_objects(bucket: Bucket) -> bool:
-    return ObjectVersion.objects.filter(
-        bucket=bucket, is_latest=True, state=ObjectState.LIVE
-    ).exists()
-
-
-def delete_again(aim: Aim, items: Sequence[Item]) -> int:
+def delete_again(selection: Selection, items: Sequence[Item]) -> int:
     """Delete keys that the copy still has, if the rules replicate deletes; return how many."""
-    meant = [item for item in items if is_meant(aim, item)]
-    shards = commit.run(lambda: [_delete(aim.bucket, item) for item in meant])
+    replicated = [item for item in items if replicates_delete(selection, item)]
+    shards = commit.run(lambda: [_delete(selection.bucket, item) for item in replicated])
     for shard in {shard for shard in shards if shard is not None}:
         doorbell.ring(shard)
-    return len({item.key for item in meant})
+    return len({item.key for item in replicated})
 
 
-def is_meant(aim: Aim, item: Item) -> bool:
+def replicates_delete(selection: Selection, item: Item) -> bool:
     """Return whether the rules replicate this delete; rules for archives do not."""
     is_null = item.version_id == NULL_VERSION
     event = ReplicationEvent(
         kind=EventKind.DELETE_OBJECT if is_null else EventKind.DELETE_OBJECT_VERSION,
-        bucket=aim.bucket.name,
+        bucket=selection.bucket.name,
         key=item.key,
         hlc=hlc.pack(clock.now_ms()),
         origin_region=settings.RS3GW_REGION,
     )
-    return aim.parcel(event) is not None
+    return selection.parcel(event) is not None
 
 
 def _delete(bucket: Bucket, item: Item) -> int | None:
-    """Write a tombstone unless the version is back; return the shard that grew."""
+    """Write a tombstone unless the version exists again; return the event's shard."""
     shard = clock_shards.shard_of(bucket.name, item.key)
     # This locks the key until the transaction ends.
     rows.observe_clock(shard, 0)
@@ -97,9 +90,6 @@ def _delete(bucket: Bucket, item: Item) -> int | None:
         bucket_id=bucket.pk,
         key=item.key,
         version_id=item.version_id,
-        actor=0,
-        seq=0,
-        hlc=0,
         is_tombstone=True,
         headers=ObjectHeaders(owner=bucket.owner),
         last_modified=clock.utcnow(),
@@ -113,12 +103,11 @@ def _delete(bucket: Bucket, item: Item) -> int | None:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Copies(Aim):
-    """The copies of a bucket, which `former` rules have sent.
+class _Copies(Selection):
+    """The copies of a bucket that `former` rules have sent.
 
-    Attributes:
-        shows_newest: The region shows the newest state of each key, and its older versions are its
-            own.
+    With `shows_newest` (an S3 endpoint), the region has a copy of each key's newest state, and
+    manages older versions itself.
     """
 
     former: Sequence[Rule]
@@ -132,7 +121,7 @@ def snapshot(rule: Rule) -> dict[str, object]:
 
 
 def former_rules(job: CopyJob) -> list[Rule]:
-    """Return the rules whose copies a job removes, as they were."""
+    """Return the rules whose copies a job removes, as they were before the edit."""
     return by_rank(
         replace(
             Rule.from_json(str(value["name"]), value),
@@ -158,11 +147,11 @@ def remove_copies(turn: Turn[CopyJob], sender: Sender) -> None:
     if not job.total_objects:
         job.total_objects = ObjectVersion.objects.filter(bucket=bucket).count()
     while turn.goes_on():
-        if _is_held(job):
+        if _has_held_deletes(job):
             turn.set_error(HELD.format(region=job.region))
             return
         page = originals.read_page(bucket.pk, job.cursor_key, PAGE_ROWS)
-        parcels = list(_leaving(copies, page))
+        parcels = list(_withdrawals(copies, page))
         failed = send(turn, sender, parcels)
         if any(REASON in answer for answer in failed.values()):
             # The region holds these deletes. They are sent again when an operator releases them.
@@ -176,18 +165,18 @@ def remove_copies(turn: Turn[CopyJob], sender: Sender) -> None:
         turn.save()
         if not page.until:
             turn.finish()
-            _copy_again(job, copies)
+            _backfill_new_target(job, copies)
             return
 
 
-def _is_held(job: CopyJob) -> bool:
-    """Return whether deletes that this node sends there wait for a decision."""
+def _has_held_deletes(job: CopyJob) -> bool:
+    """Return whether deletes from this node to the job's region wait for an operator."""
     held = DeleteHold.objects.filter(is_outgoing=True, state=HoldState.HELD)
     here = identity.load().node_id
     return held.filter(node_id=here, region=job.region, bucket=job.bucket).exists()
 
 
-def _copy_again(job: CopyJob, copies: _Copies) -> None:
+def _backfill_new_target(job: CopyJob, copies: _Copies) -> None:
     """Copy objects to their new place, if the rule's target has changed."""
     for rule in copies.ranked:
         has_moved = any(
@@ -202,36 +191,35 @@ def _copy_again(job: CopyJob, copies: _Copies) -> None:
 
 
 def _copies(job: CopyJob, bucket: Bucket) -> _Copies:
-    found = BucketReplicationConfig.objects.filter(region__name=job.region, bucket=job.bucket)
+    rules = BucketReplicationConfig.objects.filter(region__name=job.region, bucket=job.bucket)
     region = ReplicationRegion.objects.get(name=job.region)
     return _Copies(
         bucket=bucket,
         former=[replace(rule, is_enabled=True) for rule in former_rules(job)],
-        ranked=by_rank(rule.to_rule() for rule in found.select_related("region")),
+        ranked=by_rank(rule.to_rule() for rule in rules.select_related("region")),
         shows_newest=region.kind == RegionKind.S3,
         remote=originals.remote_writers(),
     )
 
 
-def _leaving(copies: _Copies, page: Page) -> Iterator[Parcel]:
-    """Yield events that take the copies of a page away."""
-    for _, some in groupby(page.entries, lambda entry: entry.key):
-        versions = [entry for entry in some if not entry.is_tombstone]
+def _withdrawals(copies: _Copies, page: Page) -> Iterator[Parcel]:
+    """Yield the events that withdraw the copies of a page."""
+    for _, of_key in groupby(page.entries, lambda entry: entry.key):
+        versions = [entry for entry in of_key if not entry.is_tombstone]
         sent = [(entry, _sent_by(copies, entry)) for entry in versions]
-        going = [(entry, rule) for entry, rule in sent if rule is not None]
-        is_newest_going = any(entry.is_latest for entry, _ in going)
-        if copies.shows_newest and not is_newest_going:
+        withdrawn = [(entry, rule) for entry, rule in sent if rule is not None]
+        withdraws_newest = any(entry.is_latest for entry, _ in withdrawn)
+        if copies.shows_newest and not withdraws_newest:
             continue
-        for entry, rule in going:
-            hides_older = entry.is_latest and len(going) < len(versions)
+        for entry, rule in withdrawn:
+            hides_older = entry.is_latest and len(withdrawn) < len(versions)
             changes = page.changes.get((entry.actor, entry.seq), ())
             decided = decided_hlc([*copies.ranked, *copies.former], tagged_hlc(changes))
             event = entries.entry_event(
                 entry, copies.bucket, origin_region=copies.region_of(entry.actor)
             )
             event = taken_away(event, decided, hides_older=hides_older)
-            shard = clock_shards.shard_of(event.bucket, event.key)
-            yield Parcel(LogEntry(0, shard, 0, event), _removing(copies, rule, entry.key))
+            yield parcel_of(event, _removal_rule(copies, rule, entry.key))
 
 
 def _sent_by(copies: _Copies, entry: Entry) -> Rule | None:
@@ -240,8 +228,8 @@ def _sent_by(copies: _Copies, entry: Entry) -> Rule | None:
     return choose_former(copies.former, copies.ranked, event, own_region=settings.RS3GW_REGION)
 
 
-def _removing(copies: _Copies, rule: Rule, key: str) -> Rule:
-    """Return a rule as it removes copies; objects that match a rule by now are left alone."""
+def _removal_rule(copies: _Copies, rule: Rule, key: str) -> Rule:
+    """Return a rule that removes copies, except of objects that match a current rule."""
     place = place_of(rule, key)
     same = [one.filter for one in copies.ranked if place_of(one, key) == place]
     present = ReplicationFilter(any_of=tuple(same)) if same else NOTHING

@@ -1,4 +1,4 @@
-"""Sending what a copy lacks, by the same senders as lanes and within the same bandwidth limits."""
+"""Sends the events of a copy job with the same senders and bandwidth limits as lanes."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -19,7 +19,7 @@ from rs3gw.common import clock
 BATCH_EVENTS_MAX = 200
 BATCH_BYTES_MAX = 4 * 2**20
 ATTEMPTS = 3
-REST_SECONDS = 1.0
+RETRY_SECONDS = 1.0
 # Sending the event again would not help.
 REFUSED_CODES = frozenset({"parked", "stale_bucket"})
 
@@ -35,33 +35,32 @@ def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict
     """Send events in order; return the results of the refused ones, by key.
 
     Raises:
-        PeerError: The region stopped answering; sending all of them again is harmless.
-        Halted: The turn ended before a limit let all of them through; also harmless.
+        PeerError: The region stopped answering; sending all events again is harmless.
+        Halted: The turn ended while a bandwidth limit delayed them; also harmless.
     """
     failed: dict[str, str] = {}
     waiting = list(parcels)
-    for attempt in range(ATTEMPTS):
-        if attempt and waiting:
-            clock.sleep(REST_SECONDS)
+    for attempt in range(1, ATTEMPTS + 1):
+        if attempt > 1 and waiting:
+            clock.sleep(RETRY_SECONDS)
         again: list[Parcel] = []
         for batch in _batches(waiting):
-            reasons = _send_batch(turn, sender, batch)
-            for parcel, (code, reason) in zip(batch, reasons, strict=True):
-                if code in REFUSED_CODES or (
-                    code not in DELIVERED_CODES and attempt + 1 == ATTEMPTS
-                ):
-                    failed[parcel.event.key] = f"{code} {reason}".strip()
-                elif code not in DELIVERED_CODES:
+            for parcel, (code, reason) in zip(batch, _send_batch(turn, sender, batch), strict=True):
+                key = parcel.event.key
+                if code in DELIVERED_CODES and code not in REFUSED_CODES:
+                    if reason:
+                        # The region accepted the event, and set it aside.
+                        turn.set_error(f"In {turn.job.region}, {key} is {reason}.")
+                elif code in REFUSED_CODES or attempt == ATTEMPTS:
+                    failed[key] = f"{code} {reason}".strip()
+                else:
                     again.append(parcel)
-                elif reason:
-                    # The region took the event, and set it aside.
-                    turn.set_error(f"In {turn.job.region}, {parcel.event.key} is {reason}.")
         waiting = again
-    for key, answer in list(failed.items())[:1]:
-        reason = in_words(*read(answer))
+    if failed:
+        key, answer = next(iter(failed.items()))
         turn.set_error(
             f"{len(failed)} were not accepted by the destination, such as {key or 'a setting'}: "
-            f"{reason}"
+            f"{in_words(*read(answer))}"
         )
     return failed
 
@@ -69,13 +68,13 @@ def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict
 def _batches(parcels: Sequence[Parcel]) -> Iterator[Sequence[Parcel]]:
     start = 0
     while start < len(parcels):
-        some = parcels[start : start + BATCH_EVENTS_MAX]
+        candidates = parcels[start : start + BATCH_EVENTS_MAX]
         count = plan_batch(
-            [parcel.event.body_size_bytes for parcel in some],
+            [parcel.event.body_size_bytes for parcel in candidates],
             inline_max_bytes=settings.RS3GW_INLINE_BODY_MAX_BYTES,
             total_max_bytes=BATCH_BYTES_MAX,
         )
-        yield some[:count]
+        yield candidates[:count]
         start += count
 
 
@@ -96,14 +95,14 @@ def _send_batch(
 def _within_limits(
     turn: Turn[CopyJob], sender: Sender, batch: Sequence[Parcel]
 ) -> tuple[int, Sequence[ItemResult]]:
-    region = Lane.objects.filter(destination_kind=DestinationKind.REGION)
-    lane = region.filter(destination=turn.job.region).order_by("pk").first()
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION)
+    lane = lanes.filter(destination=turn.job.region).order_by("pk").first()
     if lane is None:
         # No rule has ever led to the region, so it has no bandwidth limit.
         return sender.send(batch)
-    sending = _JobFlow(lane, _rule_of(batch), turn.is_over)
-    sending.pay()
-    return sending.send(lambda: sender.send(batch))
+    flow = _JobFlow(lane, _rule_of(batch), turn.is_over)
+    flow.pay()
+    return flow.send(lambda: sender.send(batch))
 
 
 def _rule_of(batch: Sequence[Parcel]) -> Rule | None:

@@ -12,7 +12,6 @@ from replication.jobs.steering import start
 from replication.jobs.turns import Turn
 from replication.log import entries
 from replication.log.errors import ControlError
-from replication.log.outbox import LogEntry
 from replication.log.selectors import rules_of
 from replication.log.senders import Parcel, Sender
 from replication.models import (
@@ -25,7 +24,7 @@ from replication.models import (
 )
 from replication.regions.copying import originals
 from replication.regions.copying.sending import send
-from rs3gw.storage import attributes, clock_shards, selectors
+from rs3gw.storage import attributes, selectors
 from rs3gw.storage.attributes import VersionDot
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey
@@ -36,13 +35,10 @@ FORGOTTEN_AT_ONCE = 10
 
 
 def copy_once(*, bucket: Bucket, key: str, region: str, author: str) -> CopyJob:
-    """Copy the current version of a key to a region once; later changes are not copied.
+    """Start a job that copies the current version of a key to a region; later changes stay here.
 
     If a rule leads from the bucket to the region, the object arrives as that rule would send it,
     even if the rule's filter leaves the object out.
-
-    Returns:
-        The job that copies it, within seconds when the region answers.
 
     Raises:
         NoSuchKey: There is no such object here, or it is deleted.
@@ -64,11 +60,7 @@ def copy_once(*, bucket: Bucket, key: str, region: str, author: str) -> CopyJob:
 
 
 def copy_object(turn: Turn[CopyJob], sender: Sender) -> None:
-    """Send the object of a job.
-
-    Raises:
-        PeerError: The region stopped answering; the next turn tries again.
-    """
+    """Send the object of a job; after a `PeerError`, the next turn retries."""
     job = turn.job
     bucket = selectors.find_bucket(job.bucket)
     entry = None if bucket is None else selectors.find_entry(bucket, job.key)
@@ -88,17 +80,15 @@ def _parcel(bucket: Bucket, entry: Entry, region: str) -> Parcel:
         origin_region=_region_of(entry),
         changes=attributes.read(VersionDot(entry.actor, entry.seq)),
     )
-    shard = clock_shards.shard_of(bucket.name, entry.key)
-    return Parcel(LogEntry(0, shard, 0, entries.as_copy(event)), _rule(bucket, region))
+    return originals.parcel_of(entries.as_copy(event), _rule(bucket, region))
 
 
 def _rule(bucket: Bucket, region: str) -> Rule:
     """Return the rule that sends objects of a bucket to a region, without its filter."""
-    there = [rule for rule in rules_of(bucket.name) if rule.region == region]
-    found = next((rule for rule in there if rule.is_enabled), None)
-    if found is None:
-        return Rule(name="once", bucket=bucket.name, region=region)
-    return replace(found, filter=ReplicationFilter(), is_paused=False)
+    for rule in rules_of(bucket.name):
+        if rule.region == region and rule.is_enabled:
+            return replace(rule, filter=ReplicationFilter(), is_paused=False)
+    return Rule(name="once", bucket=bucket.name, region=region)
 
 
 def _region_of(entry: Entry) -> str:
@@ -106,8 +96,8 @@ def _region_of(entry: Entry) -> str:
 
 
 def _forget_old(author: str) -> None:
-    """Forget the oldest jobs of this kind that are over, so that they do not pile up."""
-    over = CopyJob.objects.filter(kind=CopyKind.OBJECT).exclude(state__in=OPEN_STATES)
-    over = over.order_by("-started_at")
-    for name in list(over.values_list("name", flat=True)[JOBS_KEPT:][:FORGOTTEN_AT_ONCE]):
+    """Delete the oldest ended jobs of this kind, so that they do not pile up."""
+    ended = CopyJob.objects.filter(kind=CopyKind.OBJECT).exclude(state__in=OPEN_STATES)
+    ended = ended.order_by("-started_at")
+    for name in list(ended.values_list("name", flat=True)[JOBS_KEPT:][:FORGOTTEN_AT_ONCE]):
         forget_job(name, author)

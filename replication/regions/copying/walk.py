@@ -18,15 +18,14 @@ from replication.log import bucket_state
 from replication.log.selectors import frontiers
 from replication.log.senders import Original, Sender
 from replication.models import BucketReplicationConfig, CopyJob, CopyKind
-from replication.regions.copying import originals, removal
-from replication.regions.copying.originals import Aim
-from replication.regions.copying.remote_index import RemoteIndex, index_of
+from replication.regions.copying import originals, remote_index, removal
+from replication.regions.copying.originals import Selection
 from replication.regions.copying.sending import send
-from replication.regions.core.copies import Answer, Span, judge, may_delete_there
+from replication.regions.core.copies import Answer, Span, judge
 from replication.regions.core.rewriting import passage_of
 from rs3gw.common import clock, hlc
 from rs3gw.storage import selectors
-from rs3gw.storage.models import ObjectVersion
+from rs3gw.storage.models import ObjectState, ObjectVersion
 
 PAGE_ROWS = 500
 SECOND_LOOK_SECONDS = 1.0
@@ -40,7 +39,7 @@ NOTHING_LEFT = (
 @dataclass(frozen=True, slots=True)
 class _PageComparison:
     page: originals.Page
-    meant: Sequence[Original]
+    expected: Sequence[Original]
     answer: Answer
     differences: Sequence[Difference]
 
@@ -57,29 +56,29 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
         PeerError: The region stopped answering; the next turn goes on at the same key.
     """
     job = turn.job
-    aims = [aim for aim in _aims(job) if aim.bucket.name >= job.cursor_bucket]
+    selections = [one for one in _selections(job) if one.bucket.name >= job.cursor_bucket]
     if not job.total_objects:
-        _count_all(job, aims)
-    for place, aim in enumerate(aims):
-        if job.cursor_bucket != aim.bucket.name:
-            job.cursor_bucket, job.cursor_key = aim.bucket.name, ""
+        _count_all(job, selections)
+    for index, selection in enumerate(selections):
+        if job.cursor_bucket != selection.bucket.name:
+            job.cursor_bucket, job.cursor_key = selection.bucket.name, ""
         if not job.cursor_key and not job.is_dry_run:
-            send(turn, sender, originals.settings_of(aim))
+            send(turn, sender, originals.settings_of(selection))
         while turn.goes_on():
-            job.cursor_key = _compare_next(turn, sender, aim)
+            job.cursor_key = _compare_next(turn, sender, selection)
             turn.save()
             if not job.cursor_key:
                 break
         else:
             return
-        if place + 1 < len(aims):
-            job.cursor_bucket = aims[place + 1].bucket.name
+        if index + 1 < len(selections):
+            job.cursor_bucket = selections[index + 1].bucket.name
     turn.finish()
 
 
-def _aims(job: CopyJob) -> Iterator[Aim]:
-    found = BucketReplicationConfig.objects.filter(region__name=job.region, is_enabled=True)
-    ranked = by_rank(rule.to_rule() for rule in found.select_related("region"))
+def _selections(job: CopyJob) -> Iterator[Selection]:
+    rows = BucketReplicationConfig.objects.filter(region__name=job.region, is_enabled=True)
+    ranked = by_rank(rule.to_rule() for rule in rows.select_related("region"))
     remote = originals.remote_writers()
     for name in sorted({rule.bucket for rule in ranked}):
         bucket = selectors.find_bucket(name)
@@ -87,81 +86,85 @@ def _aims(job: CopyJob) -> Iterator[Aim]:
             continue
         rules = [rule for rule in ranked if rule.bucket == name]
         if job.rule in {"", *(rule.name for rule in rules)}:
-            yield Aim(bucket=bucket, ranked=rules, only_rule=job.rule, remote=remote)
+            yield Selection(bucket=bucket, ranked=rules, only_rule=job.rule, remote=remote)
 
 
-def _count_all(job: CopyJob, aims: Sequence[Aim]) -> None:
-    held = ObjectVersion.objects.filter(bucket__in=[aim.bucket.pk for aim in aims])
-    found = held.aggregate(objects=Count("pk"), size=Sum("size_bytes"))
-    job.total_objects, job.total_bytes = found["objects"], int(found["size"] or 0)
+def _count_all(job: CopyJob, selections: Sequence[Selection]) -> None:
+    versions = ObjectVersion.objects.filter(bucket__in=[one.bucket.pk for one in selections])
+    totals = versions.aggregate(objects=Count("pk"), size=Sum("size_bytes"))
+    job.total_objects, job.total_bytes = totals["objects"], int(totals["size"] or 0)
 
 
-def _compare_next(turn: Turn[CopyJob], sender: Sender, aim: Aim) -> str:
+def _compare_next(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> str:
     """Compare and repair the next keys; return the last one, "" at the end of the bucket."""
-    job, index = turn.job, index_of(sender)
-    look = _compare_page(job, index, aim)
-    if look.differences and job.kind == CopyKind.VERIFY:
-        # A difference that is gone at the second look was only a change in transit.
+    job = turn.job
+    result = _compare_page(job, sender, selection)
+    if result.differences and job.kind == CopyKind.VERIFY:
+        # A difference that a second comparison does not find was only a change in transit.
         clock.sleep(SECOND_LOOK_SECONDS)
-        again = _compare_page(job, index, aim)
-        stayed = [found for found in again.differences if found in look.differences]
-        look = replace(again, differences=stayed)
-    repaired = 0 if job.is_dry_run else _repair(turn, sender, aim, look)
-    for difference in look.differences:
-        job.note_difference(difference.cause, aim.bucket.name, difference.key)
+        again = _compare_page(job, sender, selection)
+        lasting = [one for one in again.differences if one in result.differences]
+        result = replace(again, differences=lasting)
+    repaired = 0 if job.is_dry_run else _repair(turn, sender, selection, result)
+    for difference in result.differences:
+        job.note_difference(difference.cause, selection.bucket.name, difference.key)
     job.repaired += repaired
-    job.left += len(look.differences) - repaired
-    done = [entry for entry in look.page.entries if not look.until or entry.key <= look.until]
+    job.left += len(result.differences) - repaired
+    done = [entry for entry in result.page.entries if not result.until or entry.key <= result.until]
     job.done_objects += len(done)
     job.done_bytes += sum(entry.size_bytes for entry in done)
-    return look.until
+    return result.until
 
 
-def _compare_page(job: CopyJob, index: RemoteIndex, aim: Aim) -> _PageComparison:
+def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageComparison:
     # Read this before the page: what was applied by then and is not in the page was deleted.
-    written = {a: seq for a, seq in frontiers().items() if a not in aim.remote}
-    page = originals.read_page(aim.bucket.pk, job.cursor_key, PAGE_ROWS)
+    written = {a: seq for a, seq in frontiers().items() if a not in selection.remote}
+    page = originals.read_page(selection.bucket.pk, job.cursor_key, PAGE_ROWS)
     through = NEWEST
     if job.kind == CopyKind.VERIFY:
         through = hlc.pack(clock.now_ms() - int(settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000))
-    meant = originals.of_page(aim, page, through)
+    expected = originals.of_page(selection, page, through)
     span = Span(
         after=job.cursor_key,
         until=page.until,
         through_hlc=through,
-        has_same_keys=aim.has_same_keys,
-        since_hlc=bucket_state.served_since_hlc(aim.bucket),
+        has_same_keys=selection.has_same_keys,
+        since_hlc=bucket_state.served_since_hlc(selection.bucket),
     )
-    passage = passage_of(aim.ranked[0], settings.RS3GW_REGION)
-    incarnation = passage.incarnation(str(aim.bucket.incarnation))
-    answer = index.compare(passage.other_bucket, incarnation, span, meant)
-    # Two buckets may be copied to one: leave out what another bucket here holds.
-    held = originals.held_dots([(item.actor, item.seq) for item in answer.others])
-    others = tuple(item for item in answer.others if (item.actor, item.seq) not in held)
+    passage = passage_of(selection.ranked[0], settings.RS3GW_REGION)
+    incarnation = passage.incarnation(str(selection.bucket.incarnation))
+    answer = remote_index.compare(sender, passage.other_bucket, incarnation, span, expected)
+    # Two buckets may be copied to one: leave out the versions of the other one.
+    stored = originals.stored_dots([(item.actor, item.seq) for item in answer.others])
+    others = tuple(item for item in answer.others if (item.actor, item.seq) not in stored)
     answer = replace(answer, others=others)
     known = {(entry.key, entry.version_id) for entry in page.entries}
-    items = [original.item for original in meant]
+    items = [original.item for original in expected]
     differences = [
-        found
-        for found in judge(items, answer, known=known, written=written)
-        if found.cause != Cause.DELETED_HERE
-        or any(removal.is_meant(aim, item) for item in found.only_there)
+        difference
+        for difference in judge(items, answer, known=known, written=written)
+        if difference.cause != Cause.DELETED_HERE
+        or any(removal.replicates_delete(selection, item) for item in difference.only_there)
     ]
-    return _PageComparison(page, meant, answer, differences)
+    return _PageComparison(page, expected, answer, differences)
 
 
-def _repair(turn: Turn[CopyJob], sender: Sender, aim: Aim, look: _PageComparison) -> int:
+def _repair(
+    turn: Turn[CopyJob], sender: Sender, selection: Selection, page: _PageComparison
+) -> int:
     """Send missing versions and repeat missed deletes; return how many keys were repaired."""
-    gone = [d for d in look.differences if d.cause == Cause.DELETED_HERE]
-    lacking = {item for d in look.differences for item in d.only_here}
-    parcels = [original.parcel for original in look.meant if original.item in lacking]
+    deleted = [d for d in page.differences if d.cause == Cause.DELETED_HERE]
+    lacking = {item for d in page.differences for item in d.only_here}
+    parcels = [original.parcel for original in page.expected if original.item in lacking]
     failed = send(turn, sender, parcels)
-    repaired = len(look.differences) - len(gone) - len(failed)
-    items = [item for difference in gone for item in difference.only_there]
-    has_objects = not items or removal.has_objects(aim.bucket)
-    if may_delete_there(live_here=int(has_objects), to_delete=len(items)):
-        return repaired + removal.delete_again(aim, items)
-    turn.set_error(
-        NOTHING_LEFT.format(bucket=aim.bucket.name, count=len(items), region=turn.job.region)
+    repaired = len(page.differences) - len(deleted) - len(failed)
+    items = [item for difference in deleted for item in difference.only_there]
+    live = ObjectVersion.objects.filter(
+        bucket=selection.bucket, is_latest=True, state=ObjectState.LIVE
     )
-    return repaired
+    # A bucket that suddenly shows nothing has more likely lost its index than been emptied.
+    if items and not live.exists():
+        name, region = selection.bucket.name, turn.job.region
+        turn.set_error(NOTHING_LEFT.format(bucket=name, count=len(items), region=region))
+        return repaired
+    return repaired + removal.delete_again(selection, items)

@@ -1,4 +1,4 @@
-"""Running the jobs of the region, each on one node at a time, and starting those that are due."""
+"""Starts the region-wide jobs that are due, and runs each on one node at a time."""
 
 import logging
 from collections.abc import Callable
@@ -37,11 +37,7 @@ _asked_at: dict[str, float] = {}
 
 
 def work() -> bool:
-    """Work on the jobs that are this node's, after starting those that are due.
-
-    Returns:
-        Whether the next round should follow at once.
-    """
+    """Start due jobs and run this node's; return whether the next round should follow at once."""
     if not progress.is_active_member():
         return False
     held_deletes.settle()
@@ -64,16 +60,16 @@ def is_anything_there() -> bool:
 
 
 def is_ours(name: str, last: str = "") -> bool:
-    """Return whether this node is the one to work on a job, or to start it.
+    """Return whether this node is the one to run or start a job; `last` is its previous node.
 
     Two nodes that cannot reach each other may both run it. The destination ignores the duplicates.
     A job stays with the node that ran it last.
     """
-    own = identity.load().node_id
+    node_id = identity.load().node_id
     alive = {
         node.node_id for node in cluster_selectors.routable() if node.lifecycle == Lifecycle.ACTIVE
     }
-    return worker_of(name, alive | {own}, last) == own
+    return worker_of(name, alive | {node_id}, last) == node_id
 
 
 def begin_shared_rules() -> None:
@@ -121,11 +117,11 @@ def begin_resyncs() -> None:
         now = clock.monotonic()
         if now - _asked_at.get(name, float("-inf")) >= ASK_AGAIN_SECONDS:
             _asked_at[name] = now
-            if _answers(name):
+            if _is_reachable(name):
                 resync(name, author="")
 
 
-def _answers(name: str) -> bool:
+def _is_reachable(name: str) -> bool:
     route = routing.region_route(name)
     if route is None:
         return False
@@ -138,11 +134,7 @@ def _answers(name: str) -> bool:
 
 
 def resync(name: str, *, author: str) -> CopyJob:
-    """Start to copy what a region missed, and let this node's lanes to it go on.
-
-    Raises:
-        ControlError: There is no such region.
-    """
+    """Start to copy what a region missed, and resume this node's lanes to it."""
     order = Order(kind=CopyKind.RESYNC, region=name)
     job = start(order, "more changes waited than the log keeps", author=author, is_anew=True)
     lanes = Lane.objects.filter(
@@ -156,31 +148,33 @@ def resync(name: str, *, author: str) -> CopyJob:
     return job
 
 
-def over_link(work: Callable[[Turn[CopyJob], Sender], None]) -> Callable[[Turn[CopyJob]], None]:
+def with_connection(
+    work: Callable[[Turn[CopyJob], Sender], None],
+) -> Callable[[Turn[CopyJob]], None]:
     """Wrap a job's function: it runs with a connection to its region, when the link is usable."""
 
     def connected(turn: Turn[CopyJob]) -> None:
         name = turn.job.region
         route = routing.region_route(name, removal.former_rules(turn.job))
-        key = links.of_region(name)
+        link = links.of_region(name)
         if route is None:
             turn.set_error(f"The region {name} is switched off.")
             return
-        permission = links.permission(key)
+        permission = links.permission(link)
         if permission is Permission.WAIT:
             turn.set_error(
-                f"The link to {name} pauses until {links.next_try_at(key):%H:%M:%S} UTC."
+                f"The link to {name} pauses until {links.next_try_at(link):%H:%M:%S} UTC."
             )
             return
         try:
             sender = route.connect()
             if permission is Permission.PROBE:
                 sender.ping()
-            links.record(key, Outcome.OK)
+            links.record(link, Outcome.OK)
             turn.set_error("")
             work(turn, sender)
         except PeerError as error:
-            links.record(key, links.outcome_of(error), error.message)
+            links.record(link, links.outcome_of(error), error.message)
             raise
 
     return connected

@@ -15,16 +15,15 @@ ATTRIBUTE = "attribute"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Span:
-    """A range of the keys of one bucket, as it was at a moment.
+    """A range of one bucket's keys, at a point in time.
 
     Attributes:
-        after: Only keys after this one; "" for the first.
-        until: Only keys up to this one; "" for the last.
-        through_hlc: What is younger is left out.
-        has_same_keys: Whether the copy has the same keys; else it can only answer about what is
-            named.
-        since_hlc: When the bucket was made. What is older was copied from an earlier bucket of its
-            name, and stays.
+        after: Only keys after this one; "" for no bound.
+        until: Only keys up to this one; "" for no bound.
+        through_hlc: Later writes are left out.
+        has_same_keys: False if a rule renames keys; the copy then answers only about named items.
+        since_hlc: When the bucket was created. Older objects are copies from an earlier bucket of
+            that name, and stay.
     """
 
     after: str = ""
@@ -40,8 +39,8 @@ class Answer:
 
     Attributes:
         until: Last key that the answer covers; "" for the end of the range.
-        lacking: Which of the named items the copy lacks.
-        others: What else it holds of the asking region's writes.
+        lacking: The named items that the copy lacks.
+        others: The asking region's other writes in the copy.
     """
 
     until: str = ""
@@ -63,15 +62,11 @@ def change_detail(name: str, stamp: tuple[int, int, int]) -> str:
     return " ".join([name, *map(str, stamp)])
 
 
-def is_older_change(detail: str, held: Collection[str]) -> bool:
-    """Return whether a changed attribute is there already, or a newer value of it.
-
-    Raises:
-        ValueError: The detail is not that of a change.
-    """
+def is_older_change(detail: str, stored: Collection[str]) -> bool:
+    """Return whether `stored` has this attribute change or a newer one; may raise `ValueError`."""
     name, *stamp = detail.split(" ")
     wanted = [int(number) for number in stamp]
-    for other in held:
+    for other in stored:
         other_name, *other_stamp = other.split(" ")
         if other_name == name and [int(number) for number in other_stamp] >= wanted:
             return True
@@ -89,37 +84,30 @@ def judge(
 
     Args:
         named: The items that were sent for comparison.
-        answer: The destination's answer.
-        known: Key and version of all that this side holds in the range, meant for the copy or not.
-        written: The last change of each of our region's writers that was applied here.
+        known: Key and version id of all local entries in the range, selected by a rule or not.
+        written: The last applied change of each writer of this region.
     """
     lacking: dict[str, list[Item]] = {}
     for item in sorted(answer.lacking & set(named)):
         lacking.setdefault(item.key, []).append(item)
-    gone: dict[str, list[Item]] = {}
+    deleted: dict[str, list[Item]] = {}
     for item in answer.others:
         is_live = item.kind not in {"tombstone", ATTRIBUTE}
         was_here = item.seq <= written.get(item.actor, 0)
         if is_live and was_here and (item.key, item.version_id) not in known:
-            gone.setdefault(item.key, []).append(item)
+            deleted.setdefault(item.key, []).append(item)
     old_keys = {item.key for item in answer.others if item.kind != ATTRIBUTE}
-    found = [
+    result = [
         Difference(key, _cause(items, has_older=key in old_keys), tuple(items), ())
         for key, items in lacking.items()
     ]
-    found += [Difference(key, Cause.DELETED_HERE, (), tuple(items)) for key, items in gone.items()]
-    return sorted(found, key=lambda difference: (difference.key, difference.cause))
+    result += [
+        Difference(key, Cause.DELETED_HERE, (), tuple(items)) for key, items in deleted.items()
+    ]
+    return sorted(result, key=lambda difference: (difference.key, difference.cause))
 
 
 def _cause(items: Sequence[Item], *, has_older: bool) -> str:
     if all(item.kind == ATTRIBUTE for item in items):
         return Cause.ATTRIBUTE
     return Cause.OLDER_THERE if has_older else Cause.MISSING_THERE
-
-
-def may_delete_there(*, live_here: int, to_delete: int) -> bool:
-    """Return whether objects that were deleted here may be deleted from the copy as well.
-
-    A bucket that suddenly shows nothing has more likely lost its index than been emptied.
-    """
-    return to_delete == 0 or live_here > 0

@@ -16,7 +16,7 @@ def is_imported(entry: Entry) -> bool:
 
 
 def rank(entry: Entry) -> tuple[bool, float]:
-    """Return the place that a version should have in its key; the greatest is the current one."""
+    """Return the sort key of a version within its key; the greatest is the current version."""
     return not is_imported(entry), entry.last_modified.timestamp()
 
 
@@ -28,8 +28,8 @@ def by_id(entries: Iterable[Entry]) -> dict[str, Entry]:
 
 def in_order(entries: Iterable[Entry]) -> list[Entry]:
     """Return the versions that are not deleted, in the order that they should have."""
-    shown = [entry for entry in by_id(entries).values() if not entry.is_tombstone]
-    return sorted(shown, key=lambda entry: (rank(entry), entry.hlc))
+    live = [entry for entry in by_id(entries).values() if not entry.is_tombstone]
+    return sorted(live, key=lambda entry: (rank(entry), entry.hlc))
 
 
 def misplaced(entries: Sequence[Entry]) -> list[Entry]:
@@ -46,21 +46,21 @@ def misplaced(entries: Sequence[Entry]) -> list[Entry]:
     return deletes + wanted[placed:]
 
 
-def is_missing(listed: Listed, held: Mapping[str, Entry]) -> bool:
-    """Return whether a version of the source is to be fetched; `held` is from `by_id`."""
-    entry = held.get(listed.version_id)
+def is_missing(listed: Listed, local: Mapping[str, Entry]) -> bool:
+    """Return whether a version of the source is to be fetched; `local` is from `by_id`."""
+    entry = local.get(listed.version_id)
     if entry is None:
         return True
     if not is_imported(entry) or entry.is_tombstone:
         return is_imported(entry)
     if listed.version_id != NULL_VERSION:
         return False
-    # Only this version can be overwritten. Headers of HTTP tell whole seconds.
+    # Only this version can be overwritten. HTTP headers have only whole seconds.
     age = listed.modified_ms // 1000 - int(entry.headers.imported.get(MODIFIED_MS, 0)) // 1000
     return age > 0 or (age == 0 and entry.headers.imported["etag"] != listed.mark["etag"])
 
 
 def gone(listed: Iterable[Listed], entries: Iterable[Entry]) -> list[Entry]:
     """Return the imported versions that the source no longer lists."""
-    there = {one.version_id for one in listed}
-    return [e for e in in_order(entries) if is_imported(e) and e.version_id not in there]
+    listed_ids = {one.version_id for one in listed}
+    return [e for e in in_order(entries) if is_imported(e) and e.version_id not in listed_ids]

@@ -20,8 +20,8 @@ from rs3gw.storage.core.objects import PartInfo
 IDENTITY_NAME = "rs3gw-source"
 # Metadata of a transformed copy: the size and ETag of the bytes that were sent.
 CONTENT_NAME = "rs3gw-sent"
-# If an object's metadata has no room for these, an extra object holds them.
-ASIDE = re.compile(r"rs3gw-source/[0-9a-f]{64}")
+# If an object's metadata has no room for these, a sidecar object holds them.
+SIDECAR_KEY = re.compile(r"rs3gw-source/[0-9a-f]{64}")
 FORMAT = "1"
 # Larger bodies are sent as multipart uploads, which survive a restart.
 SINGLE_BYTES_MAX = 64 * 2**20
@@ -32,18 +32,15 @@ MS_PER_SECOND = 1000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Identity:
-    """Which version a copy is of.
+    """Identifies the source version of a copy.
 
     Attributes:
-        actor: Who wrote the version; with `seq` its dot.
-        seq: Its number among that writer's.
-        hlc: Time of the write.
-        version_id: Of the version at its source; `null` without versions.
+        version_id: The version's id at its source; `null` without versioning.
         content: Hash of the source's bytes.
-        shape: Names what was changed on the way; "" for nothing.
-        rule_revision: Revision of the rule that sent it; says nothing about what was sent.
-        place: Where the copy was put, as `place_of` names it. Servers copy metadata along with an
-            object, so an identity alone does not prove that this region wrote what carries it.
+        shape: Hash of the rule's transforms and storage class; "" for none.
+        rule_revision: Revision of the rule that sent it; for information only.
+        place: The copy's `place_of`. Servers copy metadata along with an object, so an identity
+            alone does not prove that this region wrote the object that carries it.
     """
 
     actor: int
@@ -66,7 +63,7 @@ class Identity:
         return (self.hlc, self.actor, self.seq)
 
     def is_same_copy(self, other: "Identity | None") -> bool:
-        """Return whether both are one version that was changed in the same way."""
+        """Return whether both are the same version with the same transforms."""
         return other is not None and _copy_of(self) == _copy_of(other)
 
 
@@ -80,8 +77,8 @@ def place_of(incarnation: str, key: str) -> str:
     return hashlib.sha256(text).hexdigest()[:16]
 
 
-def aside_key(key: str, etag: str) -> str:
-    """Return the key of the extra object that holds a copy's identity."""
+def sidecar_key(key: str, etag: str) -> str:
+    """Return the key of the sidecar object that holds a copy's identity."""
     text = f"{etag}/{key}".encode(errors="surrogatepass")
     return f"rs3gw-source/{hashlib.sha256(text).hexdigest()}"
 
@@ -93,9 +90,7 @@ def parse_identity(text: str) -> Identity | None:
         return None
     actor, _, seq = fields[1].partition(".")
     numbers = (actor, seq, fields[2], fields[6])
-    if not all(number.isascii() and number.isdecimal() for number in numbers):
-        return None
-    if any(len(number) > 19 for number in numbers):
+    if not all(re.fullmatch(r"[0-9]{1,19}", number) for number in numbers):
         return None
     return Identity(
         actor=int(actor),
@@ -111,12 +106,12 @@ def parse_identity(text: str) -> Identity | None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Found:
-    """What a key shows at the destination.
+    """The object under a key at the destination.
 
     Attributes:
-        identity: Which version it is a copy of; None when this product did not write it.
-        is_known: Whether this region's index has taken that version into account.
-        is_intact: Whether its bytes are those that were sent, as far as the destination tells.
+        identity: Its source version; None if rs3gw did not write it.
+        is_known: Whether this region's index has applied that version.
+        is_intact: Whether its bytes are those that were sent, as far as the destination reports.
     """
 
     identity: Identity | None = None
@@ -137,11 +132,11 @@ class Step(StrEnum):
 
 
 def next_step(wanted: Identity | None, found: Found | None) -> Step:
-    """Return what is to be done about a key.
+    """Return the action for a key.
 
     Args:
-        wanted: The version that readers see here; None when the key is deleted.
-        found: What the destination shows; None for nothing.
+        wanted: The version that readers see here; None if the key is deleted.
+        found: The object at the destination; None if there is none.
     """
     if found is None:
         return Step.NOTHING if wanted is None else Step.COPY
@@ -169,14 +164,10 @@ class Piece:
 def pieces_of(
     size_bytes: int, parts: tuple[PartInfo, ...], *, may_be_uneven: bool = True
 ) -> tuple[Piece, ...]:
-    """Return the parts in which a body is uploaded; none when it goes in one request.
+    """Return the parts in which a body is uploaded; none if it is sent in one request.
 
-    An object that was uploaded in parts keeps their boundaries and numbers, and so its entity tag.
-
-    Args:
-        size_bytes: Of the whole body.
-        parts: Those that it was uploaded in.
-        may_be_uneven: Whether the destination takes parts of different sizes.
+    An object that was uploaded in `parts` keeps their boundaries and numbers, and so its ETag,
+    unless they are uneven and the destination does not accept that.
     """
     start, pieces = 0, []
     if parts and (may_be_uneven or _are_even([part.size_bytes for part in parts])):
@@ -218,13 +209,9 @@ def shows_copy(listed: Listed, *, etag: str, size_bytes: int, written_ms: int) -
 
 
 def is_lacking(wanted: Identity | None, found: Found | None) -> bool:
-    """Return whether a key at the destination is out of date.
+    """Return whether a key at the destination is out of date, with the arguments of `next_step`.
 
     A copy that an earlier revision of the rule transformed differently counts as up to date.
-
-    Args:
-        wanted: The version that readers see here; None when the key is deleted.
-        found: What the key shows there; None for nothing.
     """
     if wanted is not None and found is not None and found.identity is not None:
         wanted = replace(wanted, shape=found.identity.shape)

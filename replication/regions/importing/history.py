@@ -11,7 +11,7 @@ from replication.log.errors import EventRefused, WriteIndeterminate
 from replication.regions.core import import_history
 from replication.regions.core.import_history import by_id, is_imported, is_missing, rank
 from replication.regions.core.imports import VERSION_ID, Found, Listed
-from replication.regions.importing.storing import Transfer, bring
+from replication.regions.importing.storing import Transfer, import_version
 from replication.repair import reads
 from rs3gw.common import clock
 from rs3gw.storage import attributes, rows, selectors
@@ -46,11 +46,7 @@ def marker_of(bucket: Bucket, listed: Listed) -> Entry:
 
 @dataclass(slots=True)
 class KeyHistory:
-    """Makes one key equal to its source. The job and requests may do so at the same time.
-
-    Attributes:
-        fetched: The versions that were fetched so far.
-    """
+    """Makes one key equal to its source. The job and requests may do so at the same time."""
 
     source: "Source"
     bucket: Bucket
@@ -58,25 +54,25 @@ class KeyHistory:
     transfer: Transfer
     fetched: tuple[Listed, ...] = ()
 
-    def sync(self, versions: Sequence[Listed], *, with_labels: bool = False) -> None:
-        """Fetch the versions that are missing, and delete those that the source has deleted.
+    def sync(self, versions: Sequence[Listed], *, with_attributes: bool = False) -> None:
+        """Fetch the missing versions, and delete those that the source has deleted.
 
         Args:
-            versions: As the source lists them, the oldest first.
-            with_labels: Also read tags and locks of the versions that are here already.
+            versions: The source's listing, the oldest first.
+            with_attributes: Also update tags and locks of the versions that are here already.
 
         Raises:
-            EventRefused: A version cannot be read; all others have come.
-            PeerError, Halted, Rs3gwError: As in `bring`.
+            EventRefused: A version cannot be read; all others were imported.
+            PeerError, Halted, Rs3gwError: As in `import_version`.
         """
         entries = entries_of(self.bucket, self.key)
-        held, refused = by_id(entries), {}
+        local, refused = by_id(entries), {}
         for listed in versions:
             try:
-                if is_missing(listed, held):
+                if is_missing(listed, local):
                     self._fetch(listed)
-                elif with_labels and not listed.is_delete:
-                    self._update_labels(held[listed.version_id])
+                elif with_attributes and not listed.is_delete:
+                    self._update_attributes(local[listed.version_id])
             except EventRefused as error:
                 refused[listed] = error
         if refused or import_history.gone(versions, entries):
@@ -104,16 +100,18 @@ class KeyHistory:
         if listed.is_delete:
             self._write(partial(self._insert, listed, marker_of(self.bucket, listed)))
         else:
-            bring(self.source, self.bucket, listed, self.transfer, partial(self._save, listed))
+            import_version(
+                self.source, self.bucket, listed, self.transfer, partial(self._save, listed)
+            )
         self.fetched += (listed,)
 
-    def _save(self, listed: Listed, found: Found, entry: Entry, inline: bytes | None) -> None:
+    def _save(self, listed: Listed, fetched: Found, entry: Entry, inline: bytes | None) -> None:
         # The listing has the more exact date, unless the object was overwritten since.
-        if found.listed != listed:
-            listed = found.listed
+        if fetched.listed != listed:
+            listed = fetched.listed
         entry.version_id, entry.etag = listed.version_id, listed.tag or entry.etag
         entry.last_modified = clock.from_ms(listed.modified_ms)
-        entry.headers = replace(entry.headers, lock=found.lock)
+        entry.headers = replace(entry.headers, lock=fetched.lock)
         self._write(partial(self._insert, listed, entry), inline)
 
     def _write(self, make: object_writes.MakeSome, inline: bytes | None = None) -> None:
@@ -129,35 +127,38 @@ class KeyHistory:
             return []
         current = selectors.find_version(bucket, self.key)
         if current and current.version_id != entry.version_id and rank(current) > rank(entry):
-            return [_dated(entry), _dated(current)]
-        return [_dated(entry)]
+            return [_with_date(entry), _with_date(current)]
+        return [_with_date(entry)]
 
     def _misplaced(self, bucket: Bucket) -> list[Entry]:
-        return list(map(_dated, import_history.misplaced(entries_of(bucket, self.key))))
+        return list(map(_with_date, import_history.misplaced(entries_of(bucket, self.key))))
 
     def _tombstone(self, entry: Entry, bucket: Bucket) -> list[Entry]:
         """Return the delete of a version, unless it is protected or was replaced meanwhile."""
-        now = by_id(entries_of(bucket, self.key, entry.version_id)).get(entry.version_id)
-        if bucket.history or now is None or now.headers.imported != entry.headers.imported:
+        stored = by_id(entries_of(bucket, self.key, entry.version_id)).get(entry.version_id)
+        if bucket.history or stored is None or stored.headers.imported != entry.headers.imported:
             return []
-        lock = now.headers.lock
+        lock = stored.headers.lock
         if lock.get("hold") == "ON" or lock.get("until", "") > clock.utcnow().isoformat():
             return []
-        headers = replace(now.headers, imported={"etag": "delete"}, encryption={}, lock={})
-        bare = replace(now, headers=headers, etag="", sha256="", parts=(), is_delete_marker=False)
-        return [_dated(replace(bare, is_tombstone=True))]
+        headers = replace(stored.headers, imported={"etag": "delete"}, encryption={}, lock={})
+        bare = replace(
+            stored, headers=headers, etag="", sha256="", parts=(), is_delete_marker=False
+        )
+        return [_with_date(replace(bare, is_tombstone=True))]
 
-    def _update_labels(self, entry: Entry) -> None:
+    def _update_attributes(self, entry: Entry) -> None:
         """Take over tags and locks that changed at the source, unless they changed here too."""
-        found = self.source.head(self.key, entry.version_id) if is_imported(entry) else None
-        if found is None:
+        source_object = self.source.head(self.key, entry.version_id) if is_imported(entry) else None
+        if source_object is None:
             return
-        here, there = entry.headers.lock, found.lock
-        own = {one.name for one in attributes.read(attributes.VersionDot(entry.actor, entry.seq))}
+        here, there = entry.headers.lock, source_object.lock
+        dot = attributes.VersionDot(entry.actor, entry.seq)
+        changed_here = {one.name for one in attributes.read(dot)}
         changes: dict[str, Mapping[str, str]] = {}
-        if TAGGING not in own and found.headers.tags != entry.headers.tags:
-            changes[TAGGING] = found.headers.tags
-        if LEGAL_HOLD not in own and there.get("hold", here.get("hold")) != here.get("hold"):
+        if TAGGING not in changed_here and source_object.headers.tags != entry.headers.tags:
+            changes[TAGGING] = source_object.headers.tags
+        if LEGAL_HOLD not in changed_here and "hold" in there and there["hold"] != here.get("hold"):
             changes[LEGAL_HOLD] = {"hold": there["hold"]}
         if "mode" in there:
             # Retention never gets weaker: the later date counts, and COMPLIANCE sorts first.
@@ -176,16 +177,16 @@ class KeyHistory:
                 )
 
 
-def _if_same(expected: Entry, value: Mapping[str, str], found: Entry) -> Mapping[str, str]:
-    if (found.actor, found.seq) != (expected.actor, expected.seq):
+def _if_same(expected: Entry, value: Mapping[str, str], actual: Entry) -> Mapping[str, str]:
+    if (actual.actor, actual.seq) != (expected.actor, expected.seq):
         raise NoSuchKey
     return value
 
 
-def _dated(entry: Entry) -> Entry:
+def _with_date(entry: Entry) -> Entry:
     """Return an entry that keeps its date when it is written."""
     if entry.headers.tier:
-        # Its place there belongs to the write that would be replaced.
+        # The body's location in the storage class belongs to the write that would be replaced.
         raise EventRefused(f"{entry.key}: a newer version was moved to {entry.headers.tier}")
     imported = {**entry.headers.imported, MODIFIED_MS: str(clock.to_ms(entry.last_modified))}
     return replace(entry, headers=replace(entry.headers, imported=imported))

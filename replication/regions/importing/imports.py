@@ -1,9 +1,8 @@
-"""Importing buckets: a job that goes over the listing of the source and fetches what is missing."""
+"""Imports a bucket with a job that walks the source's listing and fetches what is missing."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING
 
 from django.conf import settings
@@ -39,9 +38,9 @@ from replication.regions.core.imports import (
     next_step,
     problem_of,
 )
-from replication.regions.core.s3_endpoint import ASIDE
+from replication.regions.core.s3_endpoint import SIDECAR_KEY
 from replication.regions.importing.history import KeyHistory, entries_of
-from replication.regions.importing.storing import Overtaken, Transfer, bring, held_of
+from replication.regions.importing.storing import Overtaken, Transfer, import_version, local_state
 from replication.repair import reads
 from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError
@@ -54,7 +53,7 @@ if TYPE_CHECKING:
 
 # The position is saved after so many keys.
 KEYS_AT_ONCE = 50
-LOOK_SECONDS = 1.0
+POLL_SECONDS = 1.0
 OBJECTS_MAX = 2_000_000_000
 NOT_READ = "cannot be read there"
 NOT_STORED = "cannot be stored here"
@@ -64,38 +63,32 @@ GONE_THERE = "deleted at the source"
 def start(
     *, bucket: str, region: str, options: Options, author: str = "", is_anew: bool = False
 ) -> CopyJob:
-    """Start to bring a bucket here; a node of the region begins with it within seconds.
+    """Start to import a bucket; a node of the region picks the job up within seconds.
 
-    The bucket is created if it is missing, and may hold objects. With `is_anew`, an import that is
-    under way goes over its source again.
+    The bucket is created if it is missing, and may hold objects. With `is_anew`, an open import
+    walks its source again.
 
     Raises:
-        ControlError: There is no such source, a name cannot be a bucket's, or an import is under
-            way.
+        ControlError: There is no such source, a bucket name is invalid, or an import is open.
     """
     if not ReplicationRegion.objects.filter(name=region, kind=RegionKind.S3).exists():
         raise ControlError(f"There is no S3 region {region!r}. Add it first, with its keys.")
     for name in (bucket, options.source):
-        problem = check_bucket_name(name)
-        if problem:
+        if problem := check_bucket_name(name):
             raise ControlError(f"{name!r} is not a valid bucket name: {problem}")
     if options.bytes_per_second < 0:
         raise ControlError("The limit is a number of bytes a second, or 0 for no limit.")
-    found = selectors.find_bucket(bucket) or bucket_writes.create_bucket(name=bucket)
-    if options.has_versions and not options.is_exact and found.versioning != "Enabled":
+    target = selectors.find_bucket(bucket) or bucket_writes.create_bucket(name=bucket)
+    if options.has_versions and not options.is_exact and target.versioning != "Enabled":
         bucket_writes.put_bucket_setting(
-            bucket=found, name="versioning", value="Enabled", author=author
+            bucket=target, name="versioning", value="Enabled", author=author
         )
     order = Order(kind=CopyKind.IMPORT, region=region, bucket=bucket, options=options.to_json())
     return steering.start(order, f"import of {options.source}", author=author, is_anew=is_anew)
 
 
 def find(bucket: str) -> CopyJob:
-    """Return the last import of a bucket.
-
-    Raises:
-        ControlError: There was none.
-    """
+    """Return the last import of a bucket; raise `ControlError` if there was none."""
     job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket).first()
     if job is None:
         raise ControlError(f"Nothing was imported into {bucket!r}.")
@@ -103,23 +96,23 @@ def find(bucket: str) -> CopyJob:
 
 
 def is_exact_import_open(bucket: str) -> bool:
-    found = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket, state__in=OPEN_STATES)
-    return any(Options.from_json(job.options).is_exact for job in found)
+    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket, state__in=OPEN_STATES)
+    return any(Options.from_json(job.options).is_exact for job in jobs)
 
 
 def exact_sources() -> set[str]:
     """Return the regions that exact imports read, or have read."""
-    found = CopyJob.objects.filter(kind=CopyKind.IMPORT)
-    return {job.region for job in found if Options.from_json(job.options).is_exact}
+    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT)
+    return {job.region for job in jobs if Options.from_json(job.options).is_exact}
 
 
 def finish(job: CopyJob, *, author: str) -> None:
-    """Copy what was changed at the source meanwhile, then end the import and reading through.
+    """Copy the source's last changes, then end the import and its read-through.
 
-    Clients must write here by now: what they write there afterwards does not come.
+    Clients must write here by now: later writes to the source are not copied.
 
     Raises:
-        ControlError: It is over already, or no import.
+        ControlError: The job has ended already, or is no import.
     """
     if job.kind != CopyKind.IMPORT:
         raise ControlError(f"{job} ends by itself.")
@@ -149,36 +142,36 @@ def is_due(job: CopyJob) -> bool:
     return job.phase != Phase.READY or Options.from_json(job.options).is_finishing
 
 
-def bring_bucket(turn: Turn[CopyJob]) -> None:
-    """Go on with an import until the turn ends.
+def run_import(turn: Turn[CopyJob]) -> None:
+    """Continue an import until the turn ends.
 
     Raises:
-        PeerError: The source does not answer as it should; the next turn tries again.
-        Rs3gwError: Nothing can be stored here now.
+        PeerError: The source fails or answers wrongly; the next turn retries.
+        Rs3gwError: This region cannot store objects now.
     """
-    job, key = turn.job, links.of_region(turn.job.region)
+    job, link = turn.job, links.of_region(turn.job.region)
     region = ReplicationRegion.objects.filter(name=job.region).first()
     bucket = selectors.find_bucket(job.bucket)
     if region is None or bucket is None:
         lost = "bucket" if bucket is None else "source"
         turn.set_error(f"The {lost} is gone. Cancel the import.")
         return
-    if links.permission(key) is Permission.WAIT:
+    if links.permission(link) is Permission.WAIT:
         turn.set_error(
-            f"The link to {job.region} pauses until {links.next_try_at(key):%H:%M:%S} UTC."
+            f"The link to {job.region} pauses until {links.next_try_at(link):%H:%M:%S} UTC."
         )
         return
     # The client library is large: only nodes that import load it.
     from replication.regions.importing.source import connect
 
+    options = Options.from_json(job.options)
+    walk = _ExactWalk if options.is_exact else _Walk
     try:
-        source = connect(region, Options.from_json(job.options).source)
-        walk = _ExactWalk if Options.from_json(job.options).is_exact else _Walk
-        walk(turn, source, bucket).go_on()
-        links.record(key, Outcome.OK)
+        walk(turn, connect(region, options.source), bucket).run()
+        links.record(link, Outcome.OK)
         turn.set_error("")
     except PeerError as error:
-        links.record(key, links.outcome_of(error), error.message)
+        links.record(link, links.outcome_of(error), error.message)
         raise
 
 
@@ -193,7 +186,7 @@ class _Walk:
         self._options = Options.from_json(turn.job.options)
         self._transfer = Transfer(self._options.bytes_per_second)
 
-    def go_on(self) -> None:
+    def run(self) -> None:
         if self._job.phase in ("", Phase.READY):
             self._begin(Phase.LAST if self._job.phase else Phase.COUNT)
         while self._turn.goes_on():
@@ -253,58 +246,57 @@ class _Walk:
         for start in range(0, len(keys), KEYS_AT_ONCE):
             if start and not self._turn.goes_on():
                 return False
-            some = keys[start : start + KEYS_AT_ONCE]
+            chunk = keys[start : start + KEYS_AT_ONCE]
             before = self._job.cursor_key
             consistency.preflight(self._bucket)
-            if not self._bring_all(self._looked_up(some)):
+            if not self._import_all(self._plan(chunk)):
                 return False
             if self._job.phase == Phase.LAST:
                 is_end = is_last and start + KEYS_AT_ONCE >= len(keys)
-                self._note_gone(before, "" if is_end else some[-1][-1].key, some)
+                self._check_deleted(before, "" if is_end else chunk[-1][-1].key, chunk)
                 if self._turn.is_halted():
                     return False
-            self._job.done_objects += len(some)
-            self._job.done_bytes += sum(one.size_bytes for versions in some for one in versions)
-            self._job.cursor_key = some[-1][-1].key
+            self._job.done_objects += len(chunk)
+            self._job.done_bytes += sum(one.size_bytes for versions in chunk for one in versions)
+            self._job.cursor_key = chunk[-1][-1].key
             self._turn.save()
         if not keys and is_last and self._job.phase == Phase.LAST:
-            self._note_gone(self._job.cursor_key, "", [])
+            self._check_deleted(self._job.cursor_key, "", [])
         return not self._turn.is_halted()
 
-    def _looked_up(self, keys: Sequence[Sequence[Listed]]) -> list[_Key]:
-        """Return what is to be done about each key."""
+    def _plan(self, keys: Sequence[Sequence[Listed]]) -> list[_Key]:
+        """Decide what to do with each key."""
         names = [versions[-1].key for versions in keys if not problem_of(versions[-1].key)]
-        held = {
-            key: held_of(entry)
+        local = {
+            key: local_state(entry)
             for key, entry in selectors.newest_entries(self._bucket, names).items()
         }
-        found = []
+        planned = []
         for versions in keys:
             newest = versions[-1]
-            if ASIDE.fullmatch(newest.key):
-                # rs3gw wrote this object itself, as a note about a copy.
-                found.append(_Key(newest, Step.SAME, ()))
+            if SIDECAR_KEY.fullmatch(newest.key):
+                # rs3gw wrote this object itself, as the sidecar of a copy.
+                planned.append(_Key(newest, Step.SAME, ()))
                 continue
             if self._options.has_versions:
-                marks = self._marks_of(newest.key) if newest.key in held else []
-                step, wanted = missing_versions(versions, held.get(newest.key), marks)
+                marks = self._marks_of(newest.key) if newest.key in local else []
+                step, wanted = missing_versions(versions, local.get(newest.key), marks)
             else:
-                step, wanted = next_step(newest, held.get(newest.key)), versions
-            found.append(_Key(newest, step, wanted if step is Step.FETCH else ()))
-        return found
+                step, wanted = next_step(newest, local.get(newest.key)), versions
+            planned.append(_Key(newest, step, wanted if step is Step.FETCH else ()))
+        return planned
 
     def _marks_of(self, key: str) -> list[dict[str, str]]:
         rows = ObjectVersion.objects.filter(bucket=self._bucket, key=key)
         return [headers.get("imported", {}) for headers in rows.values_list("headers", flat=True)]
 
-    def _bring_all(self, keys: Sequence[_Key]) -> bool:
-        """Fetch what is missing, several keys at once; return False when that was given up."""
+    def _import_all(self, keys: Sequence[_Key]) -> bool:
+        """Fetch the missing versions of these keys; return False if the job was halted."""
         for key in keys:
             if key.step in (Step.WRITTEN_HERE, Step.DELETED_HERE):
-                self._differs(key.step.value, key.newest.key)
+                self._note_difference(key.step.value, key.newest.key)
         wanted = [key for key in keys if key.wanted]
-        work = [partial(self._bring, key) for key in wanted]
-        for key, (size_bytes, cause) in zip(wanted, self._each(work), strict=False):
+        for key, (size_bytes, cause) in zip(wanted, self._in_parallel(wanted), strict=True):
             if cause == Halted.__name__:
                 return False
             if cause == Step.SAME:
@@ -312,37 +304,43 @@ class _Walk:
             self._job.sent_bytes += size_bytes
             self._job.sent_objects += not cause
             if cause:
-                self._differs(cause, key.newest.key)
+                self._note_difference(cause, key.newest.key)
             elif self._job.phase == Phase.LAST:
                 self._job.repaired += 1
         return True
 
-    def _differs(self, cause: str, key: str) -> None:
+    def _note_difference(self, cause: str, key: str) -> None:
         # Count only what an operator must look at, not keys that were changed here on purpose.
         self._job.left += cause in (NOT_READ, NOT_STORED)
         self._job.note_difference(cause, self._bucket.name, key)
 
-    def _each(self, work: Sequence[Callable[[], tuple[int, str]]]) -> Iterable[tuple[int, str]]:
-        """Do several things at once, and look meanwhile whether the job is still to run."""
-        threads = min(len(work), settings.RS3GW_S3_REGION_CONNECTIONS)
+    def _in_parallel(self, keys: Sequence[_Key]) -> list[tuple[int, str]]:
+        """Import keys in threads, and abort their transfers if the job is halted."""
+        threads = min(len(keys), settings.RS3GW_S3_REGION_CONNECTIONS)
         if threads <= 1:
-            return [one() for one in work]
+            return [self._import_key(key) for key in keys]
+
+        def in_thread(key: _Key) -> tuple[int, str]:
+            try:
+                return self._import_key(key)
+            finally:
+                release_connections()
+
         with ThreadPoolExecutor(threads, thread_name_prefix="import") as pool:
-            futures = [pool.submit(_released, one) for one in work]
-            while wait(futures, timeout=LOOK_SECONDS).not_done:
+            futures = [pool.submit(in_thread, key) for key in keys]
+            while wait(futures, timeout=POLL_SECONDS).not_done:
                 if self._turn.is_halted():
                     self._transfer.halted.set()
         return [future.result() for future in futures]
 
-    def _bring(self, key: _Key) -> tuple[int, str]:
-        """Fetch the versions of a key; return their bytes, and why that failed.
+    def _import_key(self, key: _Key) -> tuple[int, str]:
+        """Fetch the versions of a key; return their bytes, and the cause of a failure or "".
 
         Raises:
             PeerError: The source stopped answering.
-            Rs3gwError: Nothing can be written now.
+            Rs3gwError: This region cannot store objects now.
         """
-        problem = problem_of(key.newest.key)
-        if problem:
+        if problem := problem_of(key.newest.key):
             return 0, problem
         try:
             return self._fetch(key)
@@ -358,31 +356,32 @@ class _Walk:
         # Fetch what a client has just written on another node, so that the import does not
         # replace it.
         reads.prepare_read(self._bucket, key.newest.key, is_behind=True)
-        return sum(bring(self._source, self._bucket, one, self._transfer) for one in key.wanted), ""
+        source, bucket, transfer = self._source, self._bucket, self._transfer
+        return sum(import_version(source, bucket, one, transfer) for one in key.wanted), ""
 
-    def _note_gone(self, after: str, until: str, keys: Sequence[Sequence[Listed]]) -> None:
-        """Note which copies of a range are gone at the source; they stay here."""
-        found = ObjectVersion.objects.filter(
+    def _check_deleted(self, after: str, until: str, keys: Sequence[Sequence[Listed]]) -> None:
+        """Report the copies in a key range that the source has deleted; they stay here."""
+        copies = ObjectVersion.objects.filter(
             bucket=self._bucket, is_latest=True, state=ObjectState.LIVE, key__gt=after
         )
         if until:
-            found = found.filter(key__lte=until)
-        there = {versions[-1].key for versions in keys}
-        rows = found.filter(headers__has_key="imported").values_list("key", flat=True)
+            copies = copies.filter(key__lte=until)
+        listed = {versions[-1].key for versions in keys}
+        rows = copies.filter(headers__has_key="imported").values_list("key", flat=True)
         for key in rows.iterator():
-            if key not in there:
-                self._differs(GONE_THERE, key)
+            if key not in listed:
+                self._note_difference(GONE_THERE, key)
 
 
 class _ExactWalk(_Walk):
     """One turn of an exact import."""
 
-    def _looked_up(self, keys: Sequence[Sequence[Listed]]) -> list[_Key]:
+    def _plan(self, keys: Sequence[Sequence[Listed]]) -> list[_Key]:
         return [_Key(versions[-1], Step.FETCH, versions) for versions in keys]
 
     def _fetch(self, key: _Key) -> tuple[int, str]:
         history = KeyHistory(self._source, self._bucket, key.newest.key, self._transfer)
-        history.sync(key.wanted, with_labels=self._job.phase == Phase.LAST)
+        history.sync(key.wanted, with_attributes=self._job.phase == Phase.LAST)
         size_bytes = sum(one.size_bytes for one in history.fetched)
         entries = entries_of(self._bucket, key.newest.key)
         if all(map(is_imported, entries)):
@@ -390,26 +389,26 @@ class _ExactWalk(_Walk):
         is_written = any(not is_imported(e) and not e.is_delete_marker for e in in_order(entries))
         return size_bytes, (Step.WRITTEN_HERE if is_written else Step.DELETED_HERE).value
 
-    def _note_gone(self, after: str, until: str, keys: Sequence[Sequence[Listed]]) -> None:
-        """Delete the copies of a range that are gone at the source; note those that must stay."""
-        found = ObjectVersion.objects.filter(
+    def _check_deleted(self, after: str, until: str, keys: Sequence[Sequence[Listed]]) -> None:
+        """Delete the copies in a key range that the source has deleted; report those that stay."""
+        copies = ObjectVersion.objects.filter(
             bucket=self._bucket, key__gt=after, headers__has_key="imported"
         ).exclude(state=ObjectState.TOMBSTONE)
         if until:
-            found = found.filter(key__lte=until)
-        found = found.exclude(key__in=[versions[-1].key for versions in keys])
-        names = found.order_by("key").values_list("key", flat=True).distinct()
+            copies = copies.filter(key__lte=until)
+        copies = copies.exclude(key__in=[versions[-1].key for versions in keys])
+        names = copies.order_by("key").values_list("key", flat=True).distinct()
         # If somebody has emptied the source too early, these are the only copies.
         is_emptied = not after and not keys
         while not self._turn.is_halted() and (
-            some := list(names.filter(key__gt=after)[:KEYS_AT_ONCE])
+            chunk := list(names.filter(key__gt=after)[:KEYS_AT_ONCE])
         ):
-            for key in some:
+            for key in chunk:
                 if not is_emptied:
                     KeyHistory(self._source, self._bucket, key, self._transfer).sync([])
                 if gone([], entries_of(self._bucket, key)):
-                    self._differs(GONE_THERE, key)
-            after = some[-1]
+                    self._note_difference(GONE_THERE, key)
+            after = chunk[-1]
 
 
 def _cause_of(error: Rs3gwError) -> str | None:
@@ -424,10 +423,3 @@ def _cause_of(error: Rs3gwError) -> str | None:
         # The access key may list the object but not read it.
         return NOT_READ
     return None if isinstance(error, PeerError) or error.retryable else NOT_STORED
-
-
-def _released(work: Callable[[], tuple[int, str]]) -> tuple[int, str]:
-    try:
-        return work()
-    finally:
-        release_connections()

@@ -1,7 +1,7 @@
-"""Fetching a key that an import has yet to bring, when a client asks for it.
+"""Fetches a key that an import has not copied yet, when a client asks for it.
 
-Small objects are stored and then read as any other. A large one is passed through from its source,
-and arrives with the import. HEAD requests are answered with what the source says.
+Small objects are stored and then read like any other. A large one is streamed from its source, and
+the import stores it later. HEAD requests get the source's answer.
 
 An exact import also checks its copies with the source, where clients may still write.
 """
@@ -22,7 +22,12 @@ from replication.models import OPEN_STATES, CopyJob, CopyKind, ReplicationRegion
 from replication.regions.core import import_history
 from replication.regions.core.imports import WHOLE_BYTES_MAX, Found, Options, problem_of
 from replication.regions.importing.history import KeyHistory, entries_of, marker_of
-from replication.regions.importing.storing import Overtaken, Transfer, bring, with_bucket_defaults
+from replication.regions.importing.storing import (
+    Overtaken,
+    Transfer,
+    import_version,
+    with_bucket_defaults,
+)
 from rs3gw.common import clock
 from rs3gw.common.cache import Expiring
 from rs3gw.common.errors import Rs3gwError
@@ -35,12 +40,12 @@ if TYPE_CHECKING:
     from replication.regions.importing.source import Source
 
 # A process learns of a new import within this time, so that not every 404 asks the database.
-KNOWN_SECONDS = 1.0
+CACHE_SECONDS = 1.0
 FETCHES_MAX = 8
 WAIT_SECONDS_MAX = 5.0
 
 
-class SourceSilent(Rs3gwError):
+class SourceUnavailable(Rs3gwError):
     """Only the source knows whether there is such an object, and it does not answer."""
 
     code = "ServiceUnavailable"
@@ -57,7 +62,7 @@ def _read_imports() -> dict[str, CopyJob]:
 
 
 _open_imports = prepared(CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=OPEN_STATES))
-_imports = Expiring(_read_imports, KNOWN_SECONDS)
+_imports = Expiring(_read_imports, CACHE_SECONDS)
 _fetches = threading.BoundedSemaphore(FETCHES_MAX)
 forget = _imports.forget
 
@@ -70,14 +75,14 @@ def seek(
     version_id: str | None = None,
     held: Entry | None = None,
 ) -> Entry | None:
-    """Return an object that has not arrived yet, None when its source has none either.
+    """Return an object that has not arrived yet; None if the source does not have it either.
 
-    If its bytes need not be stored here, the object that is returned may be `is_away`. `held` is
-    the imported version that the caller has found here.
+    Without `is_stored`, the result may be `is_away`. `held` is the imported version that the caller
+    has found here.
 
     Raises:
-        SourceSilent: The source does not answer.
-        Rs3gwError: It cannot be stored.
+        SourceUnavailable: The source does not answer.
+        Rs3gwError: The object cannot be stored.
     """
     job = _imports.get().get(bucket.name)
     if job is None or problem_of(key) or (held and version_id):
@@ -85,22 +90,22 @@ def seek(
     if job.options.get("is_exact"):
         try:
             return _seek_exact(job, bucket, key, version_id, is_stored=is_stored)
-        except SourceSilent:
+        except SourceUnavailable:
             if held is None:
                 raise
             return held
     if held or version_id or rows.read_siblings(bucket.pk, key):
         # The key has arrived, or was deleted here.
         return held
-    with _asking(job) as source:
-        found = source.head(key)
-        if found is None:
+    with _connected(job) as source:
+        source_object = source.head(key)
+        if source_object is None:
             return None
         if not is_stored:
-            return _away(bucket, found)
+            return _away(bucket, source_object)
         consistency.preflight(bucket)
         with suppress(Overtaken):
-            bring(source, bucket, found.listed, Transfer())
+            import_version(source, bucket, source_object.listed, Transfer())
     return selectors.find_version(bucket, key)
 
 
@@ -109,41 +114,39 @@ def _seek_exact(
 ) -> Entry | None:
     """Return the version that a client would get if the import of its key were complete."""
     entries = entries_of(bucket, key, version_id)
-    held = import_history.by_id(entries)
-    own = {name for name, entry in held.items() if not import_history.is_imported(entry)}
-    shown = import_history.in_order(entries)
-    if shown and shown[-1].version_id in own:
-        return shown[-1]
-    if own and (version_id or not bucket.versioning):
+    local = import_history.by_id(entries)
+    written_here = {name for name, entry in local.items() if not import_history.is_imported(entry)}
+    live = import_history.in_order(entries)
+    if live and live[-1].version_id in written_here:
+        return live[-1]
+    if written_here and (version_id or not bucket.versioning):
         return None
-    with _asking(job) as source:
+    with _connected(job) as source:
         versions = source.versions_of(key)
         wanted = [one for one in versions if version_id in (None, one.version_id)]
-        listed = next((one for one in reversed(wanted) if one.version_id not in own), None)
+        listed = next((one for one in reversed(wanted) if one.version_id not in written_here), None)
         if is_stored:
             consistency.preflight(bucket)
-            KeyHistory(source, bucket, key, Transfer()).sync(versions, with_labels=bool(version_id))
+            history = KeyHistory(source, bucket, key, Transfer())
+            history.sync(versions, with_attributes=bool(version_id))
             return selectors.find_version(bucket, key, version_id)
         if listed is None:
             return None
-        if not import_history.is_missing(listed, held):
-            return held[listed.version_id]
+        if not import_history.is_missing(listed, local):
+            return local[listed.version_id]
         if listed.is_delete:
             return marker_of(bucket, listed)
-        found = source.head(key, listed.version_id)
-    if found is None:
-        raise SourceSilent
-    away = _away(bucket, found)
-    return replace(away, headers=replace(away.headers, lock=found.lock))
+        source_object = source.head(key, listed.version_id)
+    if source_object is None:
+        raise SourceUnavailable
+    away = _away(bucket, source_object)
+    return replace(away, headers=replace(away.headers, lock=source_object.lock))
 
 
 def fetch(bucket: Bucket, entry: Entry) -> Entry:
-    """Fetch an object that is still at the source, and return the stored entry.
+    """Store an object that `is_away` and return its entry; raises the errors of `seek`.
 
-    A large one stays away, and so does one whose older versions have to come before it.
-
-    Raises:
-        SourceSilent, Rs3gwError: As in `seek`.
+    A large object stays at the source, and so does one whose older versions must be imported first.
     """
     job = _imports.get().get(bucket.name)
     has_versions = job is None or Options.from_json(job.options).has_versions
@@ -161,18 +164,14 @@ def is_away(entry: Entry) -> bool:
 
 
 def open_away(bucket: Bucket, entry: Entry, start: int, length: int) -> Iterator[bytes]:
-    """Return a range of an object at the source, once its first bytes have arrived.
-
-    Raises:
-        SourceSilent: The source does not answer, or has another object by now.
-    """
+    """Stream a range from the source; raise `SourceUnavailable` if it fails or has changed."""
     job = _imports.get().get(bucket.name)
     if job is None:
-        raise SourceSilent
-    with _asking(job) as source:
+        raise SourceUnavailable
+    with _connected(job) as source:
         head = source.head(entry.key, entry.headers.imported.get("version", ""))
         if head is None or head.listed.mark != entry.headers.imported:
-            raise SourceSilent
+            raise SourceUnavailable
         chunks = source.read(head.listed, start, length)
         first = next(chunks, b"")
     return _chain(first, chunks)
@@ -184,14 +183,14 @@ def _chain(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
 
 
 @contextmanager
-def _asking(job: CopyJob) -> Iterator["Source"]:
-    """Connect to the source of an import; whatever fails there counts as no answer."""
+def _connected(job: CopyJob) -> Iterator["Source"]:
+    """Connect to the source of an import; turn its errors into `SourceUnavailable`."""
     link = links.of_region(job.region)
     region = ReplicationRegion.objects.filter(name=job.region).first()
     if region is None or links.permission(link) is Permission.WAIT:
-        raise SourceSilent
+        raise SourceUnavailable
     if not _fetches.acquire(timeout=WAIT_SECONDS_MAX):
-        raise SourceSilent
+        raise SourceUnavailable
     # The client library is large: only nodes that import load it.
     from replication.regions.importing.source import connect
 
@@ -199,29 +198,26 @@ def _asking(job: CopyJob) -> Iterator["Source"]:
     try:
         yield connect(region, Options.from_json(job.options).source)
     except PeerError as error:
-        found = links.outcome_of(error)
+        failure = links.outcome_of(error)
         # One object that may not be read does not mean that the source is down.
-        if found is not None and found is not Outcome.CONFIG_ERROR:
-            outcome, reason = found, error.message
-        raise SourceSilent from None
+        if failure is not None and failure is not Outcome.CONFIG_ERROR:
+            outcome, reason = failure, error.message
+        raise SourceUnavailable from None
     except EventRefused:
-        raise SourceSilent from None
+        raise SourceUnavailable from None
     finally:
         links.record(link, outcome, reason)
         _fetches.release()
 
 
-def _away(bucket: Bucket, found: Found) -> Entry:
+def _away(bucket: Bucket, source_object: Found) -> Entry:
     return Entry(
         bucket_id=bucket.pk,
-        key=found.listed.key,
-        version_id=found.listed.version_id or NULL_VERSION,
-        actor=0,
-        seq=0,
-        hlc=0,
-        etag=found.listed.tag,
-        size_bytes=found.listed.size_bytes,
-        headers=with_bucket_defaults(bucket, found.headers),
-        last_modified=clock.from_ms(found.listed.modified_ms),
+        key=source_object.listed.key,
+        version_id=source_object.listed.version_id or NULL_VERSION,
+        etag=source_object.listed.tag,
+        size_bytes=source_object.listed.size_bytes,
+        headers=with_bucket_defaults(bucket, source_object.headers),
+        last_modified=clock.from_ms(source_object.listed.modified_ms),
         origin_region=settings.RS3GW_REGION,
     )

@@ -1,4 +1,4 @@
-"""Reading a bucket at another S3 server. What the server says is checked first."""
+"""Reads a bucket at another S3 server, and validates the server's answers."""
 
 from collections.abc import Iterator, Mapping
 from datetime import UTC
@@ -24,8 +24,8 @@ from replication.regions.core.imports import (
 )
 from replication.regions.core.s3_endpoint import CONTENT_NAME, IDENTITY_NAME
 from replication.regions.s3_endpoints import buckets
-from replication.regions.s3_endpoints.buckets import Place, is_missing
-from replication.regions.s3_endpoints.errors import is_absent, translated
+from replication.regions.s3_endpoints.buckets import Connection
+from replication.regions.s3_endpoints.errors import is_absent, is_bucket_missing, translated
 from rs3gw.common import clock
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, NULL_VERSION, ObjectHeaders
 
@@ -48,18 +48,18 @@ _HEADERS = {
 class Source:
     """A bucket at an S3 region that this node reads.
 
-    All methods raise `PeerError` if the server does not answer as it should, and `EventRefused` if
-    one object cannot be read.
+    All methods raise `PeerError` if the server fails or answers wrongly, and `EventRefused` if one
+    object cannot be read.
     """
 
-    def __init__(self, place: Place, bucket: str) -> None:
-        self._place = place
+    def __init__(self, connection: Connection, bucket: str) -> None:
+        self._connection = connection
         self._bucket = bucket
 
     def list_page(self, after: str) -> tuple[list[Listed], bool]:
         """Return the newest versions that follow a key, and whether those are the last ones."""
         start = {"StartAfter": after} if after else {}
-        answer = self._ask("list_objects_v2", MaxKeys=LISTED_MAX, **start)
+        answer = self._request("list_objects_v2", MaxKeys=LISTED_MAX, **start)
         page = [_listed(one) for one in _rows(answer, "Contents")]
         return self._checked(page, after, answer)
 
@@ -70,35 +70,35 @@ class Source:
             return keys[0]
         # MinIO does not list `a/b` while there is an object `a`, but still serves it.
         try:
-            answer = self._ask("head_object", Key=key)
-        except _Absent:
+            answer = self._request("head_object", Key=key)
+        except _NoSuchObject:
             return []
-        return [self._found(key, answer.get("VersionId", NULL_VERSION), answer).listed]
+        return [self._parse_object(key, answer.get("VersionId", NULL_VERSION), answer).listed]
 
     def list_versions(self, after: str, prefix: str = "") -> tuple[list[list[Listed]], bool]:
         """Return the versions of the keys that follow a key, the oldest of each first."""
-        found: list[Listed] = []
+        versions: list[Listed] = []
         marker: dict[str, str] = {"KeyMarker": after} if after else {}
         while True:
-            count = FIRST_VERSIONS if prefix and not found else LISTED_MAX
-            answer = self._ask("list_object_versions", MaxKeys=count, Prefix=prefix, **marker)
+            count = FIRST_VERSIONS if prefix and not versions else LISTED_MAX
+            answer = self._request("list_object_versions", MaxKeys=count, Prefix=prefix, **marker)
             page, is_last = self._checked(_by_age(answer), after, answer)
             # A later page has older versions.
-            found = sorted(page + found, key=lambda one: one.key)
-            if is_last or len({one.key for one in found}) > 1:
+            versions = sorted(page + versions, key=lambda one: one.key)
+            if is_last or len({one.key for one in versions}) > 1:
                 break
             marker = {
                 "KeyMarker": str(answer.get("NextKeyMarker", "")),
                 "VersionIdMarker": str(answer.get("NextVersionIdMarker", "")),
             }
-            if len(found) > 10 * LISTED_MAX or not all(marker.values()):
+            if len(versions) > 10 * LISTED_MAX or not all(marker.values()):
                 raise self._refused("it lists a key with more versions than can be imported")
         by_key: dict[str, list[Listed]] = {}
-        for one in found:
+        for one in versions:
             by_key.setdefault(one.key, []).append(one)
         if not is_last:
             # The next page may have more versions of the last key.
-            del by_key[found[-1].key]
+            del by_key[versions[-1].key]
         return list(by_key.values()), is_last
 
     def _checked(
@@ -110,78 +110,73 @@ class Source:
         except BadListing as error:
             raise self._refused(str(error)) from None
         if not page and not is_last:
-            raise self._refused("it lists nothing and says that there is more")
+            raise self._refused("its listing is empty but truncated")
         return page, is_last
 
     def _refused(self, why: str) -> DestinationRefused:
-        text = f"{self._place.address} cannot be imported from: {why}."
+        text = f"Cannot import from {self._connection.address}: {why}."
         return DestinationRefused(text, Outcome.FAILED)
 
     def head(self, key: str, version_id: str = "") -> Found | None:
-        """Return what the server says of an object, None when it has none."""
+        """Return an object's headers; None if the source has no such object."""
         try:
-            answer = self._ask("head_object", **_named(key, version_id))
-        except _Absent:
+            answer = self._request("head_object", **_object_arguments(key, version_id))
+        except _NoSuchObject:
             return None
-        return self._found(key, version_id, answer)
+        return self._parse_object(key, version_id, answer)
 
     def first_part_bytes(self, listed: Listed) -> int:
         """Return the size of an object's first part; 0 when it has no parts, or it is not known."""
         if not parts_in(listed.tag):
             return 0
-        named = _named(listed.key, listed.version_id)
+        named = _object_arguments(listed.key, listed.version_id)
         try:
-            return int(self._ask("head_object", PartNumber=1, **named)["ContentLength"])
-        except (EventRefused, _Absent, KeyError, ValueError):
+            return int(self._request("head_object", PartNumber=1, **named)["ContentLength"])
+        except (EventRefused, KeyError, ValueError):
             return 0
 
     def open(self, key: str, version_id: str = "") -> tuple[Found, Iterator[bytes]]:
-        try:
-            answer = self._ask("get_object", **_named(key, version_id))
-        except _Absent:
-            raise EventRefused(f"{key} is gone from its source") from None
-        found = self._found(key, version_id, answer)
-        return found, self._read(answer["Body"], found.listed.size_bytes)
+        answer = self._request("get_object", **_object_arguments(key, version_id))
+        source_object = self._parse_object(key, version_id, answer)
+        return source_object, self._read(answer["Body"], source_object.listed.size_bytes)
 
     def read(self, listed: Listed, start: int, length: int) -> Iterator[bytes]:
-        """Yield a range of an object, as long as it is the one that was found."""
+        """Yield a range of an object; fail if the object has changed since it was listed."""
         if length == 0:
             return
         span = {"Range": f"bytes={start}-{start + length - 1}"}
         if listed.tag:
             span["IfMatch"] = f'"{listed.tag}"'
-        try:
-            answer = self._ask("get_object", **_named(listed.key, listed.version_id), **span)
-        except _Absent:
-            raise EventRefused(f"{listed.key} is gone from its source") from None
+        named = _object_arguments(listed.key, listed.version_id)
+        answer = self._request("get_object", **named, **span)
         if answer.get("ContentLength") != length:
-            raise EventRefused(f"{listed.key}: its source does not give the range asked for")
+            raise EventRefused(f"{listed.key}: its source did not return the requested range")
         yield from self._read(answer["Body"], length)
 
     def _read(self, body: Any, size_bytes: int) -> Iterator[bytes]:
-        waited_seconds, left = 0.0, size_bytes
+        address, waited_seconds, left = self._connection.address, 0.0, size_bytes
         try:
             while left:
                 began = clock.monotonic()
-                with translated(self._place.address):
+                with translated(address):
                     chunk = body.read(min(READ_BYTES, left))
                 waited_seconds += clock.monotonic() - began
                 if not chunk:
                     raise PeerUnreachable(
-                        f"{self._place.address} closed the connection in the middle of an object."
+                        f"{address} closed the connection in the middle of an object."
                     )
                 left -= len(chunk)
                 slowest_seconds = (size_bytes - left) / SLOWEST_BYTES_PER_SECOND
                 if waited_seconds > GRACE_SECONDS + slowest_seconds:
-                    raise PeerUnreachable(f"{self._place.address} sends too slowly.")
+                    raise PeerUnreachable(f"{address} sends too slowly.")
                 yield chunk
         finally:
             body.close()
 
-    def _found(self, key: str, version_id: str, answer: Mapping[str, Any]) -> Found:
+    def _parse_object(self, key: str, version_id: str, answer: Mapping[str, Any]) -> Found:
         size_bytes = answer.get("ContentLength")
         if not isinstance(size_bytes, int) or size_bytes < 0:
-            raise EventRefused(f"{key}: its source does not say how large it is")
+            raise EventRefused(f"{key}: its source did not report its size")
         listed = Listed(
             key=key,
             tag=clean_tag(answer.get("ETag")),
@@ -189,15 +184,12 @@ class Source:
             version_id=version_id,
             modified_ms=_modified_ms(answer),
         )
-        own = {
-            name: text
-            for name, text in answer.get("Metadata", {}).items()
-            if name.lower() != CONTENT_NAME
-        }
-        metadata = clean_metadata(own, IDENTITY_NAME)
+        received = answer.get("Metadata", {})
+        unmarked = {name: text for name, text in received.items() if name.lower() != CONTENT_NAME}
+        metadata = clean_metadata(unmarked, IDENTITY_NAME)
         if metadata is None:
             raise EventRefused(f"{key}: its metadata is too large")
-        has_tags = answer.get("TagCount") and self._place.knowledge.now.tags
+        has_tags = answer.get("TagCount") and self._connection.features.known.tags
         texts: dict[str, Any] = {
             name: clean_text(answer.get(field)) for name, field in _HEADERS.items()
         }
@@ -218,54 +210,43 @@ class Source:
         )
 
     def _tags(self, key: str, version_id: str) -> dict[str, str]:
-        try:
-            rows = _rows(self._ask("get_object_tagging", **_named(key, version_id)), "TagSet")
-        except _Absent:
-            raise EventRefused(f"{key} is gone from its source") from None
+        answer = self._request("get_object_tagging", **_object_arguments(key, version_id))
+        rows = _rows(answer, "TagSet")
         if len(rows) > TAGS_MAX:
             raise EventRefused(f"{key}: it has more than {TAGS_MAX} tags")
         return {str(row.get("Key"))[:128]: str(row.get("Value", ""))[:256] for row in rows}
 
-    def _ask(self, operation: str, **arguments: Any) -> Mapping[str, Any]:
-        with translated(self._place.address):
+    def _request(self, operation: str, **arguments: Any) -> Mapping[str, Any]:
+        with translated(self._connection.address):
             try:
-                answer: Mapping[str, Any] = getattr(self._place.client, operation)(
+                answer: Mapping[str, Any] = getattr(self._connection.client, operation)(
                     Bucket=self._bucket, **arguments
                 )
             except ClientError as error:
-                if is_missing(error):
-                    text = f"{self._place.address} has no bucket {self._bucket}."
+                if is_bucket_missing(error):
+                    text = f"{self._connection.address} has no bucket {self._bucket}."
                     raise DestinationRefused(text, Outcome.CONFIG_ERROR) from None
                 if is_absent(error) and "Key" in arguments:
-                    raise _Absent from None
+                    raise _NoSuchObject(f"{arguments['Key']} is gone from its source") from None
                 raise
         return answer
 
 
-class _Absent(Exception):
-    pass
+class _NoSuchObject(EventRefused):
+    """The source has no such key or version."""
 
 
 def connect(region: ReplicationRegion, bucket: str) -> Source:
-    """Return a bucket at a region by the first endpoint that answers.
-
-    Raises:
-        PeerError: None answers as it should.
-    """
+    """Open a bucket at the first endpoint of a region that answers, or raise `PeerError`."""
     return Source(buckets.connect(region, bucket), bucket)
 
 
-def _named(key: str, version_id: str) -> dict[str, str]:
+def _object_arguments(key: str, version_id: str) -> dict[str, str]:
     return {"Key": key} | ({"VersionId": version_id} if version_id else {})
 
 
 def _rows(answer: Mapping[str, Any], name: str) -> list[Mapping[str, Any]]:
     return [row for row in answer.get(name, []) if isinstance(row, dict)]
-
-
-def _listed(row: Mapping[str, Any]) -> Listed:
-    size = row.get("Size", -1)
-    return Listed(key=str(row.get("Key", "")), tag=clean_tag(row.get("ETag")), size_bytes=int(size))
 
 
 def _by_age(answer: Mapping[str, Any]) -> list[Listed]:
@@ -276,16 +257,16 @@ def _by_age(answer: Mapping[str, Any]) -> list[Listed]:
     """
     dated: list[tuple[str, float, bool, int, Listed]] = []
     for name, is_delete in (("DeleteMarkers", True), ("Versions", False)):
-        for place, row in enumerate(_rows(answer, name)):
-            listed = _version(row, is_delete=is_delete)
+        for position, row in enumerate(_rows(answer, name)):
+            listed = _listed(row, is_delete=is_delete)
             modified = row.get("LastModified")
             seconds = 0.0 if modified is None else modified.timestamp()
             is_latest = row.get("IsLatest") is True
-            dated.append((listed.key, seconds, is_latest, -place, listed))
+            dated.append((listed.key, seconds, is_latest, -position, listed))
     return [row[-1] for row in sorted(dated, key=lambda row: row[:-1])]
 
 
-def _version(row: Mapping[str, Any], *, is_delete: bool) -> Listed:
+def _listed(row: Mapping[str, Any], *, is_delete: bool = False) -> Listed:
     return Listed(
         key=str(row.get("Key", "")),
         tag=clean_tag(row.get("ETag")),

@@ -1,4 +1,4 @@
-"""Storing what an import fetches, as the bucket's owner would have written it here."""
+"""Stores the objects that an import fetches, as if the bucket's owner had written them here."""
 
 import hashlib
 import threading
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class Overtaken(Rs3gwError):
-    """The key was written or deleted here while it was fetched; that stays."""
+    """A client wrote or deleted the key here while it was fetched; the client's change stays."""
 
     code = "PreconditionFailed"
     default_message = "The key was changed here in the meantime."
@@ -37,45 +37,41 @@ bucket_defaults: list[Callable[[Bucket, ObjectHeaders], ObjectHeaders]] = []
 
 def with_bucket_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
     """Return headers with the owner, lock and encryption that a bucket gives its objects."""
-    made = replace(headers, owner=bucket.owner)
+    result = replace(headers, owner=bucket.owner)
     for apply in bucket_defaults:
-        made = apply(bucket, made)
-    return made
+        result = apply(bucket, result)
+    return result
 
 
 # Stores the entry of a fetched object, with its small body, in place of a client's write.
 Save = Callable[[Found, Entry, bytes | None], None]
 
 
-def _headers_of(bucket: Bucket, found: Found, save: Save | None) -> ObjectHeaders:
+def _headers_of(bucket: Bucket, source_object: Found, save: Save | None) -> ObjectHeaders:
     """Return the headers to store; an exact import encrypts what its source encrypted."""
-    wish = {"alg": "AES256"} if save and found.is_encrypted else {}
-    return with_bucket_defaults(bucket, replace(found.headers, encryption=wish))
+    encryption = {"alg": "AES256"} if save and source_object.is_encrypted else {}
+    return with_bucket_defaults(bucket, replace(source_object.headers, encryption=encryption))
 
 
-def _key_of(headers: ObjectHeaders) -> bytes | None:
+def _data_key(headers: ObjectHeaders) -> bytes | None:
     """Return the key that encrypts the bytes of a new object, None when they are not encrypted."""
     wrapped = headers.encryption
     return keyring.unwrap(wrapped["key_id"], wrapped["key"]) if wrapped else None
 
 
 class Transfer(Pace):
-    """A limit that an import's threads share, and whether they are to give up."""
+    """The bandwidth limit of an import's threads, and the signal to abort their transfers."""
 
     def __init__(self, bytes_per_second: int = 0) -> None:
         super().__init__(lambda: bytes_per_second)
         self.halted = threading.Event()
 
     def read(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
-        """Yield chunks no faster than allowed.
-
-        Raises:
-            Halted: The transfer is to be given up.
-        """
+        """Yield chunks within the limit; raise `Halted` when the transfer is aborted."""
         return self.paced(chunks, self.halted.is_set)
 
 
-def held_of(entry: Entry | None) -> Held | None:
+def local_state(entry: Entry | None) -> Held | None:
     """Return the local state of a key for an import; None if it has no version."""
     if entry is None:
         return None
@@ -86,79 +82,63 @@ def held_of(entry: Entry | None) -> Held | None:
     )
 
 
-def bring(
+def import_version(
     source: "Source", bucket: Bucket, listed: Listed, transfer: Transfer, save: Save | None = None
 ) -> int:
-    """Fetch a version and store it, unless its key was written here; return its bytes.
+    """Fetch a version and store it, unless its key was written here; return its size.
 
     Raises:
         PeerError: The source stopped answering.
-        EventRefused: The source does not give this object, or not as it says that it is.
+        EventRefused: The source refuses this object, or its bytes do not match its headers.
         Overtaken: The key was changed here in the meantime.
-        Halted: The transfer was given up; parts that have come are kept.
-        Rs3gwError: It cannot be stored.
+        Halted: The transfer was aborted; the parts that have arrived are kept.
+        Rs3gwError: The object cannot be stored.
     """
     if listed.is_delete:
+        condition = _unless_changed_here(bucket, listed.key)
         object_writes.delete_object(
-            bucket=bucket, key=listed.key, condition=_free(bucket, listed.key), imported=listed.mark
+            bucket=bucket, key=listed.key, condition=condition, imported=listed.mark
         )
         return 0
     first_bytes = source.first_part_bytes(listed)
     size_bytes_max = settings.RS3GW_OBJECT_SIZE_MAX_BYTES
-    piece = piece_bytes(listed.size_bytes, listed.tag, first_bytes, size_bytes_max)
-    if piece:
-        return _bring_pieces(source, bucket, listed, piece, transfer, save=save)
-    found, chunks = source.open(listed.key, listed.version_id)
-    return store(
-        bucket,
-        found,
-        transfer.read(chunks),
-        lambda: source.open(listed.key, listed.version_id)[1],
-        save,
-    ).size_bytes
+    if part_bytes := piece_bytes(listed.size_bytes, listed.tag, first_bytes, size_bytes_max):
+        return _import_in_parts(source, bucket, listed, part_bytes, transfer, save=save)
+    return _import_whole(source, bucket, listed, transfer, save)
 
 
-def store(
-    bucket: Bucket,
-    found: Found,
-    chunks: Iterable[bytes],
-    again: Callable[[], Iterable[bytes]],
-    save: Save | None,
-) -> Entry:
-    """Store an object that comes in one piece.
+def _import_whole(
+    source: "Source", bucket: Bucket, listed: Listed, transfer: Transfer, save: Save | None
+) -> int:
+    """Fetch an object in one request.
 
-    If its bytes do not match the entity tag, `again` reads them once more: some servers have tags
-    that are no MD5, and two readings that agree are as good.
-
-    Raises:
-        EventRefused: The bytes are not what the source says.
-        Overtaken: The key was changed here in the meantime.
+    If its bytes do not match the ETag, read them again: some servers have ETags that are no MD5,
+    and two reads that agree are as good.
     """
-    listed, headers = found.listed, _headers_of(bucket, found, save)
-    body = blobs.stage(chunks, key=_key_of(headers))
+    key = listed.key
+    source_object, chunks = source.open(key, listed.version_id)
+    size_bytes, etag = source_object.listed.size_bytes, source_object.listed.tag
+    headers = _headers_of(bucket, source_object, save)
+    body = blobs.stage(transfer.read(chunks), key=_data_key(headers))
     try:
-        if body.size_bytes != listed.size_bytes:
-            raise EventRefused(
-                f"{listed.key}: {body.size_bytes} of {listed.size_bytes} bytes arrived"
-            )
-        is_checked = not found.has_md5 or not is_md5(listed.tag) or body.md5_hex == listed.tag
-        if not is_checked and _md5_of(again()) != body.md5_hex:
-            raise EventRefused(f"{listed.key}: its bytes arrived damaged")
-        # Keep the entity tag, so that clients find the object unchanged.
-        body.md5_hex = listed.tag or body.md5_hex
+        if body.size_bytes != size_bytes:
+            raise EventRefused(f"{key}: {body.size_bytes} of {size_bytes} bytes arrived")
+        is_suspect = source_object.has_md5 and is_md5(etag) and body.md5_hex != etag
+        if is_suspect and _md5_of(source.open(key, listed.version_id)[1]) != body.md5_hex:
+            raise EventRefused(f"{key}: its bytes arrived damaged")
+        # Keep the ETag, so that clients find the object unchanged.
+        body.md5_hex = etag or body.md5_hex
         if save:
             body.install()
-            entry = Entry(bucket_id=bucket.pk, key=listed.key, headers=headers, etag=body.md5_hex)
+            entry = Entry(bucket_id=bucket.pk, key=key, headers=headers, etag=body.md5_hex)
             entry.sha256, entry.size_bytes = body.sha256_hex, body.size_bytes
-            save(found, entry, body.inline)
-            return entry
-        return object_writes.put_object(
-            bucket=bucket,
-            key=listed.key,
-            body=body,
-            headers=headers,
-            condition=_free(bucket, listed.key),
-        )
+            save(source_object, entry, body.inline)
+        else:
+            condition = _unless_changed_here(bucket, key)
+            object_writes.put_object(
+                bucket=bucket, key=key, body=body, headers=headers, condition=condition
+            )
+        return size_bytes
     finally:
         body.discard()
 
@@ -170,61 +150,61 @@ def _md5_of(chunks: Iterable[bytes]) -> str:
     return digest.hexdigest()
 
 
-def _free(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
+def _unless_changed_here(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
     """Return a condition that refuses to replace what was written or deleted here."""
 
     def check(_: Entry | None) -> None:
-        held = held_of(selectors.newest_entries(bucket, [key]).get(key))
-        is_there = held is not None or bool(rows.read_siblings(bucket.pk, key))
-        if is_there and (held is None or not held.mark):
+        local = local_state(selectors.newest_entries(bucket, [key]).get(key))
+        exists = local is not None or bool(rows.read_siblings(bucket.pk, key))
+        if exists and (local is None or not local.mark):
             raise Overtaken
 
     return check
 
 
-def _bring_pieces(
+def _import_in_parts(
     source: "Source",
     bucket: Bucket,
     listed: Listed,
-    piece: int,
+    part_bytes: int,
     transfer: Transfer,
     *,
     save: Save | None,
 ) -> int:
-    """Fetch a large object in parts; those that came before a break are not fetched again."""
-    found = source.head(listed.key, listed.version_id)
-    if found is None or found.listed != listed:
+    """Fetch a large object in parts; after an interruption, fetch only the missing ones."""
+    source_object = source.head(listed.key, listed.version_id)
+    if source_object is None or source_object.listed != listed:
         raise EventRefused(f"{listed.key} was changed at its source; the import tries it again")
-    upload = _upload_of(bucket, listed) or uploads.create_upload(
+    upload = _open_upload(bucket, listed) or uploads.create_upload(
         bucket=bucket,
         new=uploads.NewUpload(
-            key=listed.key, headers=_headers_of(bucket, found, save), owner=bucket.owner
+            key=listed.key, headers=_headers_of(bucket, source_object, save), owner=bucket.owner
         ),
     )
-    key = _key_of(upload_headers(upload))
+    key = _data_key(upload_headers(upload))
     sizes = dict(UploadPart.objects.filter(upload=upload).values_list("number", "size_bytes"))
-    starts = range(0, listed.size_bytes, piece) or range(1)
+    starts = range(0, listed.size_bytes, part_bytes) or range(1)
     for number, start in enumerate(starts, start=1):
-        length = min(piece, listed.size_bytes - start)
+        length = min(part_bytes, listed.size_bytes - start)
         if sizes.get(number) == length:
             continue
         body = blobs.stage(transfer.read(source.read(listed, start, length)), key=key)
         uploads.put_part(upload=upload, number=number, body=body)
     parts = list(UploadPart.objects.filter(upload=upload).order_by("number"))
-    if found.has_md5 and not _came_whole(source, listed, parts, transfer):
+    if source_object.has_md5 and not _parts_are_intact(source, listed, parts, transfer):
         multipart_uploads.abort_upload(upload=upload)
         raise EventRefused(f"{listed.key}: its bytes arrived damaged")
-    named = [(part.number, part.etag) for part in parts]
+    etags = [(part.number, part.etag) for part in parts]
     if save:
         gathered = multipart_uploads.gather_parts(upload.upload_id)
-        chosen = multipart_uploads.choose_parts(gathered, named)
-        save(found, uploads.multipart_entry(upload, chosen), None)
+        chosen = multipart_uploads.choose_parts(gathered, etags)
+        save(source_object, uploads.multipart_entry(upload, chosen), None)
         multipart_uploads.abort_upload(upload=upload)
         return listed.size_bytes
     completion = multipart_uploads.Completion(
-        parts=named,
+        parts=etags,
         checksums=lambda _: ({}, ""),
-        condition=_free(bucket, listed.key),
+        condition=_unless_changed_here(bucket, listed.key),
     )
     try:
         multipart_uploads.complete_upload(upload=upload, completion=completion)
@@ -234,12 +214,12 @@ def _bring_pieces(
     return listed.size_bytes
 
 
-def _came_whole(
+def _parts_are_intact(
     source: "Source", listed: Listed, parts: Sequence[UploadPart], transfer: Transfer
 ) -> bool:
-    """Return whether parts are what the source has, as far as its entity tag tells.
+    """Return whether the parts match the source's ETag.
 
-    Some servers make their tags in another way: then a second reading must agree.
+    Some servers compute ETags differently: then a second read must agree.
     """
     has_same_parts = parts_in(listed.tag) == len(parts)
     if not has_same_parts or multipart_etag([part.etag for part in parts]) == listed.tag:
@@ -252,7 +232,7 @@ def _came_whole(
     return True
 
 
-def _upload_of(bucket: Bucket, listed: Listed) -> MultipartUpload | None:
-    """Return the upload that was begun for this very version, None for a new one."""
-    begun = MultipartUpload.objects.filter(bucket=bucket, key=listed.key)
-    return next((one for one in begun if upload_headers(one).imported == listed.mark), None)
+def _open_upload(bucket: Bucket, listed: Listed) -> MultipartUpload | None:
+    """Return the open upload of this version, if there is one."""
+    candidates = MultipartUpload.objects.filter(bucket=bucket, key=listed.key)
+    return next((one for one in candidates if upload_headers(one).imported == listed.mark), None)

@@ -1,9 +1,9 @@
-"""Connecting to an S3 region, and making buckets there."""
+"""Connects to an S3 region, and creates buckets there."""
 
 import contextlib
 import re
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
@@ -16,9 +16,14 @@ from replication.models import ReplicationRegion
 from replication.regions import pairing_keys, region_rows
 from replication.regions.core.shared_settings import Share
 from replication.regions.s3_endpoints.capabilities import KnownCapabilities
-from replication.regions.s3_endpoints.endpoint import Access, first_that_answers, open_client
-from replication.regions.s3_endpoints.errors import code_of, is_absent
-from replication.regions.s3_endpoints.uploads import RemoteKey
+from replication.regions.s3_endpoints.endpoint import Access, first_that_answers
+from replication.regions.s3_endpoints.errors import (
+    code_of,
+    headers_of,
+    ignoring,
+    is_absent,
+    is_bucket_missing,
+)
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.models import Bucket
 
@@ -32,17 +37,13 @@ _REGION_IN_HOST = re.compile(r"\bs3[.-]([a-z]{2}-[a-z]+-\d{1,3})\.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Place:
-    """A connection to an S3 region.
-
-    Attributes:
-        is_shared: Whether nodes of another region send there as well.
-    """
+class Connection:
+    """A connection to an S3 region; `is_shared` if nodes of another region send there too."""
 
     region: str
     access: Access
     client: Any
-    knowledge: KnownCapabilities
+    features: KnownCapabilities
     creates_buckets: bool
     is_shared: bool = False
 
@@ -50,35 +51,34 @@ class Place:
     def address(self) -> str:
         return self.access.endpoint
 
+
+@dataclass(frozen=True, slots=True)
+class RemoteKey:
+    """A key in an S3 region, and the connection that reaches it."""
+
+    connection: Connection
+    bucket: str
+    key: str
+
     @property
-    def signing_region(self) -> str:
-        return self.access.signing_region
+    def client(self) -> Any:
+        return self.connection.client
 
-    def client_asking_once(self) -> Any:
-        """Return a client without retries, for requests that are not idempotent."""
-        return open_client(replace(self.access, attempts=1))
+    @property
+    def features(self) -> KnownCapabilities:
+        return self.connection.features
 
-    def at(self, bucket: str, key: str) -> RemoteKey:
-        return RemoteKey(
-            client=self.client,
-            knowledge=self.knowledge,
-            region=self.region,
-            bucket=bucket,
-            key=key,
-        )
+    def named(self) -> dict[str, str]:
+        return {"Bucket": self.bucket, "Key": self.key}
 
 
 def accesses_of(region: ReplicationRegion, *, timeout_seconds: float = 0.0) -> list[Access]:
-    """Return the connection settings of each endpoint of a region.
-
-    Raises:
-        SealError: The credentials were sealed with another key of this node.
-    """
+    """Return the settings of each endpoint; raise `SealError` if the keys cannot be decrypted."""
     access_key, secret_key = region_rows.credentials_of(region)
     return [
         Access(
             endpoint=endpoint,
-            signing_region=region.signing_region or "us-east-1",
+            signing_region=region.signing_region or DEFAULT_REGION,
             addressing=region.addressing,
             access_key=access_key,
             secret_key=secret_key,
@@ -88,126 +88,109 @@ def accesses_of(region: ReplicationRegion, *, timeout_seconds: float = 0.0) -> l
     ]
 
 
-def connect(region: ReplicationRegion, bucket: str) -> Place:
-    """Connect to the first endpoint of a region that answers.
-
-    Raises:
-        PeerError: No endpoint answers as it should.
-    """
+def connect(region: ReplicationRegion, bucket: str) -> Connection:
+    """Connect to the first endpoint of a region that answers, or raise `PeerError`."""
     try:
         accesses = accesses_of(region)
     except Rs3gwError as error:
         raise DestinationRefused(error.message, Outcome.CONFIG_ERROR) from None
     access, client = first_that_answers(accesses, bucket)
-    return Place(
+    return Connection(
         region=region.name,
         access=access,
         client=client,
-        knowledge=KnownCapabilities(client, access.endpoint),
+        features=KnownCapabilities(client, access.endpoint),
         creates_buckets=region.creates_buckets,
         is_shared=bool(region.home or pairing_keys.partners(Share.REGIONS)),
     )
 
 
-def is_missing(error: ClientError) -> bool:
-    return code_of(error) == "NoSuchBucket"
-
-
-def is_there(place: Place, name: str) -> bool:
+def is_there(connection: Connection, name: str) -> bool:
     """Return whether a bucket exists; this needs fewer permissions than creating it again."""
-    try:
-        place.client.head_bucket(Bucket=name)
-    except ClientError as error:
-        if not is_absent(error):
-            raise
-        return False
-    return True
+    with ignoring(is_absent):
+        connection.client.head_bucket(Bucket=name)
+        return True
+    return False
 
 
-def or_create(place: Place, name: str, source: Bucket, attempt: Callable[[], T]) -> T:
+def or_create(remote: RemoteKey, source: Bucket, attempt: Callable[[], T]) -> T:
     """Run `attempt`; if the remote bucket is missing, create it and try again.
 
-    If the bucket here keeps versions, the new one does too.
-
     Raises:
-        EventRefused: The bucket is missing and may not be made.
+        EventRefused: The bucket is missing and may not be created.
     """
-    try:
+    with ignoring(is_bucket_missing):
         return attempt()
-    except ClientError as error:
-        if not is_missing(error):
-            raise
-    if not place.creates_buckets:
+    if not remote.connection.creates_buckets:
         raise EventRefused(
-            f"{place.region} has no bucket {name}. Make it there, or let the region make buckets, "
-            "then retry.",
+            f"{remote.connection.region} has no bucket {remote.bucket}. Create it there, or allow "
+            "rs3gw to create buckets in that region, then retry.",
             Cause.NO_BUCKET,
         )
-    create(place, name, source)
+    create(remote.connection, remote.bucket, source)
     return attempt()
 
 
-def create(place: Place, name: str, source: Bucket) -> None:
+def create(connection: Connection, name: str, source: Bucket) -> None:
     """Create a remote bucket, with versioning if its source has that."""
-    make(place, name)
+    make(connection, name)
     if source.versioning == "Enabled":
-        # An endpoint without versions still takes objects; the connection test warns about it.
+        # An endpoint without versioning still accepts objects; the connection test warns about it.
         with contextlib.suppress(ClientError):
-            place.client.put_bucket_versioning(
+            connection.client.put_bucket_versioning(
                 Bucket=name, VersioningConfiguration={"Status": "Enabled"}
             )
 
 
-def make(place: Place, name: str) -> str:
+def make(connection: Connection, name: str) -> str:
     """Create a bucket in a location that the endpoint accepts; return that, "" for none.
 
     Raises:
-        EventRefused: The endpoint takes none of the locations that are known.
+        EventRefused: The endpoint accepts none of the known locations.
     """
     tried: list[str] = []
-    to_try = _locations(place)
+    to_try = _locations(connection)
     while to_try:
         location = to_try.pop(0)
         tried.append(location)
         wanted = {"CreateBucketConfiguration": {"LocationConstraint": location}}
         try:
-            place.client.create_bucket(Bucket=name, **(wanted if location else {}))
+            connection.client.create_bucket(Bucket=name, **(wanted if location else {}))
         except ClientError as error:
             if code_of(error) in OURS_CODES:
                 return location
             if code_of(error) not in LOCATION_CODES:
                 raise
-            to_try += [
-                one for one in _suggested_locations(place, error) if one not in (*tried, *to_try)
-            ]
+            suggested = _suggested_locations(connection, error)
+            to_try += [one for one in suggested if one not in (*tried, *to_try)]
         else:
-            if location != place.knowledge.now.location:
-                place.knowledge.learn(location=location)
+            if location != connection.features.known.location:
+                connection.features.learn(location=location)
             return location
     named = ", ".join(filter(None, tried)) or "none"
     raise EventRefused(
-        f"{place.address} makes buckets only in a location of its own, and takes none of those "
-        f"tried: {named}. Enter the endpoint's own region as the signing region, or make {name} "
-        "there.",
+        f"{connection.address} needs a location for new buckets, and refused these: {named}. "
+        f"Enter the endpoint's own region as the signing region, or create {name} there.",
         Cause.NO_BUCKET,
     )
 
 
-def _locations(place: Place) -> list[str]:
-    """Return where a bucket can be made, the likeliest first; "" names no location."""
-    signed = "" if place.signing_region == DEFAULT_REGION else place.signing_region
-    known = place.knowledge.now.location
+def _locations(connection: Connection) -> list[str]:
+    """Return the locations to try for a new bucket, the likeliest first; "" names none."""
+    region = connection.access.signing_region
+    signed = "" if region == DEFAULT_REGION else region
+    known = connection.features.known.location
     return list(dict.fromkeys([signed if known is None else known, signed, ""]))
 
 
-def _suggested_locations(place: Place, error: ClientError) -> list[str]:
+def _suggested_locations(connection: Connection, error: ClientError) -> list[str]:
     """Return the locations that an endpoint names itself, or that are in its host name."""
-    headers = error.response.get("ResponseMetadata", {}).get("HTTPHeaders", {})
-    suggested = [headers.get("x-amz-bucket-region", ""), error.response["Error"].get("Region", "")]
+    in_header = headers_of(error).get("x-amz-bucket-region", "")
+    suggested = [in_header, error.response["Error"].get("Region", "")]
     with contextlib.suppress(ClientError):
-        for bucket in place.client.list_buckets().get("Buckets", [])[:BUCKETS_ASKED]:
-            answer = place.client.get_bucket_location(Bucket=bucket["Name"])
+        for bucket in connection.client.list_buckets().get("Buckets", [])[:BUCKETS_ASKED]:
+            answer = connection.client.get_bucket_location(Bucket=bucket["Name"])
             suggested.append(answer.get("LocationConstraint") or "")
-    host = urlsplit(place.address).hostname or ""
+    host = urlsplit(connection.address).hostname or ""
     in_name = _REGION_IN_HOST.search(host)
     return [*filter(None, suggested), *([in_name[1]] if in_name else [])]

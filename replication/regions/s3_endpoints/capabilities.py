@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from botocore.exceptions import ClientError
 
-from replication.regions.s3_endpoints.errors import is_refusal, is_unsupported
+from replication.regions.s3_endpoints.errors import ignoring, is_refusal, is_unsupported
 from replication.regions.s3_endpoints.reader import md5_of
 from rs3gw.common import clock
 from rs3gw.storage import capabilities
@@ -25,7 +25,7 @@ from rs3gw.storage.core.upload_check import Content, difference
 CANARY_KEY = "rs3gw-connection-test"
 CANARY = b"canary"
 METADATA_NAME = "rs3gw-canary"
-# More than Amazon S3 allows, and enough for any object here with the notes of rs3gw.
+# More than Amazon S3 allows, and enough for any object here with its copy mark.
 LONG_METADATA_BYTES = 3000
 PART_BYTES = 5 * 2**20
 # With this encryption, Amazon S3 makes entity tags that are the MD5 of what was sent.
@@ -61,13 +61,14 @@ class FeatureTests:
         Raises:
             ClientError: Not even a plain object can be written.
         """
-        trials = [self.tags, self.checksums, self.metadata, self.versioning]
+        tests = [self.tags, self.checksums, self.metadata, self.versioning]
+        if has_parts:
+            tests.append(self.uneven_parts)
         try:
-            self.named("plain")
             self._client.put_object(**self.named("plain"), Body=CANARY)
-            for trial in [*trials, *([self.uneven_parts] if has_parts else [])]:
+            for test in tests:
                 with contextlib.suppress(CheckFailed):
-                    trial()
+                    test()
         finally:
             self.clean_up()
         return self.found
@@ -78,27 +79,21 @@ class FeatureTests:
         self._written.add(key)
         return {"Bucket": self._bucket, "Key": key}
 
-    def _takes(self, request: Callable[..., Any], **arguments: Any) -> bool:
-        try:
+    def _accepts(self, request: Callable[..., Any], **arguments: Any) -> bool:
+        with ignoring(is_refusal):
             request(**arguments)
-        except ClientError as error:
-            if not is_refusal(error):
-                raise
-            return False
-        return True
+            return True
+        return False
 
     def tags(self) -> None:
         """Write an object with a tag, and read the tag."""
         named, kept = self.named("tags"), [{"Key": "canary", "Value": "yes"}]
         self.found["tags"] = False
-        if not self._takes(self._client.put_object, **named, Body=CANARY, Tagging="canary=yes"):
+        if not self._accepts(self._client.put_object, **named, Body=CANARY, Tagging="canary=yes"):
             raise CheckFailed("the endpoint refuses objects with tags")
-        try:
+        answer = {}
+        with ignoring(is_unsupported):
             answer = self._client.get_object_tagging(**named)
-        except ClientError as error:
-            if not is_unsupported(error):
-                raise
-            answer = {}
         if answer.get("TagSet") != kept:
             raise CheckFailed("tags that are written with an object are not kept")
         self.found["tags"] = True
@@ -106,56 +101,54 @@ class FeatureTests:
     def checksums(self) -> None:
         """Send a SHA-256 with an object."""
         digest = base64.b64encode(hashlib.sha256(CANARY).digest()).decode()
-        self.found["sha256"] = self._takes(
+        self.found["sha256"] = self._accepts(
             self._client.put_object, **self.named("sum"), Body=CANARY, ChecksumSHA256=digest
         )
         if not self.found["sha256"]:
             raise CheckFailed("the endpoint refuses x-amz-checksum-sha256")
 
     def metadata(self) -> None:
-        """Write an object with more metadata than Amazon S3 takes, and see how it comes back."""
+        """Write more metadata than Amazon S3 allows, and check what comes back."""
         named, text = self.named("metadata"), "x" * LONG_METADATA_BYTES
-        has_room = self._takes(
+        has_room = self._accepts(
             self._client.put_object, **named, Body=CANARY, Metadata={METADATA_NAME: text}
         )
         if not has_room:
             text = "sings"
             self._client.put_object(**named, Body=CANARY, Metadata={METADATA_NAME: text})
-        found = self._client.head_object(**named)["Metadata"]
-        if {name.lower(): value for name, value in found.items()} != {METADATA_NAME: text}:
+        returned = self._client.head_object(**named)["Metadata"]
+        if {name.lower(): value for name, value in returned.items()} != {METADATA_NAME: text}:
             raise CheckFailed("metadata is not kept, so copies could not be recognised")
         self.found["metadata_bytes"] = LONG_METADATA_BYTES if has_room else METADATA_BYTES
-        self.found["keeps_metadata_case"] = METADATA_NAME in found
+        self.found["keeps_metadata_case"] = METADATA_NAME in returned
 
     def versioning(self) -> str:
-        """Ask whether the bucket keeps versions; return what the endpoint says."""
-        try:
+        """Return the bucket's versioning status."""
+        with ignoring(is_unsupported):
             answer = self._client.get_bucket_versioning(Bucket=self._bucket)
-        except ClientError as error:
-            if not is_unsupported(error):
-                raise
-            self.found["versioning"] = False
-            raise CheckFailed("the endpoint has no versions") from None
-        self.found["versioning"] = True
-        return str(answer.get("Status", ""))
+            self.found["versioning"] = True
+            return str(answer.get("Status", ""))
+        self.found["versioning"] = False
+        raise CheckFailed("the endpoint has no versions")
 
     def has_opaque_tags(self, encryption: str = "") -> bool:
-        """Return whether entity tags in this bucket say nothing about the bytes.
+        """Return whether the ETags in this bucket are not MD5 sums.
 
-        Some endpoints do so only for uploads in parts, or for objects with this encryption.
+        Some endpoints have such ETags only for multipart uploads, or for objects with this
+        encryption.
 
         Raises:
             CheckFailed: Other bytes come back than were written.
         """
         named, md5 = self.named("tag"), md5_of(CANARY)
         is_asked = encryption == PLAIN_ENCRYPTION
-        sealed = {"ServerSideEncryption": encryption} if is_asked else {}
+        encrypted = {"ServerSideEncryption": encryption} if is_asked else {}
         try:
-            tag = self._client.put_object(**named, **sealed, Body=CANARY).get("ETag", "")
-            found = self._client.get_object(**named)["Body"].read(len(CANARY) + 1)
-            if found != CANARY:
+            tag = self._client.put_object(**named, **encrypted, Body=CANARY).get("ETag", "")
+            body = self._client.get_object(**named)["Body"].read(len(CANARY) + 1)
+            if body != CANARY:
                 raise CheckFailed("other bytes come back than were written")
-            part, whole = self._upload([CANARY], "part-tag", **sealed)
+            part, whole = self._upload([CANARY], "part-tag", **encrypted)
         finally:
             self.clean_up()
         is_whole_plain = not difference(Content(etag=multipart_etag([md5])), Content(etag=whole))
@@ -163,14 +156,14 @@ class FeatureTests:
 
     def uneven_parts(self) -> None:
         bodies = [bytes(size) for size in (PART_BYTES, PART_BYTES + 1, 1)]
-        self.found["uneven_parts"] = self._takes(self._upload, bodies=bodies, name="uneven")
+        self.found["uneven_parts"] = self._accepts(self._upload, bodies=bodies, name="uneven")
         if not self.found["uneven_parts"]:
             raise CheckFailed("all parts but the last must have one size")
 
-    def _upload(self, bodies: Sequence[bytes], name: str, **how: str) -> tuple[str, str]:
+    def _upload(self, bodies: Sequence[bytes], name: str, **options: str) -> tuple[str, str]:
         """Upload a test object in parts; return the entity tags of the first part and the whole."""
         named = self.named(name)
-        upload_id = self._client.create_multipart_upload(**named, **how)["UploadId"]
+        upload_id = self._client.create_multipart_upload(**named, **options)["UploadId"]
         upload = {**named, "UploadId": upload_id}
         try:
             tags = [
@@ -191,7 +184,7 @@ class FeatureTests:
         return tags[0].strip('"'), str(done.get("ETag", "")).strip('"')
 
     def clean_up(self) -> None:
-        """Remove the test objects with all their versions; what cannot be removed is small."""
+        """Remove the test objects with all their versions. Leftovers are small and do no harm."""
         with contextlib.suppress(Exception):
             for key in self._written:
                 self._client.delete_object(Bucket=self._bucket, Key=key)
@@ -208,16 +201,16 @@ class KnownCapabilities:
     def __init__(self, client: Any, endpoint: str) -> None:
         self._client = client
         self._endpoint = endpoint
-        self.now: Capabilities = capabilities.read(endpoint)
+        self.known: Capabilities = capabilities.read(endpoint)
         self._has_md5_tags: set[tuple[str, str]] = set()
 
-    def learn(self, **found: Any) -> None:
-        """Store what an answer has shown."""
-        self.now = capabilities.learn(self._endpoint, **found)
+    def learn(self, **detected: Any) -> None:
+        """Store capabilities that a response has revealed."""
+        self.known = capabilities.learn(self._endpoint, **detected)
 
     def adapted(self, bucket: str, attempt: Callable[[], T]) -> T:
         """Run `attempt`; if it is refused and the capabilities have changed, run it again."""
-        seen = self.now
+        seen = self.known
         try:
             return attempt()
         except ClientError as error:
@@ -227,23 +220,23 @@ class KnownCapabilities:
 
     def detect_again(self, bucket: str, seen: Capabilities, *, has_parts: bool = False) -> bool:
         """Detect the capabilities again; return whether they differ from `seen`."""
-        place = (self._endpoint, bucket, has_parts)
+        target = (self._endpoint, bucket, has_parts)
         with _detection_locks[self._endpoint]:
-            self.now = capabilities.read(self._endpoint)
-            last = _detected_at.get(place, float("-inf"))
-            if self.now != seen or clock.monotonic() - last < PAUSE_SECONDS:
-                return self.now != seen
-            _detected_at[place] = clock.monotonic()
+            self.known = capabilities.read(self._endpoint)
+            last = _detected_at.get(target, float("-inf"))
+            if self.known != seen or clock.monotonic() - last < PAUSE_SECONDS:
+                return self.known != seen
+            _detected_at[target] = clock.monotonic()
             try:
                 self.learn(**FeatureTests(self._client, bucket).detect(has_parts=has_parts))
             except ClientError:
                 # Not even a plain object can be written, so this says nothing about features.
                 return False
-        return self.now != seen
+        return self.known != seen
 
     def has_opaque_tags(self, bucket: str, encryption: str = "") -> bool:
-        """Return whether entity tags in a bucket say nothing about the bytes; try it if unknown."""
-        if bucket in self.now.opaque_tag_buckets:
+        """Return whether the ETags in a bucket are not MD5 sums; test that if it is unknown."""
+        if bucket in self.known.opaque_tag_buckets:
             return True
         if (bucket, encryption) in self._has_md5_tags:
             return False
@@ -258,12 +251,12 @@ class KnownCapabilities:
         return is_opaque
 
     def recheck_entity_tags(self, bucket: str) -> None:
-        """Find out whether entity tags in a bucket are MD5 sums by now."""
-        others = tuple(name for name in self.now.opaque_tag_buckets if name != bucket)
+        """Test again whether the ETags in a bucket are MD5 sums."""
+        others = tuple(name for name in self.known.opaque_tag_buckets if name != bucket)
         self.learn(opaque_tag_buckets=others)
         self.has_opaque_tags(bucket)
 
     def note_opaque_tags(self, bucket: str) -> None:
-        """Store that entity tags in a bucket say nothing about the bytes."""
-        if bucket not in self.now.opaque_tag_buckets:
-            self.now = capabilities.note_opaque_tags(self._endpoint, bucket)
+        """Store that the ETags in a bucket are not MD5 sums."""
+        if bucket not in self.known.opaque_tag_buckets:
+            self.known = capabilities.note_opaque_tags(self._endpoint, bucket)

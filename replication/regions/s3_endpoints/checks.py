@@ -15,7 +15,7 @@ from cluster.errors import PeerError
 from replication.log.errors import EventRefused
 from replication.regions.core.region_checks import Check, Verdict, clock_check
 from replication.regions.s3_endpoints import buckets
-from replication.regions.s3_endpoints.buckets import Place
+from replication.regions.s3_endpoints.buckets import Connection
 from replication.regions.s3_endpoints.capabilities import (
     CANARY,
     CANARY_KEY,
@@ -24,7 +24,7 @@ from replication.regions.s3_endpoints.capabilities import (
     KnownCapabilities,
 )
 from replication.regions.s3_endpoints.endpoint import Access, open_client
-from replication.regions.s3_endpoints.errors import code_of, is_absent, translated
+from replication.regions.s3_endpoints.errors import code_of, ignoring, is_absent, translated
 from replication.regions.s3_endpoints.reader import md5_of
 from rs3gw.common import clock, units
 from rs3gw.storage.core.capabilities import METADATA_BYTES
@@ -36,17 +36,19 @@ NOT_TRIED = "not tried: the checks before it took too long"
 
 
 class Checks(FeatureTests):
-    """The checks of one bucket at one endpoint; what they find out about the endpoint is stored.
+    """The checks of one bucket at one endpoint. They store the capabilities that they detect.
 
-    After the deadline, in monotonic seconds, nothing more is tried. Only the first bucket is tried
-    with more than 10 MiB: the outcome is the same for all.
+    No check starts after `deadline`, in monotonic seconds. Only the first bucket is tested with
+    more than 10 MiB: the result is the same for all.
     """
 
-    def __init__(self, place: Place, bucket: str, deadline: float, *, is_first: bool) -> None:
-        super().__init__(place.client, bucket)
+    def __init__(
+        self, connection: Connection, bucket: str, deadline: float, *, is_first: bool
+    ) -> None:
+        super().__init__(connection.client, bucket)
         self.checks: list[Check] = []
         self._has_made_bucket = False
-        self._place = place
+        self._connection = connection
         self._deadline = deadline
         self._is_first = is_first
 
@@ -73,15 +75,15 @@ class Checks(FeatureTests):
                 with contextlib.suppress(Exception):
                     self._client.delete_bucket(Bucket=self._bucket)
         if self.found:
-            self._place.knowledge.learn(**self.found)
+            self._connection.features.learn(**self.found)
         return self.checks
 
     def _find_bucket(self) -> str:
-        if buckets.is_there(self._place, self._bucket):
+        if buckets.is_there(self._connection, self._bucket):
             return f"{self._bucket} is there"
-        if not self._place.creates_buckets:
-            raise CheckFailed(f"{self._bucket} is missing and may not be made")
-        location = buckets.make(self._place, self._bucket)
+        if not self._connection.creates_buckets:
+            raise CheckFailed(f"{self._bucket} is missing and may not be created")
+        location = buckets.make(self._connection, self._bucket)
         self._has_made_bucket = True
         return f"{self._bucket} can be made" + (f" in {location}" if location else "")
 
@@ -90,29 +92,23 @@ class Checks(FeatureTests):
         name: str,
         title: str,
         action: Callable[[], str | None],
-        otherwise: tuple[Verdict, str, str],
+        otherwise: "Otherwise",
         outcome: str = "",
     ) -> bool:
         verdict, meaning, advice = otherwise
         found = NOT_TRIED
         if clock.monotonic() < self._deadline:
             try:
-                with translated(self._place.address):
+                with translated(self._connection.address):
                     found, verdict, meaning, advice = action() or outcome, Verdict.OK, "", ""
             except (PeerError, EventRefused) as error:
                 found = error.message
             except CheckFailed as error:
                 found = str(error)
-        self.checks.append(
-            Check(
-                name=name,
-                title=title,
-                verdict=verdict,
-                found=found,
-                meaning=meaning,
-                advice=advice,
-            )
+        check = Check(
+            name=name, title=title, verdict=verdict, found=found, meaning=meaning, advice=advice
         )
+        self.checks.append(check)
         return verdict is Verdict.OK
 
     def _write(self) -> str:
@@ -130,9 +126,9 @@ class Checks(FeatureTests):
             raise CheckFailed("other bytes came back than were written")
         is_plain = answer["ETag"].strip('"') == md5_of(data)
         if not is_plain:
-            self._place.knowledge.note_opaque_tags(self._bucket)
-        elif self._bucket in self._place.knowledge.now.opaque_tag_buckets:
-            self._place.knowledge.recheck_entity_tags(self._bucket)
+            self._connection.features.note_opaque_tags(self._bucket)
+        elif self._bucket in self._connection.features.known.opaque_tag_buckets:
+            self._connection.features.recheck_entity_tags(self._bucket)
         return _rate(CANARY_BYTES, took_seconds) + ("" if is_plain else ", entity tags are not MD5")
 
     def _metadata(self) -> str:
@@ -153,7 +149,7 @@ class Checks(FeatureTests):
     def _multipart(self) -> str:
         _, whole = self._upload([CANARY], "parts")
         is_kept = whole.endswith("-1")
-        return "parts keep their boundaries" if is_kept else "entity tags of parts are its own"
+        return "parts keep their boundaries" if is_kept else "multipart ETags differ from S3's"
 
     def _encryption(self) -> str:
         self._client.put_object(**self.named("sealed"), Body=CANARY, ServerSideEncryption="AES256")
@@ -186,15 +182,13 @@ class Checks(FeatureTests):
     def _delete(self) -> str:
         named = self.named()
         self._client.delete_object(**named)
-        try:
+        with ignoring(is_absent):
             self._client.head_object(**named)
-        except ClientError as error:
-            if is_absent(error):
-                return "gone"
-            raise
-        raise CheckFailed("the object is still there")
+            raise CheckFailed("the object is still there")
+        return "gone"
 
 
+# The verdict, its meaning and the advice when a check fails.
 Otherwise = tuple[Verdict, str, str]
 NEEDED: Otherwise = (
     Verdict.FAILED,
@@ -218,14 +212,13 @@ NO_PARTS: Otherwise = (
 )
 EVEN_PARTS: Otherwise = (
     Verdict.WARNING,
-    "What was uploaded here in parts of different sizes gets parts of one size, and another entity "
-    "tag.",
-    "Compare such copies by their bytes, not by their entity tag.",
+    "Objects with parts of different sizes are copied in even parts, and get another ETag.",
+    "Compare such copies by their bytes, not by their ETag.",
 )
 NO_ENCRYPTION: Otherwise = (
     Verdict.WARNING,
-    "Objects that are encrypted here are set aside: they are not stored there in clear.",
-    "Switch encryption by the server (SSE-S3) on there, if objects are encrypted here.",
+    "Objects that are encrypted here are set aside, so that they are not stored unencrypted.",
+    "Enable server-side encryption (SSE-S3) there, if objects are encrypted here.",
 )
 NO_VERSIONS: Otherwise = (
     Verdict.WARNING,
@@ -235,7 +228,7 @@ NO_VERSIONS: Otherwise = (
 LOCKED: Otherwise = (
     Verdict.WARNING,
     "Deletes of versions are refused there while the lock lasts, and are set aside.",
-    "Leave out deletes of versions in the rule, or the lock there.",
+    "Switch deletes of versions off in the rule, or remove the default retention there.",
 )
 NO_DELETES: Otherwise = (
     Verdict.FAILED,
@@ -249,9 +242,8 @@ def _rate(size_bytes: int, seconds: float) -> str:
 
 
 def check_endpoint(access: Access, bucket: str) -> tuple[Any, list[Check]]:
-    """Return a client of an endpoint, None when it cannot be used, and what was found out."""
+    """Return a client for an endpoint, or None if it is unusable, and the results of its checks."""
     title = f"Endpoint {access.endpoint}"
-    started = clock.monotonic()
     try:
         client = open_client(access)
         started = clock.monotonic()
@@ -279,7 +271,7 @@ def check_endpoint(access: Access, bucket: str) -> tuple[Any, list[Check]]:
 
 
 def _any_answer(client: Any, bucket: str) -> Any:
-    """Return the metadata of an answer that shows that the credentials are known."""
+    """Return the metadata of a response that proves the credentials valid."""
     try:
         return client.head_bucket(Bucket=bucket)["ResponseMetadata"]
     except ClientError as error:
@@ -293,18 +285,18 @@ def _any_answer(client: Any, bucket: str) -> Any:
 def check_region(
     accesses: Sequence[Access], names: Sequence[str], *, creates_buckets: bool
 ) -> list[Check]:
-    """Return what was found out about a region by using it, with test objects in each bucket."""
+    """Check each endpoint of a region, and each named bucket with test objects."""
     checks: list[Check] = []
-    usable: Place | None = None
+    usable: Connection | None = None
     for access in accesses:
-        client, found = check_endpoint(access, names[0])
-        checks += found
+        client, endpoint_checks = check_endpoint(access, names[0])
+        checks += endpoint_checks
         if usable is None and client is not None:
-            usable = Place(
+            usable = Connection(
                 region="",
                 access=access,
                 client=client,
-                knowledge=KnownCapabilities(client, access.endpoint),
+                features=KnownCapabilities(client, access.endpoint),
                 creates_buckets=creates_buckets,
             )
     deadline = clock.monotonic() + TEST_SECONDS

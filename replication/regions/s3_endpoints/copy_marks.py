@@ -17,15 +17,16 @@ from replication.regions.core.s3_endpoint import (
     CONTENT_NAME,
     IDENTITY_NAME,
     Identity,
-    aside_key,
     parse_identity,
+    sidecar_key,
 )
-from replication.regions.s3_endpoints.errors import is_absent
+from replication.regions.s3_endpoints.buckets import RemoteKey
+from replication.regions.s3_endpoints.errors import ignoring, is_absent
 from rs3gw.storage.core.capabilities import METADATA_BYTES
 from rs3gw.storage.core.upload_check import Content, parse_content
 
 # The largest size of a mark, including its field names.
-NOTES_BYTES_MAX = 400
+MARK_BYTES_MAX = 400
 SIDECAR_BYTES_MAX = 4096
 
 
@@ -54,34 +55,27 @@ def _size_of(metadata: Mapping[str, str]) -> int:
     return sum(len(f"x-amz-meta-{name}{text}".encode()) for name, text in metadata.items())
 
 
-def has_room(own: Mapping[str, str], mark: Mark, metadata_bytes: int) -> bool:
-    return _size_of(own) + _size_of(mark.to_metadata()) <= metadata_bytes
+def has_room(metadata: Mapping[str, str], mark: Mark, metadata_bytes: int) -> bool:
+    return _size_of(metadata) + _size_of(mark.to_metadata()) <= metadata_bytes
 
 
-def read(client: Any, named: Mapping[str, str], answer: Mapping[str, Any]) -> Mark:
+def read(remote: RemoteKey, answer: Mapping[str, Any]) -> Mark:
     """Return the mark of an object, given its HEAD response."""
     metadata = {name.lower(): text for name, text in answer.get("Metadata", {}).items()}
-    if IDENTITY_NAME in metadata or _size_of(metadata) + NOTES_BYTES_MAX <= METADATA_BYTES:
+    if IDENTITY_NAME in metadata or _size_of(metadata) + MARK_BYTES_MAX <= METADATA_BYTES:
         return _mark_of(metadata)
-    sidecar = aside_key(named["Key"], tag_of(answer))
-    try:
-        found = client.get_object(Bucket=named["Bucket"], Key=sidecar)["Body"].read(
-            SIDECAR_BYTES_MAX
-        )
-        return _mark_of(json.loads(found), sidecar)
-    except ClientError as error:
-        if not is_absent(error):
-            raise
-    except (ValueError, AttributeError):
-        # Another program wrote an object of that name.
-        pass
+    sidecar = sidecar_key(remote.key, tag_of(answer))
+    # The sidecar may be missing, or another program may have written an object of that name.
+    with ignoring(is_absent), contextlib.suppress(ValueError, AttributeError):
+        body = remote.client.get_object(Bucket=remote.bucket, Key=sidecar)["Body"]
+        return _mark_of(json.loads(body.read(SIDECAR_BYTES_MAX)), sidecar)
     return Mark()
 
 
-def _mark_of(notes: Mapping[str, Any], sidecar: str = "") -> Mark:
+def _mark_of(metadata: Mapping[str, Any], sidecar: str = "") -> Mark:
     return Mark(
-        identity=parse_identity(str(notes.get(IDENTITY_NAME, ""))),
-        content=parse_content(str(notes.get(CONTENT_NAME, ""))),
+        identity=parse_identity(str(metadata.get(IDENTITY_NAME, ""))),
+        content=parse_content(str(metadata.get(CONTENT_NAME, ""))),
         sidecar=sidecar,
     )
 
@@ -90,16 +84,17 @@ def tag_of(answer: Mapping[str, Any]) -> str:
     return str(answer.get("ETag", "")).strip('"')
 
 
-def write_sidecar(client: Any, named: Mapping[str, str], etag: str, mark: Mark) -> str:
-    """Write the sidecar of an object with this entity tag; return the sidecar's key."""
-    key = aside_key(named["Key"], etag)
-    body = json.dumps(mark.to_metadata()).encode()
-    client.put_object(Bucket=named["Bucket"], Key=key, Body=body, ContentType="application/json")
-    return key
+def write_sidecar(remote: RemoteKey, etag: str, mark: Mark) -> None:
+    remote.client.put_object(
+        Bucket=remote.bucket,
+        Key=sidecar_key(remote.key, etag),
+        Body=json.dumps(mark.to_metadata()).encode(),
+        ContentType="application/json",
+    )
 
 
-def remove_sidecar(client: Any, named: Mapping[str, str], mark: Mark) -> None:
+def remove_sidecar(remote: RemoteKey, mark: Mark) -> None:
     """Delete the sidecar of a deleted object; a leftover one does no harm."""
     if mark.sidecar:
         with contextlib.suppress(ClientError):
-            client.delete_object(Bucket=named["Bucket"], Key=mark.sidecar)
+            remote.client.delete_object(Bucket=remote.bucket, Key=mark.sidecar)

@@ -28,7 +28,7 @@ from replication.log import flow_control
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused
 from replication.regions import addresses
-from replication.regions.s3_endpoints.errors import is_absent, translated
+from replication.regions.s3_endpoints.errors import ignoring, is_absent, translated
 from rs3gw.common.allowed_addresses import refusal_of
 from rs3gw.common.database import wait_for_sync
 
@@ -36,14 +36,14 @@ BLOCK_BYTES = 1024 * 1024
 # More than a listing of a thousand keys of a kilobyte with every byte escaped.
 ANSWER_BYTES_MAX = 8 * 1024 * 1024
 CONNECT_SECONDS = 5.0
-# Attempts of the library itself; lanes and circuit breakers repeat requests too.
+# Attempts of boto3 itself; lanes and circuit breakers repeat requests too.
 ATTEMPTS = 2
 CLIENTS_MAX = 32
 _session_lock = threading.Lock()
 
 
-class _Paced(HTTPConnection):
-    """Sends no faster than the limits of its thread's flow allow."""
+class _PacedConnection(HTTPConnection):
+    """Sends within the bandwidth limits of its thread's flow."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -81,11 +81,11 @@ class _Paced(HTTPConnection):
             super().send(piece)
 
 
-class _Plain(AWSConnection, _Paced):  # type: ignore[misc]
+class _Plain(AWSConnection, _PacedConnection):  # type: ignore[misc]
     pass
 
 
-class _Secure(AWSConnection, _Paced, HTTPSConnection):  # type: ignore[misc]
+class _Secure(AWSConnection, _PacedConnection, HTTPSConnection):  # type: ignore[misc]
     pass
 
 
@@ -97,14 +97,13 @@ class _SecurePool(HTTPSConnectionPool):
     ConnectionCls = _Secure
 
 
-def pace(client: Any) -> None:
-    """Make a boto3 client use the paced connections."""
-    # The library has no option for it.
+def _use_paced_connections(client: Any) -> None:
+    # boto3 has no option for the class of its connections.
     manager = client._endpoint.http_session._manager
     manager.pool_classes_by_scheme = {"http": _PlainPool, "https": _SecurePool}
 
 
-def bound(client: Any) -> None:
+def _limit_responses(client: Any) -> None:
     """Limit the responses that a boto3 client reads into memory to `ANSWER_BYTES_MAX`."""
     session = client._endpoint.http_session
     send = session.send
@@ -120,17 +119,12 @@ def bound(client: Any) -> None:
 
 
 def _whole(raw: Any, url: str) -> bytes:
-    """Read a whole response.
-
-    Raises:
-        DestinationRefused: It is too large.
-        ConnectionClosedError: It broke off.
-    """
-    found = bytearray()
+    """Read a response; raise `DestinationRefused` if it is too large."""
+    content = bytearray()
     try:
         for piece in raw.stream(64 * 1024):
-            found += piece
-            if len(found) > ANSWER_BYTES_MAX:
+            content += piece
+            if len(content) > ANSWER_BYTES_MAX:
                 raw.close()
                 raise DestinationRefused(
                     f"{url.partition('?')[0]} answers with more than {ANSWER_BYTES_MAX} bytes.",
@@ -138,7 +132,7 @@ def _whole(raw: Any, url: str) -> bytes:
                 )
     except HTTPError as error:
         raise ConnectionClosedError(endpoint_url=url, error=error) from None
-    return bytes(found)
+    return bytes(content)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -148,8 +142,7 @@ class Access:
     Attributes:
         endpoint: `http(s)://host` or `http(s)://host:port`.
         addressing: `path` or `virtual`: where the bucket's name is in the URL.
-        timeout_seconds: Longest silence; 0 for that of the settings.
-        attempts: How often the library sends a request that is not answered.
+        timeout_seconds: Read timeout; 0 for `RS3GW_S3_REGION_TIMEOUT_SECONDS`.
     """
 
     endpoint: str
@@ -162,11 +155,11 @@ class Access:
 
 
 def open_client(access: Access) -> Any:
-    """Return a boto3 client for an endpoint, if this node may send there.
+    """Return a boto3 client for an endpoint.
 
     Raises:
-        PeerUnreachable: Its name cannot be resolved.
-        DestinationRefused: It may not be sent to.
+        PeerUnreachable: Its host name cannot be resolved.
+        DestinationRefused: Its address is forbidden.
     """
     url = urlsplit(access.endpoint)
     addresses.allowed(url.hostname or "", url.port or 443, called=access.endpoint)
@@ -200,11 +193,11 @@ def _client(access: Access) -> Any:
             proxies={},
         ),
     )
-    pace(client)
-    bound(client)
+    _use_paced_connections(client)
+    _limit_responses(client)
     host = urlsplit(access.endpoint).hostname or ""
 
-    def stay(request: Any, **_: Any) -> None:
+    def refuse_other_hosts(request: Any, **_: Any) -> None:
         wanted = urlsplit(request.url).hostname or ""
         if wanted != host and not wanted.endswith(f".{host}"):
             raise DestinationRefused(
@@ -212,27 +205,23 @@ def _client(access: Access) -> Any:
                 Outcome.CONFIG_ERROR,
             )
 
-    client.meta.events.register("before-send.s3", stay)
-    client.meta.events.register("before-call.s3", _keep_region)
+    client.meta.events.register("before-send.s3", refuse_other_hosts)
+    client.meta.events.register("before-call.s3", _disable_redirects)
     client.meta.events.register("before-call.s3", lambda **_: wait_for_sync())
     return client
 
 
-def _keep_region(context: dict[str, Any], **_: Any) -> None:
-    """Keep the library from following redirects.
+def _disable_redirects(context: dict[str, Any], **_: Any) -> None:
+    """Keep boto3 from following redirects.
 
-    Else it asks the server for the bucket's region, and if that answers by a redirect too, it asks
-    again without end.
+    Otherwise it asks the server for the bucket's region, and loops forever if the answer is a
+    redirect too.
     """
     context.setdefault("s3_redirect", {})["redirected"] = True
 
 
 def first_that_answers(accesses: Sequence[Access], bucket: str) -> tuple[Access, Any]:
-    """Return the first endpoint that can be used, and a client for it.
-
-    Raises:
-        PeerError: None can; the error is that of the last one.
-    """
+    """Return the first usable endpoint and its client, or raise the last one's `PeerError`."""
     failure: PeerError = PeerUnreachable("The region has no endpoint.")
     for access in accesses:
         try:
@@ -252,9 +241,5 @@ def ping(client: Any, address: str, bucket: str) -> None:
     Raises:
         PeerError: The endpoint does not answer, or refuses this node. A missing bucket is fine.
     """
-    with translated(address):
-        try:
-            client.head_bucket(Bucket=bucket)
-        except client.exceptions.ClientError as error:
-            if not is_absent(error):
-                raise
+    with translated(address), ignoring(is_absent):
+        client.head_bucket(Bucket=bucket)

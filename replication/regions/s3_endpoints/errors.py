@@ -2,7 +2,7 @@
 
 import contextlib
 import logging
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -55,12 +55,28 @@ def code_of(error: ClientError) -> str:
 
 
 def status_of(error: ClientError) -> int:
-    return int(_metadata(error).get("HTTPStatusCode", 0))
+    return int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0))
 
 
-def _metadata(error: ClientError) -> Mapping[str, Any]:
-    found: Mapping[str, Any] = error.response.get("ResponseMetadata", {})
-    return found
+@dataclass(frozen=True, slots=True)
+class ignoring:  # noqa: N801  (used like `contextlib.suppress`)
+    """Suppresses each `ClientError` for which `is_expected` is true."""
+
+    is_expected: Callable[[ClientError], bool]
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
+        return isinstance(error, ClientError) and self.is_expected(error)
+
+
+def headers_of(error: ClientError) -> Any:
+    return error.response.get("ResponseMetadata", {}).get("HTTPHeaders", {})
+
+
+def is_bucket_missing(error: ClientError) -> bool:
+    return code_of(error) == "NoSuchBucket"
 
 
 def is_absent(error: ClientError) -> bool:
@@ -91,24 +107,24 @@ def judged(error: ClientError, address: str) -> PeerError | EventRefused:
     """Classify an error as one of the whole link, or of a single change."""
     code, status = code_of(error), status_of(error)
     text = message_of(error)
-    said = f"{address} answered {status or code}: {code} {text}".strip()
+    summary = f"{address} answered {status or code}: {code} {text}".strip()
     if code in FULL_CODES or status == 507:
-        return DestinationRefused(said, Outcome.PEER_FULL, status=status)
+        return DestinationRefused(summary, Outcome.PEER_FULL, status=status)
     if code in BUSY_CODES or status == 429:
         return DestinationRefused(
-            said, Outcome.BUSY, status=status, retry_after_seconds=_retry_after(error)
+            summary, Outcome.BUSY, status=status, retry_after_seconds=_retry_after(error)
         )
     is_locked = any(word in text.lower() for word in _LOCK_WORDS)
     if code in ACCESS_HINTS or status in REDIRECTS or (status in {401, 403} and not is_locked):
         hint = ACCESS_HINTS.get(code, _ELSEWHERE if status in REDIRECTS else DENIED)
-        return DestinationRefused(f"{said} ({hint})", Outcome.CONFIG_ERROR, status=status)
+        return DestinationRefused(f"{summary} ({hint})", Outcome.CONFIG_ERROR, status=status)
     if (status >= 500 and not is_unsupported(error)) or code == "RequestTimeout":
-        return DestinationRefused(said, Outcome.FAILED, status=status)
-    return EventRefused(said)
+        return DestinationRefused(summary, Outcome.FAILED, status=status)
+    return EventRefused(summary)
 
 
 def _retry_after(error: ClientError) -> float:
-    text = str(_metadata(error).get("HTTPHeaders", {}).get("retry-after", ""))
+    text = str(headers_of(error).get("retry-after", ""))
     return float(text) if text.isdecimal() and len(text) < 6 else BUSY_SECONDS
 
 
@@ -117,9 +133,9 @@ def translated(address: str) -> Iterator[None]:
     """Translate boto3's errors into ours.
 
     Raises:
-        PeerError: The endpoint takes nothing now.
-        EventRefused: It does not take this change.
-        Halted: A body was not sent to its end, to be sent later.
+        PeerError: The endpoint accepts no requests now.
+        EventRefused: The endpoint refuses this change.
+        Halted: A transfer was aborted, to be repeated later.
     """
     try:
         yield
@@ -139,7 +155,7 @@ def translated(address: str) -> Iterator[None]:
         raise DestinationRefused(f"{address}: {error}", Outcome.FAILED) from None
 
 
-# Transient errors.
+# A retry may succeed after these errors.
 _TRANSIENT = {
     KeyClaimed: Cause.KEY_BUSY,
     BodyMissing: Cause.BODY_MISSING,
@@ -150,11 +166,9 @@ _TRANSIENT = {
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The result of sending one key.
+    """The result of sending one key, with the `code` of an `ItemResult`.
 
-    Attributes:
-        code: As in `ItemResult`.
-        failure: An error of the destination that may be about this key only.
+    `failure` is an error of the destination that may affect only this key.
     """
 
     code: str

@@ -1,4 +1,4 @@
-"""Comparing a bucket with its copy at an S3 region, by listing the copy.
+"""Compares a bucket with its copy in an S3 region, by listing the copy.
 
 Only the newest state of each key is compared, up to a thousand keys per listing. An object's mark
 is read only if the listing does not match the expected copy.
@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from itertools import groupby
 from typing import TypeVar
 
-from botocore.exceptions import ClientError
 from django.conf import settings
 
 from replication.core.digest import Item
@@ -22,19 +21,24 @@ from replication.log.senders import Original
 from replication.regions.core.copies import ATTRIBUTE, Answer, Span
 from replication.regions.core.rewriting import body_steps, reshape
 from replication.regions.core.s3_endpoint import (
-    ASIDE,
+    SIDECAR_KEY,
     Identity,
     Listed,
     is_lacking,
     own_item,
     shows_copy,
 )
-from replication.regions.s3_endpoints.buckets import Place, is_missing
+from replication.regions.s3_endpoints.buckets import Connection, RemoteKey
 from replication.regions.s3_endpoints.copy_marks import Mark
-from replication.regions.s3_endpoints.errors import translated
-from replication.regions.s3_endpoints.keys import found_of, has_tags, head_or_none, stays
+from replication.regions.s3_endpoints.errors import ignoring, is_bucket_missing, translated
+from replication.regions.s3_endpoints.keys import (
+    found_of,
+    has_tags,
+    head_or_none,
+    keeps_newer_version,
+)
 from replication.regions.s3_endpoints.outgoing import event_of, identity_of
-from replication.regions.s3_endpoints.uploads import RemoteKey, RemoteObject
+from replication.regions.s3_endpoints.uploads import RemoteObject
 from rs3gw.common import hlc
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
@@ -50,18 +54,14 @@ UNREADABLE = RemoteObject(mark=Mark(), content=Content())
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """A bucket at an S3 region.
+    """A bucket in an S3 region; `incarnation` is its source's, as the destination names it."""
 
-    Attributes:
-        incarnation: The incarnation of the source bucket, as the destination names it.
-    """
-
-    place: Place
+    connection: Connection
     bucket: str
     incarnation: str
 
     def at(self, key: str) -> RemoteKey:
-        return self.place.at(self.bucket, key)
+        return RemoteKey(self.connection, self.bucket, key)
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,13 +76,12 @@ class _Listing:
 
 
 @dataclass(frozen=True, slots=True)
-class _Wanted:
+class _Expected:
     """The expected state of a key in the copy.
 
     Attributes:
         originals: The key's versions and attributes that the rule selects.
-        newest: The current version, which may be a delete.
-        entry: Its index entry.
+        newest: The current version, which may be a delete; `entry` is its index entry.
     """
 
     originals: Sequence[Original]
@@ -104,7 +103,7 @@ class _Wanted:
         is_deleted = self.entry.is_tombstone or self.entry.is_delete_marker
         return None if is_deleted else identity_of(self.entry, self.rule)
 
-    def is_settled_by(self, listing: _Listing) -> bool:
+    def is_confirmed_by(self, listing: _Listing) -> bool:
         """Return whether a listing alone shows that the copy is as it should be."""
         listed = listing.objects.get(self.key)
         if listed is None:
@@ -118,35 +117,35 @@ class _Wanted:
             written_ms=hlc.physical_ms(self.entry.hlc),
         )
 
-    def against(self, there: Identity | None) -> set[Item]:
+    def items_to_send(self, there: Identity | None) -> set[Item]:
         """Return what to send, given the remote object: the newest state, and its delete."""
-        gone = NULL_VERSION if there is None else there.version_id
+        version_id = NULL_VERSION if there is None else there.version_id
         deletes = {
             original.item
             for original in self.originals
-            if original.item.kind == "tombstone" and original.item.version_id == gone
+            if original.item.kind == "tombstone" and original.item.version_id == version_id
         }
-        return {self.newest.item} | (deletes if gone != NULL_VERSION else set())
+        return {self.newest.item} | (deletes if version_id != NULL_VERSION else set())
 
     def new_tags(self) -> Item | None:
         """Return the change of its tags since it was written, None when there was none."""
         for original in self.originals:
             is_tagging = original.parcel.event.kind == EventKind.PUT_OBJECT_TAGGING
-            if is_tagging and _dot(original) == (self.entry.actor, self.entry.seq):
+            if is_tagging and _is_about(original, self.entry):
                 return original.item
         return None
 
 
-def _dot(original: Original) -> tuple[int, int]:
-    return original.item.actor, original.item.seq
+def _is_about(original: Original, entry: Entry) -> bool:
+    return (original.item.actor, original.item.seq) == (entry.actor, entry.seq)
 
 
 def compare(copy: Copy, span: Span, originals: Sequence[Original]) -> Answer:
-    """Return the items that a copy is missing, and its other objects that this region wrote.
+    """Return the items that a copy lacks, and its other objects that this region wrote.
 
     Raises:
-        PeerError: The region does not answer, or not to this node.
-        EventRefused: It cannot list the bucket as it should.
+        PeerError: The region does not answer, or refuses this node.
+        EventRefused: The region's listing is unusable.
     """
     if not span.has_same_keys:
         # Renamed keys cannot be traced back to keys here, so only the named ones are compared.
@@ -162,39 +161,37 @@ def compare(copy: Copy, span: Span, originals: Sequence[Original]) -> Answer:
     unnamed = [
         key
         for key in listing.objects
-        if key not in keys and (not end or key <= end) and not ASIDE.fullmatch(key)
+        if key not in keys and (not end or key <= end) and not SIDECAR_KEY.fullmatch(key)
     ]
-    others += _left_there(copy, unnamed)
+    for key, head in _head_all(copy, unnamed).items():
+        if item := own_item(copy.incarnation, key, head.mark.identity):
+            others.append(item)
     return Answer(until=until, lacking=frozenset(lacking), others=tuple(others))
 
 
 def _list(copy: Copy, after: str) -> _Listing:
     """Return the objects that follow a key, at most `LISTED_MAX`."""
     start = {"StartAfter": after} if after else {}
-    with translated(copy.place.address):
-        try:
-            page = copy.place.client.list_objects_v2(
-                Bucket=copy.bucket, MaxKeys=LISTED_MAX, **start
-            )
-        except ClientError as error:
-            if is_missing(error):
-                return _Listing({})
-            raise
-    objects = {
-        str(found["Key"]): Listed(
-            etag=str(found.get("ETag", "")).strip('"'),
-            size_bytes=int(found["Size"]),
-            modified_ms=int(found["LastModified"].timestamp() * 1000),
+    page = {}
+    with translated(copy.connection.address), ignoring(is_bucket_missing):
+        page = copy.connection.client.list_objects_v2(
+            Bucket=copy.bucket, MaxKeys=LISTED_MAX, **start
         )
-        for found in page.get("Contents", [])
+    objects = {
+        str(row["Key"]): Listed(
+            etag=str(row.get("ETag", "")).strip('"'),
+            size_bytes=int(row["Size"]),
+            modified_ms=int(row["LastModified"].timestamp() * 1000),
+        )
+        for row in page.get("Contents", [])
     }
     keys = list(objects)
     if not page.get("IsTruncated"):
         return _Listing(objects)
     if not keys or keys[0] <= after or keys != sorted(keys):
         raise EventRefused(
-            f"{copy.place.address} does not list {copy.bucket} in the order of its keys, so it "
-            "cannot be compared. Use an endpoint that does."
+            f"{copy.connection.address} does not list {copy.bucket} in the order of its keys, "
+            "so it cannot be compared. Use an endpoint that does."
         )
     return _Listing(objects, until=keys[-1])
 
@@ -206,54 +203,48 @@ def _compare_named(
     source = selectors.find_bucket(originals[0].parcel.event.bucket) if originals else None
     if source is None:
         return set(), []
-    wanted = list(_wanted(source, originals))
-    unclear = [one for one in wanted if not one.is_settled_by(listing)]
-    asked = [
-        one.key for one in unclear if one.key in listing.objects or not listing.covers(one.key)
-    ]
-    looks = dict(zip(asked, _each(lambda key: _look(copy, key), asked), strict=True))
+    expected = list(_expected(source, originals))
+    unclear = [one for one in expected if not one.is_confirmed_by(listing)]
+    keys = [one.key for one in unclear if one.key in listing.objects or not listing.covers(one.key)]
+    heads = _head_all(copy, keys)
     lacking: set[Item] = set()
     older: list[Item] = []
-    differing = [one for one in unclear if _differs(copy, source, one, looks.get(one.key))]
-    for one in differing:
-        shown = looks.get(one.key)
-        there = None if shown is None else shown.mark.identity
-        lacking |= one.against(there)
+    for one in unclear:
+        if not _differs(copy, source, one, heads.get(one.key)):
+            continue
+        there = heads[one.key].mark.identity if one.key in heads else None
+        lacking |= one.items_to_send(there)
         if there is not None:
-            version_id = one.newest.item.version_id
-            older.append(Item(one.key, version_id, there.actor, there.seq, "live"))
-    intact = [one for one in wanted if one.newest.item not in lacking]
+            older.append(Item(one.key, one.newest.item.version_id, there.actor, there.seq, "live"))
+    intact = [one for one in expected if one.newest.item not in lacking]
     return lacking | _lacking_tags(copy, source, intact), older
 
 
-def _wanted(source: Bucket, originals: Sequence[Original]) -> Iterator[_Wanted]:
+def _expected(source: Bucket, originals: Sequence[Original]) -> Iterator[_Expected]:
     """Yield the keys whose current version is among the originals."""
-    by_key = {
-        key: list(some) for key, some in groupby(originals, lambda found: found.parcel.event.key)
-    }
+    by_key = {key: list(group) for key, group in groupby(originals, lambda o: o.parcel.event.key)}
     newest = selectors.newest_entries(source, list(by_key))
-    for key, some in by_key.items():
+    for key, group in by_key.items():
         entry = newest.get(key)
-        for original in some:
-            is_newest = entry is not None and _dot(original) == (entry.actor, entry.seq)
-            if entry is not None and is_newest and original.item.kind != ATTRIBUTE:
-                yield _Wanted(some, original, entry)
+        for original in group:
+            if entry and original.item.kind != ATTRIBUTE and _is_about(original, entry):
+                yield _Expected(group, original, entry)
 
 
-def _differs(copy: Copy, source: Bucket, one: _Wanted, shown: RemoteObject | None) -> bool:
-    """Return whether sending a key would change what is there; `shown` is None for nothing."""
+def _differs(copy: Copy, source: Bucket, one: _Expected, head: RemoteObject | None) -> bool:
+    """Return whether sending a key would change the remote object, which may be None."""
     found = None
-    if shown is not None:
-        found = found_of(copy.at(one.key), source, one.entry.key, shown, one.entry, one.rule)
+    if head is not None:
+        found = found_of(copy.at(one.key), source, one.entry.key, head, one.entry, one.rule)
     wanted = one.identity
-    if wanted is not None and source.versioning and stays(wanted, found, one.rule):
+    if wanted is not None and source.versioning and keeps_newer_version(wanted, found, one.rule):
         return False
     return is_lacking(wanted, found)
 
 
-def _look(copy: Copy, key: str) -> RemoteObject | None:
+def _head(copy: Copy, key: str) -> RemoteObject | None:
     try:
-        with translated(copy.place.address):
+        with translated(copy.connection.address):
             return head_or_none(copy.at(key))
     except EventRefused:
         return UNREADABLE
@@ -263,20 +254,15 @@ def _look(copy: Copy, key: str) -> RemoteObject | None:
         return UNREADABLE
 
 
-def _left_there(copy: Copy, keys: Sequence[str]) -> list[Item]:
-    """Return which of these remote objects this region wrote but no longer has."""
-    looks = _each(lambda key: _look(copy, key), keys)
-    found = [
-        own_item(copy.incarnation, key, shown.mark.identity)
-        for key, shown in zip(keys, looks, strict=True)
-        if shown is not None
-    ]
-    return [item for item in found if item is not None]
+def _head_all(copy: Copy, keys: Sequence[str]) -> dict[str, RemoteObject]:
+    """Return the remote objects of those keys that have one."""
+    heads = _in_parallel(lambda key: _head(copy, key), keys)
+    return {key: head for key, head in zip(keys, heads, strict=True) if head is not None}
 
 
-def _lacking_tags(copy: Copy, source: Bucket, intact: Sequence[_Wanted]) -> set[Item]:
+def _lacking_tags(copy: Copy, source: Bucket, intact: Sequence[_Expected]) -> set[Item]:
     """Return the tag changes that have not arrived; listings do not include tags."""
-    if not copy.place.knowledge.now.tags:
+    if not copy.connection.features.known.tags:
         return set()
     asked: list[tuple[str, Item, Mapping[str, str]]] = []
     for one in intact:
@@ -288,15 +274,15 @@ def _lacking_tags(copy: Copy, source: Bucket, intact: Sequence[_Wanted]) -> set[
 
     def is_there(question: tuple[str, Item, Mapping[str, str]]) -> bool:
         key, _, tags = question
-        with translated(copy.place.address):
+        with translated(copy.connection.address):
             return has_tags(copy.at(key), tags)
 
-    answers = _each(is_there, asked)
+    answers = _in_parallel(is_there, asked)
     return {change for (_, change, _), is_same in zip(asked, answers, strict=True) if not is_same}
 
 
-def _each(ask: Callable[[Q], T], questions: Sequence[Q]) -> list[T]:
-    """Ask the region several things at once; `ask` runs in threads without a database."""
+def _in_parallel(ask: Callable[[Q], T], questions: Sequence[Q]) -> list[T]:
+    """Call `ask` for each question in threads, which must not use the database."""
     if not questions:
         return []
     threads = min(len(questions), settings.RS3GW_S3_REGION_CONNECTIONS)

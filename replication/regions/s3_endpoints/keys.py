@@ -5,9 +5,9 @@ key at the same time. These steps keep the older state from winning:
 
 1. A node claims the key from a majority of the members and learns what they know of it; they learn
    what it knows. So of two nodes the second one knows at least what the first one sent.
-2. Under the claim it looks at what is there, and replaces it only if its own state is later.
+2. Under the claim it reads the remote object, and replaces it only if its own state is later.
 3. If no majority answers, or the claim may have run out before the destination was done, the key
-   is noted and looked at again, by steps 1 and 2
+   is recorded and synchronised again, by steps 1 and 2
    (`replication.regions.s3_endpoints.unconfirmed`).
 
 Parts of a large object are uploaded before the claim; only the completion happens under it.
@@ -19,8 +19,8 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any
 
-from botocore.exceptions import ClientError, HTTPClientError
 from botocore.exceptions import ConnectionError as BotocoreConnectionError
+from botocore.exceptions import HTTPClientError
 from django.conf import settings
 
 from replication.core.failures import Cause
@@ -32,8 +32,16 @@ from replication.models import AppliedActor
 from replication.regions.core.rewriting import new_key, passage_of
 from replication.regions.core.s3_endpoint import Found, Identity, Step, next_step, place_of
 from replication.regions.s3_endpoints import buckets, copy_marks, uploads
+from replication.regions.s3_endpoints.buckets import Connection, RemoteKey
 from replication.regions.s3_endpoints.copy_marks import Mark
-from replication.regions.s3_endpoints.errors import Unfinished, is_absent, is_unsupported
+from replication.regions.s3_endpoints.endpoint import open_client
+from replication.regions.s3_endpoints.errors import (
+    Unfinished,
+    ignoring,
+    is_absent,
+    is_bucket_missing,
+    is_unsupported,
+)
 from replication.regions.s3_endpoints.outgoing import (
     Outgoing,
     content_of,
@@ -42,7 +50,7 @@ from replication.regions.s3_endpoints.outgoing import (
     outgoing,
     takes_long,
 )
-from replication.regions.s3_endpoints.uploads import RemoteKey, RemoteObject
+from replication.regions.s3_endpoints.uploads import RemoteObject
 from rs3gw.common import clock, hlc
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import Entry
@@ -79,7 +87,7 @@ class KeyUpdate:
 
 
 class Certainty(Enum):
-    """Whether the copy is known to match the local state."""
+    """Whether the copy is known to match the local state; if not, it is checked again later."""
 
     SURE = "sure"
     # No majority of the members answered, or the claim may have run out.
@@ -90,48 +98,44 @@ class Certainty(Enum):
     CONTENDED = "contended"
 
 
-@dataclass(frozen=True, slots=True)
-class Synced:
-    """The outcome for a key. An uncertain one is checked again later."""
+def sync_key(
+    connection: Connection, update: KeyUpdate, is_over: Callable[[], bool]
+) -> tuple[int, Certainty]:
+    """Update the copy of a key to its local state; return the bytes sent and the certainty.
 
-    sent_bytes: int
-    certainty: Certainty
-
-
-def sync_key(place: buckets.Place, update: KeyUpdate, is_over: Callable[[], bool]) -> Synced:
-    """Update the copy of a key to its local state.
-
-    `is_over` says whether the time of this turn is used up.
+    `is_over` returns whether the time of this turn is used up.
 
     Raises:
-        Unfinished: Parts of a large object are there, and others are left.
+        Unfinished: Some parts of a large object are uploaded, and others are left.
         KeyClaimed: Another node is working on this key.
-        EventRefused: It cannot be done; a person must act.
+        EventRefused: An operator must act.
         ClientError: The region refused.
     """
-    remote = place.at(update.rule.target_bucket, new_key(update.key, update.rule))
-    sent_bytes, ready = _prepare(place, remote, update, is_over)
+    remote = RemoteKey(connection, update.rule.target_bucket, new_key(update.key, update.rule))
+    sent_bytes, ready = _prepare(remote, update, is_over)
     started = clock.monotonic()
     with contextlib.ExitStack() as stack:
         is_claimed = True
         try:
             stack.enter_context(
-                quorum_reads.claimed(update.bucket, update.key, purpose=place.region)
+                quorum_reads.claimed(update.bucket, update.key, purpose=connection.region)
             )
         except ReadRefused:
             is_claimed = False
-        more_bytes, step = _settle(place, remote, update, ready)
-    is_claimed = is_claimed and clock.monotonic() - started < SURE_SECONDS
-    certainty = Certainty.SURE if is_claimed else Certainty.UNCLAIMED
+        more_bytes, step = _apply(remote, update, ready)
     if step is Step.WAIT:
         certainty = Certainty.OVERTAKEN
-    elif is_claimed and place.is_shared and _is_contended(update, step):
+    elif not is_claimed or clock.monotonic() - started >= SURE_SECONDS:
+        certainty = Certainty.UNCLAIMED
+    elif connection.is_shared and _is_contended(update, step):
         certainty = Certainty.CONTENDED
-    return Synced(sent_bytes + more_bytes, certainty)
+    else:
+        certainty = Certainty.SURE
+    return sent_bytes + more_bytes, certainty
 
 
 def _is_contended(update: KeyUpdate, step: Step) -> bool:
-    """Return whether another region may have changed the key since it was looked at."""
+    """Return whether another region may have changed the key since it was read."""
     if step is Step.DELETE:
         return True
     entry = selectors.find_entry(update.bucket, update.key) if step is Step.COPY else None
@@ -148,22 +152,22 @@ class _Ready:
 
 
 def _prepare(
-    place: buckets.Place, remote: RemoteKey, update: KeyUpdate, is_over: Callable[[], bool]
+    remote: RemoteKey, update: KeyUpdate, is_over: Callable[[], bool]
 ) -> tuple[int, _Ready | None]:
     """Do the slow work before the key is claimed: transform the body and upload parts."""
     rule, source = update.rule, update.bucket
     entry = selectors.find_entry(source, update.key)
-    known = remote.knowledge.now
+    known = remote.features.known
     if entry is None or not takes_long(entry, rule, known) or not _matches_rule(update, entry):
         return 0, None
-    found, _ = _look(remote, update, entry)
+    found, _ = _read_remote(remote, update, entry)
     if next_step(identity_of(entry, rule), found) is not Step.COPY:
         return 0, None
     prepared = outgoing(source, entry, rule, known)
     if not prepared.pieces:
         return 0, _Ready(prepared)
     sent_bytes, complete = buckets.or_create(
-        place, remote.bucket, source, lambda: uploads.put_pieces(remote, prepared, rule, is_over)
+        remote, source, lambda: uploads.put_pieces(remote, prepared, rule, is_over)
     )
     return sent_bytes, _Ready(prepared, complete)
 
@@ -173,47 +177,45 @@ def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
     return update.rule.filter.accepts(facts_of(event_of(update.bucket, entry)))
 
 
-def _settle(
-    place: buckets.Place, remote: RemoteKey, update: KeyUpdate, ready: _Ready | None
-) -> tuple[int, Step]:
+def _apply(remote: RemoteKey, update: KeyUpdate, ready: _Ready | None) -> tuple[int, Step]:
     """Update a key at the endpoint; return the bytes sent and the action taken."""
     rule = update.rule
     if rule.version_deletes:
         for version_id in update.gone_versions:
             _drop_version(remote, version_id)
     entry = selectors.find_version(update.bucket, update.key)
-    found, mark = _look(remote, update, entry)
+    found, mark = _read_remote(remote, update, entry)
     if entry is None and not _was_here(remote, update, found):
         return 0, Step.NOTHING
     if entry is None or entry.is_delete_marker:
         is_plain = entry is not None or not update.bucket.versioning
         is_allowed = rule.delete_markers if is_plain else rule.version_deletes
-        return 0, _delete(place, remote, found, mark) if is_allowed else Step.NOTHING
+        return 0, _delete(remote, found, mark) if is_allowed else Step.NOTHING
     if not _matches_rule(update, entry):
         is_leaving = rule.on_exit is OnExit.REMOVE and _is_own(remote, update, found)
-        return 0, _delete(place, remote, found, mark) if is_leaving else Step.NOTHING
+        return 0, _delete(remote, found, mark) if is_leaving else Step.NOTHING
     wanted = identity_of(entry, rule)
     step = next_step(wanted, found)
     if step is not Step.COPY:
         uploads.abort(remote)
         if step is Step.NOTHING and update.has_new_tags:
-            prepared = outgoing(update.bucket, entry, rule, remote.knowledge.now)
+            prepared = outgoing(update.bucket, entry, rule, remote.features.known)
             _put_tags(remote, prepared.headers.tags)
         return 0, step
-    if update.bucket.versioning and stays(wanted, found, rule):
+    if update.bucket.versioning and keeps_newer_version(wanted, found, rule):
         return 0, Step.NOTHING
-    sent_bytes = _copy(place, remote, update, entry, ready)
-    _forget_mark(remote, update, mark)
+    sent_bytes = _copy(remote, update, entry, ready)
+    _remove_old_sidecar(remote, update, mark)
     return sent_bytes, step
 
 
-def _forget_mark(remote: RemoteKey, update: KeyUpdate, mark: Mark) -> None:
+def _remove_old_sidecar(remote: RemoteKey, update: KeyUpdate, mark: Mark) -> None:
     """Delete the sidecar of the copy that was just replaced."""
     if mark.sidecar and not update.bucket.versioning:
-        shown = head_or_none(remote)
+        head = head_or_none(remote)
         # If the object has the same bytes as before, its sidecar has the same key.
-        if shown is not None and shown.mark.sidecar != mark.sidecar:
-            copy_marks.remove_sidecar(remote.client, remote.named(), mark)
+        if head is not None and head.mark.sidecar != mark.sidecar:
+            copy_marks.remove_sidecar(remote, mark)
 
 
 def _was_here(remote: RemoteKey, update: KeyUpdate, found: Found | None) -> bool:
@@ -232,99 +234,97 @@ def _is_own(remote: RemoteKey, update: KeyUpdate, found: Found | None) -> bool:
     return found is not None and found.identity is not None and found.identity.place == place
 
 
-def _copy(
-    place: buckets.Place, remote: RemoteKey, update: KeyUpdate, entry: Entry, ready: _Ready | None
-) -> int:
+def _copy(remote: RemoteKey, update: KeyUpdate, entry: Entry, ready: _Ready | None) -> int:
     rule = update.rule
     if ready is None or not ready.prepared.identity.is_same_copy(identity_of(entry, rule)):
-        if takes_long(entry, rule, remote.knowledge.now):
-            raise Unfinished("a later version came in between")
-        ready = _Ready(outgoing(update.bucket, entry, rule, remote.knowledge.now))
+        if takes_long(entry, rule, remote.features.known):
+            raise Unfinished("a newer version was written meanwhile")
+        ready = _Ready(outgoing(update.bucket, entry, rule, remote.features.known))
     if ready.complete is not None:
         ready.complete()
         return 0
     uploads.abort(remote)
     prepared = ready.prepared
     return buckets.or_create(
-        place, remote.bucket, update.bucket, lambda: uploads.put_whole(remote, prepared, rule)
+        remote, update.bucket, lambda: uploads.put_whole(remote, prepared, rule)
     )
 
 
-def stays(wanted: Identity, found: Found | None, rule: Rule) -> bool:
+def keeps_newer_version(wanted: Identity, found: Found | None, rule: Rule) -> bool:
     """Return whether the rule keeps a newer remote version that was deleted here."""
     if rule.version_deletes or found is None or found.identity is None:
         return False
     return found.identity.order_key() > wanted.order_key()
 
 
-def _delete(place: buckets.Place, remote: RemoteKey, found: Found | None, mark: Mark) -> Step:
-    """Delete what this region sent, unless something later is there; return what was done."""
+def _delete(remote: RemoteKey, found: Found | None, mark: Mark) -> Step:
+    """Delete this region's copy, unless a later version is there; return the action taken."""
     uploads.abort(remote)
     step = next_step(None, found)
     if step is Step.ASK:
         raise EventRefused(NOT_OURS, Cause.NOT_OURS)
     if step is Step.DELETE:
-        client = place.client_asking_once()
+        # DeleteObject is not idempotent, so boto3 must not retry it.
+        client = open_client(replace(remote.connection.access, attempts=1))
         try:
             client.delete_object(**remote.named())
         except (BotocoreConnectionError, HTTPClientError):
             # The delete may have succeeded, and a second one would add a second delete marker.
             if head_or_none(remote) is not None:
                 client.delete_object(**remote.named())
-        copy_marks.remove_sidecar(remote.client, remote.named(), mark)
+        copy_marks.remove_sidecar(remote, mark)
     return step
 
 
-def _look(remote: RemoteKey, update: KeyUpdate, entry: Entry | None) -> tuple[Found | None, Mark]:
+def _read_remote(
+    remote: RemoteKey, update: KeyUpdate, entry: Entry | None
+) -> tuple[Found | None, Mark]:
     """Return the remote object, None if there is none, and its mark."""
-    shown = head_or_none(remote)
-    if shown is None:
+    head = head_or_none(remote)
+    if head is None:
         return None, Mark()
-    return found_of(remote, update.bucket, update.key, shown, entry, update.rule), shown.mark
+    return found_of(remote, update.bucket, update.key, head, entry, update.rule), head.mark
 
 
 def head_or_none(remote: RemoteKey) -> RemoteObject | None:
-    try:
+    with ignoring(is_absent):
         return uploads.head(remote)
-    except ClientError as error:
-        if is_absent(error):
-            return None
-        raise
+    return None
 
 
 def found_of(
     remote: RemoteKey,
     bucket: Bucket,
     key: str,
-    shown: RemoteObject,
+    head: RemoteObject,
     entry: Entry | None,
     rule: Rule,
 ) -> Found:
     """Compare a remote object with this node's index."""
-    identity = shown.mark.identity
+    identity = head.mark.identity
     return Found(
         identity=identity,
         is_known=identity is None or _is_known(bucket, key, identity),
-        is_intact=entry is None or _is_intact(remote, shown, entry, rule),
+        is_intact=entry is None or _is_intact(remote, head, entry, rule),
     )
 
 
-def _is_intact(remote: RemoteKey, shown: RemoteObject, entry: Entry, rule: Rule) -> bool:
+def _is_intact(remote: RemoteKey, head: RemoteObject, entry: Entry, rule: Rule) -> bool:
     """Return whether a copy has the bytes that were sent; True for a copy of another version."""
-    identity = shown.mark.identity
+    identity = head.mark.identity
     if identity is None or (identity.actor, identity.seq) != (entry.actor, entry.seq):
         return True
-    sent = uploads.content_begun(remote, identity) or shown.mark.content
+    sent = uploads.content_begun(remote, identity) or head.mark.content
     sent = sent or content_of(entry, rule, identity.shape)
-    if not difference(sent, shown.content):
+    if not difference(sent, head.content):
         return True
-    if not remote.knowledge.has_opaque_tags(remote.bucket, shown.encryption):
+    if not remote.features.has_opaque_tags(remote.bucket, head.encryption):
         return False
-    return not difference(sent, replace(shown.content, etag=""))
+    return not difference(sent, replace(head.content, etag=""))
 
 
 def _is_known(bucket: Bucket, key: str, identity: Identity) -> bool:
-    """Return whether this node's index has taken a version into account."""
+    """Return whether this node's index has applied a version."""
     actor, seq = identity.actor, identity.seq
     siblings = rows.read_siblings(bucket.pk, key)
     if key_context(siblings).covers(actor, seq):
@@ -336,58 +336,48 @@ def _is_known(bucket: Bucket, key: str, identity: Identity) -> bool:
 
 def _drop_version(remote: RemoteKey, version_id: str) -> None:
     """Delete the copy of a version that was deleted for good here, if versions are kept there."""
-    if not remote.knowledge.now.versioning:
+    if not remote.features.known.versioning:
         return
-    try:
+    versions = []
+    with ignoring(is_absent), ignoring(is_unsupported), ignoring(is_bucket_missing):
         versions = _versions_of(remote)
-    except ClientError as error:
-        if is_absent(error) or is_unsupported(error) or buckets.is_missing(error):
-            return
-        raise
     for version in versions:
         if version.get("VersionId", "null") == "null":
             continue
         mark = uploads.head(remote, version["VersionId"]).mark
         if mark.identity is not None and mark.identity.version_id == version_id:
             remote.client.delete_object(**remote.named(), VersionId=version["VersionId"])
-            copy_marks.remove_sidecar(remote.client, remote.named(), mark)
+            copy_marks.remove_sidecar(remote, mark)
 
 
 def _versions_of(remote: RemoteKey) -> list[Mapping[str, Any]]:
     """Return the versions of a key; a listing has them before those of longer keys."""
     pages = remote.client.get_paginator("list_object_versions")
-    found: list[Mapping[str, Any]] = []
+    of_key: list[Mapping[str, Any]] = []
     for page in pages.paginate(Bucket=remote.bucket, Prefix=remote.key):
         versions = page.get("Versions", [])
-        found += [version for version in versions if version["Key"] == remote.key]
+        of_key += [version for version in versions if version["Key"] == remote.key]
         if any(version["Key"] != remote.key for version in versions):
             break
-    return found
+    return of_key
 
 
 def _put_tags(remote: RemoteKey, tags: Mapping[str, str]) -> None:
     """Give the copy the tags that the version has here, if the region has tags."""
     if has_tags(remote, tags):
         return
-    try:
-        if not tags:
+    pairs = [{"Key": name, "Value": text} for name, text in tags.items()]
+    with ignoring(is_unsupported):
+        if pairs:
+            remote.client.put_object_tagging(**remote.named(), Tagging={"TagSet": pairs})
+        else:
             remote.client.delete_object_tagging(**remote.named())
-            return
-        pairs = [{"Key": name, "Value": text} for name, text in tags.items()]
-        remote.client.put_object_tagging(**remote.named(), Tagging={"TagSet": pairs})
-    except ClientError as error:
-        if not is_unsupported(error):
-            raise
 
 
 def has_tags(remote: RemoteKey, tags: Mapping[str, str]) -> bool:
-    """Return whether an object there has these tags, or can have none."""
-    if not remote.knowledge.now.tags:
-        return True
-    try:
-        answer = remote.client.get_object_tagging(**remote.named())
-    except ClientError as error:
-        if not is_unsupported(error):
-            raise
-        return True
-    return {tag["Key"]: tag["Value"] for tag in answer.get("TagSet", [])} == dict(tags)
+    """Return whether a remote object has these tags; True if the endpoint has no tags at all."""
+    if remote.features.known.tags:
+        with ignoring(is_unsupported):
+            answer = remote.client.get_object_tagging(**remote.named())
+            return {tag["Key"]: tag["Value"] for tag in answer.get("TagSet", [])} == dict(tags)
+    return True

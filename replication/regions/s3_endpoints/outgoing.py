@@ -1,4 +1,4 @@
-"""What a version becomes on its way to an S3 region."""
+"""Prepares a version for an S3 region: applies the rule's transforms, and plans the upload."""
 
 import hashlib
 import json
@@ -28,19 +28,19 @@ logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outgoing:
-    """A version as it arrives there.
+    """A version after the rule's transforms.
 
     Attributes:
-        identity: Which version it is; stored in its metadata.
-        entry: What arrives: its headers, and the bodies that this node reads it from.
-        pieces: Parts in which it is uploaded; none for one request.
-        is_as_here: Whether size and entity tag of the version here are those of what arrives.
+        identity: The source version; stored in the copy's metadata.
+        entry: The headers to send, and the local bodies to read.
+        pieces: The parts of the upload; none for a single request.
+        is_unchanged: Whether the copy gets the size and ETag of the local version.
     """
 
     identity: Identity
     entry: Entry
     pieces: tuple[Piece, ...]
-    is_as_here: bool = True
+    is_unchanged: bool = True
 
     @property
     def headers(self) -> ObjectHeaders:
@@ -48,26 +48,26 @@ class Outgoing:
 
     @property
     def md5(self) -> str:
-        """The MD5 of the bytes, "" when only reading them tells."""
+        """The MD5 of the bytes; "" if it must be computed."""
         return "" if self.entry.parts or self.headers.imported else self.entry.etag
 
     @property
     def sha256(self) -> str:
-        """The SHA-256 of the bytes, "" when only reading them tells."""
+        """The SHA-256 of the bytes; "" if it must be computed."""
         return _sha256_of(self.entry)
 
     def open(self, start: int, length: int) -> Iterator[bytes]:
-        """Return a range of the bytes that arrive there.
+        """Return a range of the bytes to send.
 
         Raises:
             BodyMissing: No reachable node has them.
-            BodySealed: They are encrypted with their writer's own key.
+            BodySealed: They are encrypted with the client's own key.
         """
         return open_body(self.entry, start, length)
 
 
 def outgoing(bucket: Bucket, entry: Entry, rule: Rule, known: Capabilities) -> Outgoing:
-    """Return a version as a rule sends it; its bytes are changed now if the rule changes them.
+    """Return a version as a rule sends it. This runs the rule's transforms on its body.
 
     Raises:
         EventRefused: The rule's transforms fail for this object.
@@ -83,13 +83,13 @@ def outgoing(bucket: Bucket, entry: Entry, rule: Rule, known: Capabilities) -> O
         # A transform may be anybody's code, and its error must not stop other objects.
         logger.exception("%s/%s cannot be changed for %s", bucket.name, entry.key, rule.region)
         raise EventRefused(f"{type(error).__name__}: {error}", Cause.CANNOT_SEND) from None
-    made = entries.event_entry(shaped, bucket)
+    copy = entries.event_entry(shaped, bucket)
     incarnation = passage_of(rule, settings.RS3GW_REGION).incarnation(str(bucket.incarnation))
     return Outgoing(
-        identity=replace(identity_of(entry, rule), place=place_of(incarnation, made.key)),
-        entry=made,
-        pieces=pieces_of(made.size_bytes, made.parts, may_be_uneven=known.uneven_parts),
-        is_as_here=not body_steps(rule) and has_own_tag(entry),
+        identity=replace(identity_of(entry, rule), place=place_of(incarnation, copy.key)),
+        entry=copy,
+        pieces=pieces_of(copy.size_bytes, copy.parts, may_be_uneven=known.uneven_parts),
+        is_unchanged=not body_steps(rule) and has_own_tag(entry),
     )
 
 
@@ -103,10 +103,10 @@ def _sha256_of(entry: Entry) -> str:
 
 
 def has_own_tag(entry: Entry) -> bool:
-    """Return whether a version's entity tag was made here from its bytes.
+    """Return whether a version's ETag was computed here from its bytes.
 
-    An import keeps the tag of the source, which need not be an MD5. That of parts is made anew,
-    except by an exact import.
+    An import keeps the source's ETag, which need not be an MD5. That of a multipart object is
+    computed anew, except by an exact import.
     """
     imported = entry.headers.imported
     return not imported or (bool(entry.parts) and MODIFIED_MS not in imported)
@@ -119,9 +119,9 @@ def takes_long(entry: Entry, rule: Rule, known: Capabilities) -> bool:
 
 
 def content_of(entry: Entry, rule: Rule, shape: str) -> Content:
-    """Return what a copy holds, as far as the version here tells."""
-    is_as_here = not shape or (shape == _shape_of(rule) and not body_steps(rule))
-    if not is_as_here:
+    """Return the size and hashes of a copy, as far as the local version determines them."""
+    is_unchanged = not shape or (shape == _shape_of(rule) and not body_steps(rule))
+    if not is_unchanged:
         return Content()
     return Content(
         etag=entry.etag if has_own_tag(entry) else "",
@@ -131,7 +131,7 @@ def content_of(entry: Entry, rule: Rule, shape: str) -> Content:
 
 
 def identity_of(entry: Entry, rule: Rule) -> Identity:
-    """Return what names a version there, and what the rule makes of it."""
+    """Return the identity of the copy that a rule makes of a version."""
     bodies = [sha256 for sha256, _ in entry.contents()]
     joined = hashlib.sha256("".join(bodies).encode()).hexdigest()
     return Identity(
@@ -146,7 +146,7 @@ def identity_of(entry: Entry, rule: Rule) -> Identity:
 
 
 def _shape_of(rule: Rule) -> str:
-    """Return a short name of what a rule changes on the way, "" when it changes nothing."""
+    """Return a short hash of a rule's transforms and storage class; "" if it has none."""
     changes = [rule.storage_class, [dict(step) for step in rule.transforms]]
     if not any(changes):
         return ""

@@ -9,10 +9,10 @@ Open = Callable[[int, int], Iterator[bytes]]
 
 
 class RangeReader(io.RawIOBase):
-    """Reads a range through `open_range(start, length)`, piece by piece and never as a whole.
+    """Reads a range through `open_range(start, length)`, without holding all of it in memory.
 
-    The client library reads a body once to sign it if the connection is not encrypted, once to send
-    it, and again when it must repeat a request.
+    boto3 reads a body once to sign it if the connection is not encrypted, once to send it, and
+    again for each retry.
     """
 
     def __init__(self, open_range: Open, start: int, size_bytes: int) -> None:
@@ -53,7 +53,7 @@ class RangeReader(io.RawIOBase):
         """Return the next `size` bytes, fewer only at the end."""
         left = self._size_bytes - self._position
         wanted = left if size is None or size < 0 else min(size, left)
-        found: list[memoryview] = []
+        pieces: list[memoryview] = []
         count = 0
         while count < wanted:
             if not self._rest:
@@ -61,11 +61,11 @@ class RangeReader(io.RawIOBase):
             if not self._rest:
                 raise OSError("the object ended before its size")
             # Some signers read a few KiB at a time, so avoid copying the rest of a chunk each time.
-            found.append(self._rest[: wanted - count])
+            pieces.append(self._rest[: wanted - count])
             self._rest = self._rest[wanted - count :]
-            count += len(found[-1])
+            count += len(pieces[-1])
         self._position += wanted
-        return b"".join(found)
+        return b"".join(pieces)
 
     def readinto(self, buffer: Any) -> int:
         data = self.read(len(buffer))

@@ -25,7 +25,7 @@ from replication.regions.s3_endpoints.endpoint import ping
 from replication.regions.s3_endpoints.errors import Result, result_of, translated
 from replication.regions.s3_endpoints.index import Copy
 from replication.regions.s3_endpoints.keys import Certainty, KeyUpdate, sync_key
-from replication.regions.s3_endpoints.unconfirmed import note
+from replication.regions.s3_endpoints.unconfirmed import schedule_recheck
 from rs3gw.common import clock, stopping
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
@@ -33,34 +33,32 @@ from rs3gw.storage.models import Bucket
 CANARY_KEY = "rs3gw-canary"
 # Less than a lane's lease of one minute; the next turn does the rest.
 TURN_SECONDS = 25.0
-_TAG_KINDS = frozenset({EventKind.PUT_OBJECT_TAGGING})
 
 
 class S3Sender:
-    def __init__(self, place: buckets.Place, bucket: str) -> None:
-        self._place = place
+    def __init__(self, connection: buckets.Connection, bucket: str) -> None:
+        self._connection = connection
         self._bucket = bucket
 
     def ping(self) -> None:
         """Check that a rule's destination bucket can be reached."""
-        ping(self._place.client, self._place.address, self._bucket)
+        ping(self._connection.client, self._connection.address, self._bucket)
 
     def canary(self, data: bytes) -> None:
         """Write these bytes to a bucket that a rule leads to, read them back and remove them."""
         named = {"Bucket": self._bucket, "Key": f"{CANARY_KEY}/{secrets.token_hex(8)}"}
-        client = self._place.client
+        client = self._connection.client
         try:
-            with translated(self._place.address):
+            with translated(self._connection.address):
                 version_id = client.put_object(**named, Body=data).get("VersionId")
-                found = client.get_object(**named)["Body"].read(len(data) + 1)
-                # In a bucket with versions, a plain delete would leave the
-                # version and a delete marker.
+                read_back = client.get_object(**named)["Body"].read(len(data) + 1)
+                # With versioning, a plain delete would leave the version and a delete marker.
                 version = {"VersionId": version_id} if version_id else {}
                 client.delete_object(**named, **version)
         except EventRefused as error:
             raise DestinationRefused(error.message, Outcome.FAILED) from None
-        if found != data:
-            raise PeerUnreachable("What was read back is not what was written.")
+        if read_back != data:
+            raise PeerUnreachable("The test object came back with other bytes.")
 
     def send(self, parcels: Sequence[Parcel]) -> tuple[int, list[ItemResult]]:
         """Synchronise every key that the events name."""
@@ -72,22 +70,24 @@ class S3Sender:
         def is_over() -> bool:
             return stopping.is_stopping() or clock.monotonic() > deadline
 
-        found = _each(list(groups.values()), lambda group: self._send_group(group, is_over))
-        failures = [result.failure for result in found if result.failure is not None]
-        if len(failures) == len(found) > 1:
+        results = _in_parallel(
+            list(groups.values()), lambda group: self._send_group(group, is_over)
+        )
+        failures = [result.failure for result in results if result.failure is not None]
+        if len(failures) == len(results) > 1:
             # If every key fails, the endpoint is at fault.
             raise failures[0]
-        return sum(result.sent_bytes for result in found), [
-            _item(parcel.event, result)
-            for group, result in zip(groups.values(), found, strict=True)
-            for parcel in group
+        return sum(result.sent_bytes for result in results), [
+            ItemResult(actor=p.event.actor, seq=p.event.seq, code=result.code, reason=result.reason)
+            for group, result in zip(groups.values(), results, strict=True)
+            for p in group
         ]
 
     def compare(
         self, bucket: str, incarnation: str, span: Span, originals: Sequence[Original]
     ) -> Answer:
-        """Compare originals with their copies; see `RemoteIndex`."""
-        return index.compare(Copy(self._place, bucket, incarnation), span, originals)
+        """Compare originals with their copies; see `copying.remote_index.compare`."""
+        return index.compare(Copy(self._connection, bucket, incarnation), span, originals)
 
     def _send_group(self, group: Sequence[Parcel], is_over: Callable[[], bool]) -> Result:
         """Bring one key up to date; errors that are not about this key alone are raised."""
@@ -97,10 +97,10 @@ class S3Sender:
         if source is None:
             return Result("stale_bucket")
         if last.is_leaving and precedes(last.event, last.rule):
-            # The edit of the rule has decided what becomes of such copies.
+            # The operator decided about such copies when the rule was edited.
             return Result("superseded")
         try:
-            with translated(self._place.address):
+            with translated(self._connection.address):
                 if not last.event.key:
                     self._create_bucket([parcel.event for parcel in group], last.rule, source)
                     return Result("applied")
@@ -112,28 +112,27 @@ class S3Sender:
             return result
 
     def _sync_key(self, update: KeyUpdate, is_over: Callable[[], bool]) -> Result:
-        synced = sync_key(self._place, update, is_over)
-        if synced.certainty is not Certainty.SURE:
-            is_optional = synced.certainty is Certainty.CONTENDED
-            note(self._place.region, update.bucket.name, update.key, is_optional=is_optional)
-        return Result("applied", sent_bytes=synced.sent_bytes)
+        sent_bytes, certainty = sync_key(self._connection, update, is_over)
+        if certainty is not Certainty.SURE:
+            is_optional = certainty is Certainty.CONTENDED
+            schedule_recheck(
+                self._connection.region, update.bucket.name, update.key, is_optional=is_optional
+            )
+        return Result("applied", sent_bytes=sent_bytes)
 
     def _create_bucket(
         self, events: Sequence[ReplicationEvent], rule: Rule, source: Bucket
     ) -> None:
-        """Make a new bucket there too. Its settings and its deletion are up to the region."""
+        """Create a new bucket there too. Its settings and its deletion are not replicated."""
         name = rule.target_bucket
         is_new = any(event.kind == EventKind.CREATE_BUCKET for event in events)
-        if is_new and self._place.creates_buckets and not buckets.is_there(self._place, name):
-            buckets.create(self._place, name, source)
+        may_create = is_new and self._connection.creates_buckets
+        if may_create and not buckets.is_there(self._connection, name):
+            buckets.create(self._connection, name, source)
 
 
 def sender_to(region: ReplicationRegion, rules: Sequence[Rule]) -> S3Sender:
-    """Return the sender for an S3 region.
-
-    Raises:
-        PeerError: No endpoint answers, or no rule leads there any more.
-    """
+    """Return the sender for an S3 region; raise `PeerError` if it has no rule or is down."""
     if not rules:
         raise PeerUnreachable(f"No rule leads to {region.name}.")
     bucket = rules[0].target_bucket
@@ -155,39 +154,35 @@ def _update_of(group: Sequence[Parcel], source: Bucket, rule: Rule) -> KeyUpdate
         key=events[0].key,
         rule=rule,
         gone_versions=tuple(gone),
-        has_new_tags=any(event.kind in _TAG_KINDS for event in events),
+        has_new_tags=any(event.kind == EventKind.PUT_OBJECT_TAGGING for event in events),
         was_deleted=any(event.kind in DELETE_KINDS for event in events),
     )
 
 
-def _item(event: ReplicationEvent, result: Result) -> ItemResult:
-    return ItemResult(actor=event.actor, seq=event.seq, code=result.code, reason=result.reason)
-
-
-def _each(
-    groups: Sequence[Sequence[Parcel]], do: Callable[[Sequence[Parcel]], Result]
+def _in_parallel(
+    groups: Sequence[Sequence[Parcel]], send_group: Callable[[Sequence[Parcel]], Result]
 ) -> list[Result]:
-    """Send several keys at once; raise the first error when none is under way any more."""
+    """Send several keys at once; raise the first error after all threads have ended."""
     threads = min(len(groups), settings.RS3GW_S3_REGION_CONNECTIONS)
     if threads <= 1:
-        return [do(group) for group in groups]
-    broken: list[PeerError | Halted] = []
+        return [send_group(group) for group in groups]
+    errors: list[PeerError | Halted] = []
 
-    def one(group: Sequence[Parcel]) -> Result:
-        if broken:
+    def in_thread(group: Sequence[Parcel]) -> Result:
+        if errors:
             return Result("retry", tell(Cause.NO_ANSWER))
         try:
-            return do(group)
+            return send_group(group)
         except (PeerError, Halted) as error:
-            broken.append(error)
+            errors.append(error)
             return Result("retry", tell(Cause.NO_ANSWER))
         finally:
             connections.close_all()
 
     with ThreadPoolExecutor(threads, thread_name_prefix="s3-region") as pool:
         # Each thread sends within this thread's limits.
-        running = [pool.submit(copy_context().run, one, group) for group in groups]
-        found = [each.result() for each in running]
-    if broken:
-        raise broken[0]
-    return found
+        futures = [pool.submit(copy_context().run, in_thread, group) for group in groups]
+        results = [each.result() for each in futures]
+    if errors:
+        raise errors[0]
+    return results

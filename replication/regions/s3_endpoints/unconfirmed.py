@@ -18,7 +18,7 @@ from replication.models import (
     ReplicationRegion,
     UnconfirmedKey,
 )
-from replication.regions.s3_endpoints.buckets import Place, connect
+from replication.regions.s3_endpoints.buckets import Connection, connect
 from replication.regions.s3_endpoints.errors import result_of, translated
 from replication.regions.s3_endpoints.keys import Certainty, KeyUpdate, sync_key
 from replication.regions.s3_endpoints.outgoing import event_of
@@ -26,15 +26,15 @@ from rs3gw.common import clock
 from rs3gw.storage import selectors
 
 logger = logging.getLogger(__name__)
-LOOK_SECONDS = 20.0
+ROUND_SECONDS = 20.0
 FIRST_WAIT = timedelta(seconds=5)
 PAUSE = timedelta(seconds=30)
-LOOKS_MAX = 12
+RECHECKS_MAX = 12
 DUE_MAX = 200
 OPTIONAL_MAX = 5_000
 
 
-def note(region: str, bucket: str, key: str, *, is_optional: bool = False) -> None:
+def schedule_recheck(region: str, bucket: str, key: str, *, is_optional: bool = False) -> None:
     """Schedule a recheck of a key; an optional one is dropped if many are waiting."""
     if is_optional and UnconfirmedKey.objects.filter(region=region).count() >= OPTIONAL_MAX:
         # Regular comparisons find the others.
@@ -47,18 +47,13 @@ def note(region: str, bucket: str, key: str, *, is_optional: bool = False) -> No
     )
 
 
-def _due(region: str) -> list[UnconfirmedKey]:
-    found = UnconfirmedKey.objects.filter(region=region, next_look_at__lte=clock.utcnow())
-    return list(found.order_by("next_look_at")[:DUE_MAX])
-
-
 def _postpone(row: UnconfirmedKey) -> bool:
     """Schedule the next recheck; return False after the last one.
 
     The last wait is more than five hours. A version that is still unknown by then was lost with its
     node, and the S3 region has the only copy.
     """
-    if row.looks + 1 >= LOOKS_MAX:
+    if row.looks + 1 >= RECHECKS_MAX:
         row.delete()
         return False
     row.looks += 1
@@ -77,10 +72,10 @@ def look_again() -> int:
     """Synchronise the unconfirmed keys that are due; return how many are confirmed now."""
     confirmed = 0
     for region in ReplicationRegion.objects.filter(kind=RegionKind.S3, is_enabled=True):
-        rows = _due(region.name)
-        if rows and links.get(links.of_region(region.name)).permission(clock.now()) is (
-            Permission.SEND
-        ):
+        due = UnconfirmedKey.objects.filter(region=region.name, next_look_at__lte=clock.utcnow())
+        rows = list(due.order_by("next_look_at")[:DUE_MAX])
+        link = links.of_region(region.name)
+        if rows and links.get(link).permission(clock.now()) is Permission.SEND:
             try:
                 confirmed += _recheck(region, rows)
             except PeerError as error:
@@ -89,16 +84,16 @@ def look_again() -> int:
 
 
 def _recheck(region: ReplicationRegion, rows: Sequence[UnconfirmedKey]) -> int:
-    found = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
-    rules = by_rank(rule.to_rule() for rule in found.select_related("region"))
+    enabled = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
+    rules = by_rank(rule.to_rule() for rule in enabled.select_related("region"))
     if not rules:
         UnconfirmedKey.objects.filter(region=region.name).delete()
         return 0
-    place = connect(region, rules[0].target_bucket)
-    deadline = clock.monotonic() + LOOK_SECONDS
+    connection = connect(region, rules[0].target_bucket)
+    deadline = clock.monotonic() + ROUND_SECONDS
     confirmed = 0
     for row in rows:
-        certainty = _recheck_key(place, rules, row, deadline)
+        certainty = _recheck_key(connection, rules, row, deadline)
         confirmed += certainty is Certainty.SURE
         if certainty is Certainty.UNCLAIMED or clock.monotonic() > deadline:
             # No majority answers now, so the other keys can wait.
@@ -107,15 +102,15 @@ def _recheck(region: ReplicationRegion, rows: Sequence[UnconfirmedKey]) -> int:
 
 
 def _recheck_key(
-    place: Place, rules: Sequence[Rule], row: UnconfirmedKey, deadline: float
+    connection: Connection, rules: Sequence[Rule], row: UnconfirmedKey, deadline: float
 ) -> Certainty:
     update = _update_of(rules, row)
     if update is None:
         row.delete()
         return Certainty.SURE
     try:
-        with translated(place.address):
-            certainty = sync_key(place, update, lambda: clock.monotonic() > deadline).certainty
+        with translated(connection.address):
+            _, certainty = sync_key(connection, update, lambda: clock.monotonic() > deadline)
     except Exception as error:
         result = result_of(error)
         if result is None:

@@ -1,10 +1,9 @@
-"""Uploading objects to an S3 region: in one request, or in parts that survive a restart.
+"""Uploads objects to an S3 region: in one request, or in parts that survive a restart.
 
 The destination lists the parts that have arrived, and this node stores the upload id and each
-part's entity tag. So no part is sent twice, whichever side restarts.
+part's ETag. So no part is sent twice, whichever side restarts.
 
-An object counts as sent when the region's answer, or a HEAD request, says that those bytes are
-there.
+An object counts as sent when the region's response, or a HEAD request, confirms its bytes.
 """
 
 import base64
@@ -24,7 +23,8 @@ from replication.log.errors import DestinationRefused, NotStored
 from replication.models import ForeignPart, ForeignUpload
 from replication.regions.core.s3_endpoint import Identity, Piece, parse_identity
 from replication.regions.s3_endpoints import copy_marks
-from replication.regions.s3_endpoints.capabilities import PLAIN_ENCRYPTION, KnownCapabilities
+from replication.regions.s3_endpoints.buckets import RemoteKey
+from replication.regions.s3_endpoints.capabilities import PLAIN_ENCRYPTION
 from replication.regions.s3_endpoints.copy_marks import Mark, tag_of
 from replication.regions.s3_endpoints.errors import Unfinished, code_of, is_refusal
 from replication.regions.s3_endpoints.outgoing import Outgoing
@@ -51,20 +51,6 @@ _HEADERS = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RemoteKey:
-    """A key in an S3 region, and the client that reaches it."""
-
-    client: Any
-    knowledge: KnownCapabilities
-    region: str
-    bucket: str
-    key: str
-
-    def named(self) -> dict[str, str]:
-        return {"Bucket": self.bucket, "Key": self.key}
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class RemoteObject:
     """A remote object as HeadObject describes it; `encryption` is "" for none."""
 
@@ -79,15 +65,15 @@ def head(remote: RemoteKey, version_id: str = "") -> RemoteObject:
     if _needs_sha256(remote):
         extra["ChecksumMode"] = "ENABLED"
     answer = remote.client.head_object(**remote.named(), **extra)
-    mark = copy_marks.read(remote.client, remote.named(), answer)
+    mark = copy_marks.read(remote, answer)
     encryption = str(answer.get("ServerSideEncryption", ""))
-    return RemoteObject(mark=mark, content=_shown(remote, answer), encryption=encryption)
+    return RemoteObject(mark=mark, content=_reported_content(remote, answer), encryption=encryption)
 
 
-def _shown(remote: RemoteKey, answer: Mapping[str, Any]) -> Content:
+def _reported_content(remote: RemoteKey, answer: Mapping[str, Any]) -> Content:
     """Return the size and hashes that a response reports."""
     is_plain = answer.get("ServerSideEncryption") in PLAIN_ENCRYPTIONS
-    has_tag = is_plain and remote.bucket not in remote.knowledge.now.opaque_tag_buckets
+    has_tag = is_plain and remote.bucket not in remote.features.known.opaque_tag_buckets
     return Content(
         etag=tag_of(answer).lower() if has_tag else "",
         size_bytes=answer.get("ContentLength"),
@@ -97,97 +83,85 @@ def _shown(remote: RemoteKey, answer: Mapping[str, Any]) -> Content:
 
 def _needs_sha256(remote: RemoteKey) -> bool:
     """Return whether the endpoint supports SHA-256, and its entity tags are not MD5 hashes."""
-    known = remote.knowledge.now
+    known = remote.features.known
     return known.sha256 and remote.bucket in known.opaque_tag_buckets
 
 
-def confirm(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) -> None:
-    """Check that an object is stored as it was sent, by an answer and else by a HEAD request.
-
-    Raises:
-        NotStored: Other bytes are there.
-    """
-    shown = _confirmed(remote, sent, answer)
-    if not is_proved(sent, shown):
-        _confirmed(remote, sent, remote.client.head_object(**remote.named()))
+def _confirm(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) -> None:
+    """Raise `NotStored` unless the response, or else a HEAD request, matches what was sent."""
+    if not is_proved(sent, _check_content(remote, sent, answer)):
+        _check_content(remote, sent, remote.client.head_object(**remote.named()))
 
 
-def _confirmed(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) -> Content:
+def _check_content(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) -> Content:
     """Return the content that a response reports; raise `NotStored` if it is not `sent`."""
     encryption = answer.get("ServerSideEncryption", "")
     if encryption not in PLAIN_ENCRYPTIONS:
-        remote.knowledge.note_opaque_tags(remote.bucket)
-    shown = _shown(remote, answer)
-    problem = difference(sent, shown)
-    if problem and shown.etag and remote.knowledge.has_opaque_tags(remote.bucket, encryption):
-        shown = _shown(remote, answer)
-        problem = difference(sent, shown)
+        remote.features.note_opaque_tags(remote.bucket)
+    reported = _reported_content(remote, answer)
+    problem = difference(sent, reported)
+    if problem and reported.etag and remote.features.has_opaque_tags(remote.bucket, encryption):
+        reported = _reported_content(remote, answer)
+        problem = difference(sent, reported)
     if problem:
-        raise NotStored(
-            f"{remote.bucket}/{remote.key} was sent, and other bytes are there: {problem}"
-        )
-    return shown
+        raise NotStored(f"{remote.bucket}/{remote.key} was stored with other bytes: {problem}")
+    return reported
 
 
-def arguments_of(remote: RemoteKey, prepared: Outgoing, rule: Rule, mark: Mark) -> dict[str, Any]:
+def _arguments_of(remote: RemoteKey, prepared: Outgoing, rule: Rule, mark: Mark) -> dict[str, Any]:
     """Return the boto3 arguments for an object's headers, tags and metadata."""
     headers = prepared.headers
     texts = {name: getattr(headers, field) for field, name in _HEADERS.items()}
     if headers.storage_class != DEFAULT_CLASS or rule.storage_class:
         texts["StorageClass"] = headers.storage_class
-    if remote.knowledge.now.tags:
+    if remote.features.known.tags:
         texts["Tagging"] = urlencode(headers.tags)
     if headers.encryption:
         # What is encrypted here is encrypted there too, with a key of the endpoint.
         texts["ServerSideEncryption"] = PLAIN_ENCRYPTION
-    found: dict[str, Any] = {name: text for name, text in texts.items() if text}
+    arguments: dict[str, Any] = {name: text for name, text in texts.items() if text}
     with contextlib.suppress(ValueError, TypeError):
-        found["Expires"] = parsedate_to_datetime(headers.expires)
-    notes = mark.to_metadata() if _has_room(remote, prepared, mark) else {}
-    return found | {"Metadata": {**_own_metadata(prepared), **notes}}
+        arguments["Expires"] = parsedate_to_datetime(headers.expires)
+    marks = mark.to_metadata() if _has_room(remote, prepared, mark) else {}
+    return arguments | {"Metadata": {**_user_metadata(prepared), **marks}}
 
 
-def _own_metadata(prepared: Outgoing) -> dict[str, str]:
+def _user_metadata(prepared: Outgoing) -> dict[str, str]:
     return {name: _as_ascii(text) for name, text in prepared.headers.metadata.items()}
 
 
 def _has_room(remote: RemoteKey, prepared: Outgoing, mark: Mark) -> bool:
-    return copy_marks.has_room(_own_metadata(prepared), mark, remote.knowledge.now.metadata_bytes)
+    return copy_marks.has_room(_user_metadata(prepared), mark, remote.features.known.metadata_bytes)
 
 
 def _mark_of(prepared: Outgoing, etag: str = "") -> Mark:
     content = Content(etag=etag, size_bytes=prepared.entry.size_bytes)
-    return Mark(identity=prepared.identity, content=None if prepared.is_as_here else content)
+    return Mark(identity=prepared.identity, content=None if prepared.is_unchanged else content)
 
 
 def _as_ascii(text: str) -> str:
-    """Return a text as a header can carry it; others are encoded as in mail (RFC 2047)."""
+    """Encode a text that is not ASCII for a header, as mail does (RFC 2047)."""
     return text if text.isascii() else Header(text, "utf-8").encode(linesep="", maxlinelen=10**6)
 
 
 def put_whole(remote: RemoteKey, prepared: Outgoing, rule: Rule) -> int:
-    """Send an object in one request; return its size.
-
-    Raises:
-        NotStored: Other bytes are there now.
-    """
+    """Send an object in one request and return its size; raises `NotStored` as `_confirm` does."""
     size_bytes = prepared.entry.size_bytes
     md5 = prepared.md5 or md5_of(_body(prepared, 0, size_bytes))
     mark = _mark_of(prepared, md5)
     sha256 = prepared.sha256 if _needs_sha256(remote) else ""
 
-    def send() -> Mapping[str, Any]:
-        answer: Mapping[str, Any] = remote.client.put_object(
+    def send() -> Any:
+        return remote.client.put_object(
             **remote.named(),
-            **arguments_of(remote, prepared, rule, mark),
-            **_checked_by(md5, sha256 if remote.knowledge.now.sha256 else ""),
+            **_arguments_of(remote, prepared, rule, mark),
+            **_checksum_argument(md5, sha256 if remote.features.known.sha256 else ""),
             Body=_body(prepared, 0, size_bytes),
             ContentLength=size_bytes,
         )
-        return answer
 
-    answer = remote.knowledge.adapted(remote.bucket, send)
-    confirm(remote, Content(etag=md5, size_bytes=size_bytes, sha256=sha256), answer)
+    answer = remote.features.adapted(remote.bucket, send)
+    _confirm(remote, Content(etag=md5, size_bytes=size_bytes, sha256=sha256), answer)
     _write_sidecar(remote, prepared, mark, answer)
     return size_bytes
 
@@ -196,7 +170,7 @@ def _write_sidecar(
     remote: RemoteKey, prepared: Outgoing, mark: Mark, answer: Mapping[str, Any]
 ) -> None:
     if not _has_room(remote, prepared, mark):
-        copy_marks.write_sidecar(remote.client, remote.named(), tag_of(answer), mark)
+        copy_marks.write_sidecar(remote, tag_of(answer), mark)
 
 
 def _body(prepared: Outgoing, start: int, size_bytes: int) -> RangeReader | bytes:
@@ -209,7 +183,7 @@ def _base64(hex_digits: str) -> str:
 
 
 def _hex(base64_text: str) -> str:
-    """Return a checksum in hex, "" for that of parts, which says nothing about the whole."""
+    """Return a checksum in hex; "" for a multipart checksum, which is no hash of the bytes."""
     try:
         return base64.b64decode(base64_text, validate=True).hex()
     except ValueError:
@@ -223,10 +197,10 @@ def put_pieces(
 
     Raises:
         Unfinished: `is_over()` was true after a part, and others are left.
-        NotStored: Other bytes are there than those of a part.
+        NotStored: The endpoint stored other bytes for a part.
     """
-    found = _resume(remote, prepared)
-    upload, listed = found or (_begin(remote, prepared, rule), {})
+    resumed = _resume(remote, prepared)
+    upload, listed = resumed or (_begin(remote, prepared, rule), {})
     parts = {part.number: part for part in upload.parts.all()}
     sent_bytes, is_first = 0, True
     for piece in prepared.pieces:
@@ -234,9 +208,9 @@ def put_pieces(
         if tag and number in parts and parts[number].etag.strip('"') == tag:
             continue
         if not is_first and is_over():
-            raise Unfinished(f"{len(parts)} of {len(prepared.pieces)} parts are there")
+            raise Unfinished(f"{len(parts)} of {len(prepared.pieces)} parts are uploaded")
         is_first = False
-        part = None if upload.has_sha256 else _arrived(prepared, upload, piece, tag)
+        part = None if upload.has_sha256 else _recover_part(prepared, upload, piece, tag)
         if part is None:
             part = _put_piece(remote, prepared, upload, piece)
             sent_bytes += piece.size_bytes
@@ -244,15 +218,15 @@ def put_pieces(
     return sent_bytes, lambda: _complete(remote, prepared, upload, parts)
 
 
-def _arrived(
+def _recover_part(
     prepared: Outgoing, upload: ForeignUpload, piece: Piece, tag: str
 ) -> ForeignPart | None:
-    """Return a part that has arrived though its answer was lost, None if that is not certain."""
+    """Return a part that has arrived although its response was lost; None if that is unsure."""
     md5 = piece.md5 or md5_of(_body(prepared, piece.start, piece.size_bytes))
-    return _noted(upload, piece, md5, tag) if tag == md5 else None
+    return _record_part(upload, piece, md5, tag) if tag == md5 else None
 
 
-def _noted(
+def _record_part(
     upload: ForeignUpload, piece: Piece, md5: str, tag: str, sha256: str = ""
 ) -> ForeignPart:
     part, _ = ForeignPart.objects.update_or_create(
@@ -274,14 +248,14 @@ def _put_piece(
         PartNumber=piece.number,
         Body=body,
         ContentLength=piece.size_bytes,
-        **_checked_by(md5, sha256),
+        **_checksum_argument(md5, sha256),
     )
-    _confirmed(remote, Content(etag=md5, sha256=sha256), answer)
-    return _noted(upload, piece, md5, str(answer["ETag"]), sha256)
+    _check_content(remote, Content(etag=md5, sha256=sha256), answer)
+    return _record_part(upload, piece, md5, str(answer["ETag"]), sha256)
 
 
-def _checked_by(md5: str, sha256: str) -> dict[str, str]:
-    """Return the hash that an endpoint compares with what it receives; some take only one."""
+def _checksum_argument(md5: str, sha256: str) -> dict[str, str]:
+    """Return the checksum argument of an upload; some endpoints accept only one."""
     return {"ChecksumSHA256": _base64(sha256)} if sha256 else {"ContentMD5": _base64(md5)}
 
 
@@ -291,9 +265,9 @@ def _complete(
     """Complete a multipart upload.
 
     Raises:
-        NotStored: Other bytes are there now.
-        Unfinished: The endpoint wants other parts; they are sent in the next turn.
-        DestinationRefused: The upload is gone there, and has not become the object.
+        NotStored: The endpoint stored other bytes.
+        Unfinished: The endpoint wants other parts; the next turn sends them.
+        DestinationRefused: The endpoint has aborted the upload.
     """
     chosen = [parts[piece.number] for piece in prepared.pieces]
     is_plain = all(part.etag.strip('"') == part.md5 for part in chosen)
@@ -304,7 +278,7 @@ def _complete(
         | ({"ChecksumSHA256": _base64(part.sha256)} if upload.has_sha256 else {})
         for part in chosen
     ]
-    seen = remote.knowledge.now
+    seen = remote.features.known
     try:
         answer = remote.client.complete_multipart_upload(
             **remote.named(), UploadId=upload.upload_id, MultipartUpload={"Parts": named}
@@ -318,9 +292,9 @@ def _complete(
         else:
             raise
     try:
-        confirm(remote, Content(etag=upload.etag, size_bytes=prepared.entry.size_bytes), answer)
+        _confirm(remote, Content(etag=upload.etag, size_bytes=prepared.entry.size_bytes), answer)
     except NotStored:
-        # Keep the row: it says what should be there.
+        # Keep the upload's row: it has the expected ETag.
         upload.parts.all().delete()
         raise
     _write_sidecar(remote, prepared, _mark_of(prepared), answer)
@@ -337,13 +311,12 @@ def _completed_before(
     """
     with contextlib.suppress(ClientError):
         answer: Mapping[str, Any] = remote.client.head_object(**remote.named())
-        found = copy_marks.read(remote.client, remote.named(), answer)
-        own = {name.lower(): text for name, text in answer.get("Metadata", {}).items()}
-        # If the metadata has no room for the notes, they are written after the object.
-        is_unmarked = not _has_room(remote, prepared, _mark_of(prepared)) and own == _own_metadata(
-            prepared
-        )
-        if prepared.identity.is_same_copy(found.identity) or is_unmarked:
+        identity = copy_marks.read(remote, answer).identity
+        metadata = {name.lower(): text for name, text in answer.get("Metadata", {}).items()}
+        # A sidecar is written after the object, so it may be missing.
+        needs_sidecar = not _has_room(remote, prepared, _mark_of(prepared))
+        is_unmarked = needs_sidecar and metadata == _user_metadata(prepared)
+        if prepared.identity.is_same_copy(identity) or is_unmarked:
             return answer
     upload.delete()
     text = f"The upload of {remote.bucket}/{remote.key} was aborted there. It will restart."
@@ -354,26 +327,28 @@ def _wants_even_parts(remote: RemoteKey, prepared: Outgoing, seen: Capabilities)
     """Return whether an upload was refused because its parts have different sizes."""
     if len({piece.size_bytes for piece in prepared.pieces[:-1]}) <= 1 or not seen.uneven_parts:
         return False
-    remote.knowledge.detect_again(remote.bucket, seen, has_parts=True)
-    return not remote.knowledge.now.uneven_parts
+    remote.features.detect_again(remote.bucket, seen, has_parts=True)
+    return not remote.features.known.uneven_parts
 
 
-def _row(remote: RemoteKey) -> Any:
-    return ForeignUpload.objects.filter(region=remote.region, bucket=remote.bucket, key=remote.key)
+def _uploads_of(remote: RemoteKey) -> Any:
+    return ForeignUpload.objects.filter(
+        region=remote.connection.region, bucket=remote.bucket, key=remote.key
+    )
 
 
 def _begin(remote: RemoteKey, prepared: Outgoing, rule: Rule) -> ForeignUpload:
     def create() -> tuple[str, bool]:
         has_sha256 = _needs_sha256(remote)
-        arguments = arguments_of(remote, prepared, rule, _mark_of(prepared))
+        arguments = _arguments_of(remote, prepared, rule, _mark_of(prepared))
         if has_sha256:
             arguments["ChecksumAlgorithm"] = "SHA256"
         answer = remote.client.create_multipart_upload(**remote.named(), **arguments)
         return str(answer["UploadId"]), has_sha256
 
-    upload_id, has_sha256 = remote.knowledge.adapted(remote.bucket, create)
+    upload_id, has_sha256 = remote.features.adapted(remote.bucket, create)
     upload, _ = ForeignUpload.objects.update_or_create(
-        region=remote.region,
+        region=remote.connection.region,
         bucket=remote.bucket,
         key=remote.key,
         defaults={
@@ -392,14 +367,14 @@ def _resume(remote: RemoteKey, prepared: Outgoing) -> tuple[ForeignUpload, dict[
     An upload that disappeared after its last part may have been completed, so it is returned with
     all parts.
     """
-    upload = _row(remote).first()
+    upload = _uploads_of(remote).first()
     if upload is None:
         return None
     if not prepared.identity.is_same_copy(parse_identity(upload.identity)):
         abort(remote)
         return None
     try:
-        return upload, _listed(remote, prepared, upload)
+        return upload, _list_parts(remote, prepared, upload)
     except ClientError as error:
         if code_of(error) not in NO_UPLOAD_CODES:
             raise
@@ -407,9 +382,9 @@ def _resume(remote: RemoteKey, prepared: Outgoing) -> tuple[ForeignUpload, dict[
     return (upload, known) if set(known) >= {piece.number for piece in prepared.pieces} else None
 
 
-def _listed(remote: RemoteKey, prepared: Outgoing, upload: ForeignUpload) -> dict[int, str]:
+def _list_parts(remote: RemoteKey, prepared: Outgoing, upload: ForeignUpload) -> dict[int, str]:
     sizes = {piece.number: piece.size_bytes for piece in prepared.pieces}
-    found: dict[int, str] = {}
+    etags: dict[int, str] = {}
     marker = 0
     while True:
         page = remote.client.list_parts(
@@ -420,16 +395,16 @@ def _listed(remote: RemoteKey, prepared: Outgoing, upload: ForeignUpload) -> dic
         )
         for part in page.get("Parts", []):
             if sizes.get(part["PartNumber"]) == part["Size"]:
-                found[part["PartNumber"]] = tag_of(part)
+                etags[part["PartNumber"]] = tag_of(part)
         following = int(page.get("NextPartNumberMarker") or 0)
         if not page.get("IsTruncated") or following <= marker:
-            return found
+            return etags
         marker = following
 
 
 def abort(remote: RemoteKey) -> None:
     """Abort a key's multipart upload and delete its row."""
-    for row in _row(remote):
+    for row in _uploads_of(remote):
         with contextlib.suppress(ClientError):
             remote.client.abort_multipart_upload(**remote.named(), UploadId=row.upload_id)
         row.delete()
@@ -437,7 +412,7 @@ def abort(remote: RemoteKey) -> None:
 
 def content_begun(remote: RemoteKey, identity: Identity) -> Content | None:
     """Return the expected content of an upload whose completion is unconfirmed, or None."""
-    upload = _row(remote).exclude(etag="").first()
+    upload = _uploads_of(remote).exclude(etag="").first()
     if upload is None or not identity.is_same_copy(parse_identity(upload.identity)):
         return None
     return Content(etag=upload.etag)

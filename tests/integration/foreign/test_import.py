@@ -149,7 +149,7 @@ def test_a_reader_is_served_while_somebody_else_brings_the_same_object(origin, m
 
     origin.put("wanted", b"old")
     begin(origin)
-    monkeypatch.setattr(read_through, "bring", is_busy)
+    monkeypatch.setattr(read_through, "import_version", is_busy)
     read_through.forget()
 
     assert client_of_views().get_object(Bucket="here", Key="wanted")["Body"].read() == b"old"

@@ -3,7 +3,7 @@
 import pytest
 
 from replication.regions.core.imports import Options
-from replication.regions.core.s3_endpoint import ASIDE
+from replication.regions.core.s3_endpoint import SIDECAR_KEY
 from replication.regions.importing import imports
 from rs3gw.storage.models import ObjectVersion
 from tests.integration.foreign.standins import PROVIDERS
@@ -18,7 +18,7 @@ def test_a_bucket_comes_from_every_provider(connect, name):
     far.put("copied", b"hello", metadata={"color": "blue"})
     far.put("crowded", b"crowded", metadata=CROWDED)
     far.send()
-    assert any(ASIDE.fullmatch(key) for key in far.server.keys("photos"))
+    assert any(SIDECAR_KEY.fullmatch(key) for key in far.server.keys("photos"))
     far.name = "photos"
     large, _ = put_large(far, "large")
     job = imports.start(bucket="here", region="far", options=Options(source="photos"), author="ann")
