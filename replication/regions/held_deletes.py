@@ -9,6 +9,7 @@ import json
 import logging
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 
 from django.conf import settings
 from django.db.models import Max, QuerySet
@@ -33,7 +34,6 @@ from replication.models import (
 from replication.regions import delete_guard
 from replication.regions.applied_registers import DECISION_SCOPE, HOLD_SCOPE
 from replication.regions.core import delete_guard as core
-from replication.regions.core.delete_guard import limits_from_json
 from rs3gw.common import clock, identity
 from rs3gw.storage import clock_shards, commit, rows, selectors, versions
 from rs3gw.storage.core.placing import HERE
@@ -44,7 +44,15 @@ PAGE_ROWS = 200
 ENDED = (HoldState.RELEASED, HoldState.REJECTED)
 
 
-def decide(hold: DeleteHold, *, is_released: bool, author: str) -> None:
+def release_deletes(hold: DeleteHold, *, author: str) -> None:
+    _decide(hold, HoldState.RELEASED, author)
+
+
+def reject_deletes(hold: DeleteHold, *, author: str) -> None:
+    _decide(hold, HoldState.REJECTED, author)
+
+
+def _decide(hold: DeleteHold, decision: HoldState, author: str) -> None:
     """Release or reject held deletes, from any node.
 
     Raises:
@@ -55,11 +63,8 @@ def decide(hold: DeleteHold, *, is_released: bool, author: str) -> None:
         raise ControlError(f"No deletes of {hold} are held now.")
     if hold.decision:
         raise ControlError(f"{hold.decided_by} decided already; {hold.node_id} carries it out.")
-    value = {
-        "since_ms": int(hold.held_since.timestamp() * 1000),
-        "decision": HoldState.RELEASED if is_released else HoldState.REJECTED,
-        "author": author,
-    }
+    since_ms = round(hold.held_since.timestamp() * 1000)
+    value = {"since_ms": since_ms, "decision": decision, "author": author}
     put_register(scope=DECISION_SCOPE, name=hold.name, value=value, author=author)
     if hold.node_id == identity.load().node_id:
         settle()
@@ -68,10 +73,10 @@ def decide(hold: DeleteHold, *, is_released: bool, author: str) -> None:
 
 def settle() -> None:
     """Carry out what was decided about the deletes that this node holds, and tell the others."""
-    own = DeleteHold.objects.filter(node_id=identity.load().node_id, held_since__isnull=False)
-    for hold in own:
+    holds = DeleteHold.objects.filter(node_id=identity.load().node_id, held_since__isnull=False)
+    for hold in holds:
         if hold.state == HoldState.HELD and hold.decision in ENDED:
-            commit.run(lambda hold=hold: _end(hold))  # type: ignore[misc]
+            commit.run(partial(_reset_counter, hold))
         if hold.state in ENDED:
             _carry_out(hold)
         elif hold.is_outgoing:
@@ -81,15 +86,15 @@ def settle() -> None:
         _publish(hold)
 
 
-def _end(hold: DeleteHold) -> None:
+def _reset_counter(hold: DeleteHold) -> None:
     """Reset the count before the deletes are checked again."""
     bucket = selectors.find_bucket(hold.bucket)
     limits = delete_guard.default_limits() if bucket is None else delete_guard.limits_of(bucket)
     is_released = hold.decision == HoldState.RELEASED
-    watch = core.decide(
-        delete_guard.watch_of(hold), limits, now=clock.now(), is_released=is_released
+    counter = core.decide(
+        delete_guard.counter_of(hold), limits, now=clock.now(), is_released=is_released
     )
-    delete_guard.save(hold, watch, HoldState(hold.decision))
+    delete_guard.save(hold, counter, HoldState(hold.decision))
 
 
 def _carry_out(hold: DeleteHold) -> None:
@@ -98,16 +103,12 @@ def _carry_out(hold: DeleteHold) -> None:
         return
     # What is held from now on belongs to another decision.
     last = hold.deletes.aggregate(last=Max("pk"))["last"] or 0
-    while True:
-        page = list(hold.deletes.filter(pk__lte=last).order_by("pk")[:PAGE_ROWS])
-        if not page:
-            return
+    while page := list(hold.deletes.filter(pk__lte=last).order_by("pk")[:PAGE_ROWS]):
         events = [ReplicationEvent.from_wire(row.event) for row in page]
         if hold.state == HoldState.RELEASED:
-            _apply(hold, events)
+            _apply_deletes(hold, events)
         else:
-            shards = commit.run(lambda events=events: _keep(events))  # type: ignore[misc]
-            for shard in shards:
+            for shard in commit.run(partial(_write_objects_again, events)):
                 doorbell.ring(shard)
         HeldDelete.objects.filter(pk__in=[row.pk for row in page]).delete()
 
@@ -136,7 +137,7 @@ def _settle_parked(hold: DeleteHold) -> None:
         doorbell.ring(shard)
 
 
-def _apply(hold: DeleteHold, events: Sequence[ReplicationEvent]) -> None:
+def _apply_deletes(hold: DeleteHold, events: Sequence[ReplicationEvent]) -> None:
     batch = Batch(
         sender_node=hold.node_id,
         sender_region=hold.region,
@@ -150,7 +151,7 @@ def _apply(hold: DeleteHold, events: Sequence[ReplicationEvent]) -> None:
             logger.error("a released delete cannot be applied: %s", result.reason)
 
 
-def _keep(events: Sequence[ReplicationEvent]) -> set[int]:
+def _write_objects_again(events: Sequence[ReplicationEvent]) -> set[int]:
     """Rewrite the objects that the deletes would remove; return the shards that grew."""
     shards: set[int] = set()
     for event in events:
@@ -193,18 +194,10 @@ def _publish(hold: DeleteHold) -> None:
         "state": str(hold.state),
         "held": hold.held,
         "sample": hold.sample,
-        "since_ms": int(hold.held_since.timestamp() * 1000),
+        "since_ms": round(hold.held_since.timestamp() * 1000),
     }
     if registers.read(HOLD_SCOPE, hold.name) != value:
         put_register(scope=HOLD_SCOPE, name=hold.name, value=value, author=hold.node_id)
-
-
-def release_deletes(hold: DeleteHold, *, author: str) -> None:
-    decide(hold, is_released=True, author=author)
-
-
-def reject_deletes(hold: DeleteHold, *, author: str) -> None:
-    decide(hold, is_released=False, author=author)
 
 
 def get_delete_guard(bucket: Bucket) -> dict[str, object]:
@@ -222,7 +215,7 @@ def put_delete_guard(bucket: Bucket, value: object, *, author: str) -> dict[str,
     if not isinstance(value, Mapping):
         raise ControlError("A guard must be an object with fields such as count.")
     try:
-        limits_from_json(value, delete_guard.default_limits())
+        core.limits_from_json(value, delete_guard.default_limits())
     except ValueError as error:
         raise ControlError(f"The delete guard is invalid: {error}.") from None
     text = json.dumps(dict(value))

@@ -27,14 +27,13 @@ class GuardLimits:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Watch:
-    """The deletes of one bucket that came from, or go to, one region.
+class DeleteCounter:
+    """Counts the deletes of one bucket that came from, or go to, one region.
 
     Attributes:
         began_at: Seconds since 1970 at which the window began; 0 before the first.
-        deletes: Those that passed in it.
-        is_held: Whether deletes wait for a decision.
-        free_until: Until when all pass, because a person let them.
+        deletes: Deletes that passed in this window.
+        free_until: Until then all deletes pass, because an operator released them.
     """
 
     began_at: float = 0.0
@@ -43,20 +42,25 @@ class Watch:
     free_until: float = 0.0
 
 
-def at(watch: Watch, limits: GuardLimits, now: float) -> Watch:
-    """Return the count at a moment; it begins anew when its window is over."""
-    is_current = 0 <= now - watch.began_at < limits.window_seconds
-    return watch if is_current else replace(watch, began_at=now, deletes=0)
+def in_current_window(counter: DeleteCounter, limits: GuardLimits, now: float) -> DeleteCounter:
+    """Return the counter, or a reset one if its window is over."""
+    is_current = 0 <= now - counter.began_at < limits.window_seconds
+    return counter if is_current else replace(counter, began_at=now, deletes=0)
 
 
 def admit(
-    watch: Watch, deletes: int, limits: GuardLimits, *, now: float, objects: Callable[[], int]
-) -> tuple[Watch, bool]:
+    counter: DeleteCounter,
+    deletes: int,
+    limits: GuardLimits,
+    *,
+    now: float,
+    objects: Callable[[], int],
+) -> tuple[DeleteCounter, bool]:
     """Count a batch of deletes; return the new count and whether they pass.
 
     `objects` counts the bucket's objects, and is called only when needed.
     """
-    current = at(watch, limits, now)
+    current = in_current_window(counter, limits, now)
     counted = replace(current, deletes=current.deletes + deletes)
     if not limits.count or now < current.free_until:
         return counted, True
@@ -69,18 +73,16 @@ def admit(
     return replace(current, is_held=True), False
 
 
-def decide(watch: Watch, limits: GuardLimits, *, now: float, is_released: bool) -> Watch:
+def decide(
+    counter: DeleteCounter, limits: GuardLimits, *, now: float, is_released: bool
+) -> DeleteCounter:
     """Return the state after a decision. After a release, deletes pass for one more window."""
     free_until = now + limits.window_seconds if is_released else 0.0
-    return Watch(began_at=now, free_until=free_until) if watch.is_held else watch
+    return DeleteCounter(began_at=now, free_until=free_until) if counter.is_held else counter
 
 
 def limits_from_json(value: Mapping[str, Any], default: GuardLimits) -> GuardLimits:
-    """Return the default limits, overridden by a bucket's own.
-
-    Raises:
-        ValueError: A field is not known, or beyond its range; the text says which.
-    """
+    """Return the default limits, overridden by a bucket's; `ValueError` names a bad field."""
     ranges = {"count": 10**9, "percent": 100, "window_seconds": 30 * 86_400}
     for name, number in value.items():
         if name not in ranges:

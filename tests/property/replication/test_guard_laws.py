@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.regions.core.delete_guard import GuardLimits, Watch, admit, decide
+from replication.regions.core.delete_guard import DeleteCounter, GuardLimits, admit, decide
 
 LIMITS = st.builds(
     GuardLimits,
@@ -16,7 +16,7 @@ BURSTS = st.lists(st.tuples(st.integers(0, 60), st.integers(1, 40)), max_size=30
 
 def play(limits, bursts, objects):
     """Let bursts of deletes arrive, (seconds later, how many); yield watch, count and outcome."""
-    watch, now, left = Watch(), 1000.0, objects
+    watch, now, left = DeleteCounter(), 1000.0, objects
     for later, count in bursts:
         now += later
         watch, passes = admit(watch, count, limits, now=now, objects=lambda left=left: left)
@@ -44,13 +44,15 @@ def test_once_held_nothing_passes_until_somebody_decides(limits, bursts, objects
 
 @given(LIMITS, st.integers(1, 50), st.integers(0, 2000))
 def test_what_is_within_the_count_is_never_held(limits, count, objects):
-    _, passes = admit(Watch(), min(count, limits.count), limits, now=5.0, objects=lambda: objects)
+    _, passes = admit(
+        DeleteCounter(), min(count, limits.count), limits, now=5.0, objects=lambda: objects
+    )
     assert passes
 
 
 @given(LIMITS, st.integers(1, 10**6), st.booleans())
 def test_a_release_lets_the_rest_pass_and_a_rejection_counts_anew(limits, count, is_released):
-    held = Watch(began_at=1.0, deletes=3, is_held=True)
+    held = DeleteCounter(began_at=1.0, deletes=3, is_held=True)
     after = decide(held, limits, now=50.0, is_released=is_released)
     assert (after.is_held, after.deletes) == (False, 0)
     _, passes = admit(after, count, limits, now=50.5, objects=lambda: 0)
@@ -59,4 +61,4 @@ def test_a_release_lets_the_rest_pass_and_a_rejection_counts_anew(limits, count,
 
 @given(st.builds(GuardLimits, count=st.just(0), percent=st.just(0), window_seconds=st.just(1)))
 def test_a_guard_that_is_off_holds_nothing(limits):
-    assert admit(Watch(), 10**9, limits, now=1.0, objects=lambda: 0)[1]
+    assert admit(DeleteCounter(), 10**9, limits, now=1.0, objects=lambda: 0)[1]
