@@ -17,7 +17,6 @@ from replication.regions.copying import remote_index
 from replication.regions.core.topology import shared_with
 from replication.regions.insight import topology
 from replication.regions.pairing import INVITE_SCOPE
-from replication.regions.tracing import Question, look
 from replication.repair.peer_views import MalformedQuestion
 from rs3gw.common.errors import Rs3gwError, SealError
 from rs3gw.storage import blobs, commit, rows, selectors
@@ -37,8 +36,6 @@ def copies(request: HttpRequest) -> HttpResponse:
 
 
 class MalformedPairing(Rs3gwError):
-    """A pairing request is malformed."""
-
     code = "MalformedRequest"
     default_message = "Send a JSON object with the members that the protocol names."
 
@@ -112,7 +109,7 @@ def space(request: HttpRequest) -> HttpResponse:
 def canary(request: HttpRequest) -> HttpResponse:
     """Write bytes to disk and into the database, and answer the hash of what is read back.
 
-    Nothing names them, so the collector of unused bodies removes them.
+    No entry refers to them, so garbage collection removes them.
     """
     data: bytes = request.peer_body  # type: ignore[attr-defined]
     if len(data) > CANARY_BYTES_MAX:
@@ -122,11 +119,11 @@ def canary(request: HttpRequest) -> HttpResponse:
     small = data[: settings.RS3GW_INLINE_BODY_MAX_BYTES]
     name = hashlib.sha256(small).hexdigest()
     commit.run(lambda: rows.upsert_inline(name, small))
-    held = open_held(staged.sha256_hex)
-    if rows.read_inline(name) != small or held is None:
+    body = open_held(staged.sha256_hex)
+    if rows.read_inline(name) != small or body is None:
         return problem(500, BadCanary("What was written cannot be read back."))
-    found = hashlib.sha256(b"".join(held.read(0, held.size_bytes))).hexdigest()
-    return HttpResponse(found, content_type="text/plain")
+    sha256 = hashlib.sha256(b"".join(body.read(0, body.size_bytes))).hexdigest()
+    return HttpResponse(sha256, content_type="text/plain")
 
 
 @signed(scopes=("pair",))
@@ -160,16 +157,16 @@ def strategy(request: HttpRequest) -> HttpResponse:
 def trace(request: HttpRequest) -> HttpResponse:
     """Give a member the full trace of a key, and another region only the served version."""
     try:
-        asked = json.loads(request.peer_body)  # type: ignore[attr-defined]
+        query = json.loads(request.peer_body)  # type: ignore[attr-defined]
         if not sender_of(request).is_member():
-            return JsonResponse(tracing.answer_region(asked))
-        version_id = asked["version_id"]
-        question = Question(
-            bucket=str(asked["bucket"]),
-            key=str(asked["key"]),
+            return JsonResponse(tracing.answer_region(query))
+        version_id = query["version_id"]
+        question = tracing.Question(
+            bucket=str(query["bucket"]),
+            key=str(query["key"]),
             version_id=None if version_id is None else str(version_id),
         )
     except (ValueError, RecursionError, KeyError, TypeError, AttributeError):
         message = "Send a JSON object with bucket, key and version_id."
         return JsonResponse({"code": "MalformedRequest", "message": message}, status=400)
-    return JsonResponse(look(question))
+    return JsonResponse(tracing.local_report(question))

@@ -55,12 +55,6 @@ from rs3gw.storage.selectors import SERVED_STATES
 
 EVENTS_MAX = 20
 BODIES_MAX = 200
-_STATES = {
-    DeliveryState.RETRY: LegState.RETRY,
-    DeliveryState.PARKED: LegState.PARKED,
-    DeliveryState.DONE: LegState.DELIVERED,
-    DeliveryState.SKIPPED: LegState.SKIPPED,
-}
 _LANE_STATES = {
     LaneState.PAUSED: "the lane is paused",
     LaneState.HELD: "the lane is held for a decision",
@@ -103,7 +97,7 @@ def entry_of(bucket: Bucket | None, question: Question) -> Entry | None:
     if bucket is None:
         return None
     for entry in quorum_reads.entries_of(bucket, question.key):
-        # The newest come first, and of one version id the newest value is the one that counts.
+        # The newest come first, and for each version id the newest value counts.
         if question.version_id == entry.version_id:
             return entry
         if question.version_id is None and entry.is_latest:
@@ -111,42 +105,38 @@ def entry_of(bucket: Bucket | None, question: Question) -> Entry | None:
     return None
 
 
-def look(question: Question) -> dict[str, Any]:
+def local_report(question: Question) -> dict[str, Any]:
     """Return all that this node knows of a key, as JSON values."""
-    bucket = selectors.find_bucket(question.bucket)
-    entry = entry_of(bucket, question)
+    entry = entry_of(selectors.find_bucket(question.bucket), question)
+    local = () if entry is None or entry.headers.tier else entry.bodies()[:BODIES_MAX]
     return {
         "served": None if entry is None else served_of(entry).to_json(),
-        "bodies": {"total": 0, "here": 0} if entry is None else _bodies(entry),
+        "bodies": {"total": len(local), "here": sum(bodies.has_body(name) for name, _ in local)},
         "events": _events(question),
     }
 
 
-def _bodies(entry: Entry) -> dict[str, int]:
-    named = () if entry.headers.tier else entry.bodies()
-    here = sum(bodies.has_body(sha256) for sha256, _ in named[:BODIES_MAX])
-    return {"total": min(len(named), BODIES_MAX), "here": here}
-
-
 def _events(question: Question) -> list[dict[str, Any]]:
     """Return the newest changes of the key in this node's log, with their destinations."""
-    found = ReplicationEventRecord.objects.filter(bucket=question.bucket, key=question.key)
-    ids = list(found.order_by("-id").values_list("pk", flat=True)[:EVENTS_MAX])
+    log = ReplicationEventRecord.objects.filter(bucket=question.bucket, key=question.key)
+    ids = list(log.order_by("-id").values_list("pk", flat=True)[:EVENTS_MAX])
     if not ids:
         return []
     lanes: dict[int, list[Lane]] = {}
     for lane in Lane.objects.all():
         lanes.setdefault(lane.shard, []).append(lane)
-    aside = {(row.event_id, row.lane_id): row for row in Delivery.objects.filter(event__in=ids)}
+    deliveries = {
+        (row.event_id, row.lane_id): row for row in Delivery.objects.filter(event__in=ids)
+    }
     rules = [rule for rule in rules_of(question.bucket) if rule.is_enabled]
     described = []
     for entry in reversed(outbox.read_rows(ids)):
         event = entry.event
-        legs = [
-            {"destination": lane.destination, "kind": str(lane.destination_kind)}
-            | _leg(lane, entry.position, event, aside.get((entry.row_id, lane.pk)), rules).to_json()
-            for lane in lanes.get(entry.shard, [])
-        ]
+        legs = []
+        for lane in lanes.get(entry.shard, []):
+            leg = _leg(lane, entry.position, event, deliveries.get((entry.row_id, lane.pk)), rules)
+            target = {"destination": lane.destination, "kind": str(lane.destination_kind)}
+            legs.append(target | leg.to_json())
         described.append(
             {
                 "node": identity.load().node_id,
@@ -166,17 +156,16 @@ def _events(question: Question) -> list[dict[str, Any]]:
 def _leg(
     lane: Lane, position: int, event: ReplicationEvent, row: Delivery | None, rules: list[Rule]
 ) -> Leg:
-    """Return how far a change is on its way over a lane."""
+    """Return the state of a change's delivery over a lane."""
     if row is not None and row.state != DeliveryState.DONE:
+        will_retry = row.state == DeliveryState.RETRY
         return Leg(
-            state=_STATES[DeliveryState(row.state)],
+            state=LegState(row.state),
             attempts=row.attempts,
             reason=row.reason,
             # The operator's reason for skipping replaces the earlier failure.
             cause="" if row.state == DeliveryState.SKIPPED else row.cause,
-            next_attempt_ms=(
-                _next_ms(lane, row.next_attempt_at) if row.state == DeliveryState.RETRY else 0
-            ),
+            next_attempt_ms=_next_ms(lane, row.next_attempt_at) if will_retry else 0,
             since_ms=_ms(row.created_at),
             delivery=row.pk,
         )
@@ -225,7 +214,7 @@ def _ms(moment: datetime | None) -> int:
 _pool = ThreadPoolExecutor(max_workers=THREADS_MAX, thread_name_prefix="trace")
 
 
-def ask_members(question: Question) -> dict[str, Json]:
+def _ask_members(question: Question) -> dict[str, Json]:
     """Return what each other member that answers in time knows of a key, by node id."""
     body = json.dumps(asdict(question)).encode()
     peers = cluster_selectors.registered_peers()
@@ -241,7 +230,7 @@ class RegionPoll:
     """Asks several regions in the background, each for its own bucket and key."""
 
     def __init__(self, questions: Mapping[str, Json]) -> None:
-        self._asked: dict[str, Future[Json]] = {}
+        self._futures: dict[str, Future[Json]] = {}
         self._s3_regions: dict[str, Json | str] = {}
         for region in ReplicationRegion.objects.filter(name__in=questions):
             if region.kind != RegionKind.RS3GW:
@@ -249,15 +238,15 @@ class RegionPoll:
                 continue
             destination = routing.destination_of(region)
             body = json.dumps(questions[region.name]).encode()
-            self._asked[region.name] = _pool.submit(_ask_region, destination, body)
+            self._futures[region.name] = _pool.submit(_ask_region, destination, body)
 
     def answers(self) -> dict[str, Json | str]:
-        """Return the answer of each region, or in words why there is none."""
-        wait(self._asked.values(), timeout=REGION_SECONDS_MAX)
-        return self._s3_regions | {name: _settled(f) for name, f in self._asked.items()}
+        """Return each region's answer, or the reason why there is none."""
+        wait(self._futures.values(), timeout=REGION_SECONDS_MAX)
+        return self._s3_regions | {name: _result_or_problem(f) for name, f in self._futures.items()}
 
 
-def _settled(future: "Future[Json]") -> Json | str:
+def _result_or_problem(future: "Future[Json]") -> Json | str:
     if not future.done():
         future.cancel()
         return f"no answer within {REGION_SECONDS_MAX:.0f} s"
@@ -270,7 +259,7 @@ def _settled(future: "Future[Json]") -> Json | str:
 
 
 def _ask_region(destination: transport.Destination, body: bytes) -> Json:
-    """Return what the first node of a region that answers says."""
+    """Return the answer of a region's first reachable node."""
     failure = cluster_transport.PeerUnreachable(f"{destination.name} has no address.")
     for client in transport.peer_clients(destination):
         try:
@@ -280,24 +269,14 @@ def _ask_region(destination: transport.Destination, body: bytes) -> Json:
         except cluster_transport.PeerUnreachable as error:
             failure = error
             continue
-        found = json.loads(answer.body)
-        if not isinstance(found, dict):
+        message = json.loads(answer.body)
+        if not isinstance(message, dict):
             raise ValueError("not an object")
-        return found
+        return message
     raise failure
 
 
-def region_question(bucket: Bucket, question: Question, rule: Rule) -> dict[str, object]:
-    """Return the question for the region that a rule leads to, as the key is named there."""
-    passage = passage_of(rule, settings.RS3GW_REGION)
-    return {
-        "incarnation": passage.incarnation(str(bucket.incarnation)),
-        "key": new_key(question.key, rule),
-        "version_id": question.version_id,
-    }
-
-
-def answer_region(asked: Mapping[str, object]) -> dict[str, object]:
+def answer_region(query: Mapping[str, object]) -> dict[str, object]:
     """Return what a remote region may know of a key here.
 
     A region names a bucket by its incarnation, which it knows only when the bucket went from it to
@@ -307,18 +286,18 @@ def answer_region(asked: Mapping[str, object]) -> dict[str, object]:
     Raises:
         ValueError: The question has another form.
     """
-    name, incarnation = asked.get("bucket"), asked.get("incarnation")
+    name, incarnation = query.get("bucket"), query.get("incarnation")
     if isinstance(name, str) and incarnation is None:
         bucket = selectors.find_bucket(name)
         return {"versioning": None if bucket is None else bucket.versioning}
-    key, version_id = asked.get("key"), asked.get("version_id")
+    key, version_id = query.get("key"), query.get("version_id")
     if not isinstance(key, str) or not isinstance(version_id, str | None):
         raise ValueError("Name an incarnation, a key, and a version or null.")
     bucket = selectors.find_incarnation(str(UUID(str(incarnation))))
     if bucket is None or bucket.state not in SERVED_STATES:
         return {"served": None}
-    found = entry_of(bucket, Question(bucket=bucket.name, key=key, version_id=version_id))
-    return {"served": None if found is None else served_of(found).to_json()}
+    entry = entry_of(bucket, Question(bucket=bucket.name, key=key, version_id=version_id))
+    return {"served": None if entry is None else served_of(entry).to_json()}
 
 
 def without_versions(rules: Sequence[Rule]) -> tuple[list[str], list[str]]:
@@ -328,12 +307,12 @@ def without_versions(rules: Sequence[Rule]) -> tuple[list[str], list[str]]:
     """
     questions = {rule.region: {"bucket": rule.target_bucket} for rule in rules}
     answers = RegionPoll(questions).answers()
-    bare = [
+    unversioned = [
         region
         for region, answer in answers.items()
         if not isinstance(answer, str) and answer.get("versioning") not in (None, "Enabled")
     ]
-    return bare, [region for region, answer in answers.items() if isinstance(answer, str)]
+    return unversioned, [region for region, answer in answers.items() if isinstance(answer, str)]
 
 
 def trace(question: Question) -> dict[str, Any]:
@@ -346,16 +325,16 @@ def trace(question: Question) -> dict[str, Any]:
     """
     bucket = selectors.get_bucket(question.bucket)
     entry = entry_of(bucket, question)
-    rules = _all_rules()
+    rows = BucketReplicationConfig.objects.select_related("region")
+    rules = by_rank(row.to_rule() for row in rows)
     explained = [] if entry is None else _explain(rules, entry, bucket)
     poll = RegionPoll(_region_questions(bucket, question, rules, explained))
-    looks: dict[str, Json] = {identity.load().node_id: look(question)}
-    looks |= ask_members(question)
-    members = [_member(node.node_id, looks) for node in cluster_selectors.registered()]
-    regions = [_answer(name, said) for name, said in sorted(poll.answers().items())]
-    subject = newest(members)
-    told_events = [event for said in looks.values() for event in _list(said.get("events"))]
-    events = [event for event in told_events if is_readable(event)]
+    reports: dict[str, Json] = {identity.load().node_id: local_report(question)}
+    reports |= _ask_members(question)
+    node_ids = [node.node_id for node in cluster_selectors.registered()]
+    members = [_answer(node_id, reports.get(node_id, SILENT)) for node_id in node_ids]
+    regions = [_answer(name, report) for name, report in sorted(poll.answers().items())]
+    events = [event for report in reports.values() for event in _readable_events(report)]
     wanted = {rule.region for rule in explained if rule.is_chosen}
     versions = quorum_reads.entries_of(bucket, question.key)
     arrived = None if entry is None else replication_status.of_version(bucket.name, entry)
@@ -365,24 +344,19 @@ def trace(question: Question) -> dict[str, Any]:
             members,
             [answer for answer in regions if answer.name in wanted or answer.served],
             known=[served_of(version) for version in versions],
-            legs=legs_of(subject, events),
+            legs=legs_of(newest(members), events),
             now_ms=clock.now_ms(),
         ),
         "status": "" if arrived is None else arrived.status.value,
         "versions": [_version_json(version) for version in versions],
         "rules": [asdict(rule) for rule in explained],
         "members": [
-            _place_json(answer) | _bodies_everywhere(answer, looks, entry) for answer in members
+            _place_json(answer) | _body_counts(answer, reports, entry) for answer in members
         ],
         "regions": [_place_json(answer) for answer in regions],
         "events": sorted(events, key=lambda event: str(event.get("written_at"))),
     }
     return report | {"headline": summarise(report).headline}
-
-
-def _all_rules() -> list[Rule]:
-    found = BucketReplicationConfig.objects.select_related("region")
-    return by_rank(row.to_rule() for row in found)
 
 
 def _explain(rules: Sequence[Rule], entry: Entry, bucket: Bucket) -> list[Explained]:
@@ -401,27 +375,33 @@ def _region_questions(
     ours = [rule for rule in rules if rule.bucket == bucket.name]
     # Sort the rule that sends the key last, so that its name for the key wins.
     ours.sort(key=lambda rule: rule.name in chosen)
-    return {rule.region: region_question(bucket, question, rule) for rule in ours}
+    incarnation = str(bucket.incarnation)
+    return {
+        rule.region: {
+            "incarnation": passage_of(rule, settings.RS3GW_REGION).incarnation(incarnation),
+            "key": new_key(question.key, rule),
+            "version_id": question.version_id,
+        }
+        for rule in ours
+    }
 
 
-def _member(node_id: str, looks: Mapping[str, Json]) -> Answer:
-    said = looks.get(node_id)
-    return _answer(node_id, SILENT if said is None else said)
-
-
-def _answer(name: str, said: Json | str) -> Answer:
+def _answer(name: str, report: Json | str) -> Answer:
     """Parse the answer of a node or region, which may be malformed."""
-    if isinstance(said, str):
-        return Answer(name=name, problem=said, can_answer=said != NOT_RS3GW)
+    if isinstance(report, str):
+        return Answer(name=name, problem=report, can_answer=report != NOT_RS3GW)
     try:
-        served = said["served"]
+        served = report["served"]
         return Answer(name=name, served=None if served is None else Served.from_json(served))
     except (ValueError, TypeError, KeyError, AttributeError):
         return Answer(name=name, problem=UNREADABLE)
 
 
-def _list(value: object) -> list[dict[str, Any]]:
-    return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []
+def _readable_events(report: Json) -> list[Json]:
+    events = report.get("events")
+    if not isinstance(events, list):
+        return []
+    return [event for event in events if isinstance(event, dict) and is_readable(event)]
 
 
 def _version_json(entry: Entry) -> dict[str, Any]:
@@ -437,13 +417,13 @@ def _place_json(answer: Answer) -> dict[str, Any]:
     return {"name": answer.name, "problem": answer.problem, "served": served}
 
 
-def _bodies_everywhere(
-    answer: Answer, looks: Mapping[str, Json], entry: Entry | None
+def _body_counts(
+    answer: Answer, reports: Mapping[str, Json], entry: Entry | None
 ) -> dict[str, Any]:
     """Return whether a member should hold the bytes, and how many of the bodies it has."""
-    held = looks.get(answer.name, {}).get("bodies")
-    named = () if entry is None else entry.bodies()
+    counts = reports.get(answer.name, {}).get("bodies")
+    parts = () if entry is None else entry.bodies()
     return {
-        "should_hold": any(answer.name in holder_ids(sha256) for sha256, _ in named),
-        "bodies": held if isinstance(held, dict) else {"total": 0, "here": 0},
+        "should_hold": any(answer.name in holder_ids(sha256) for sha256, _ in parts),
+        "bodies": counts if isinstance(counts, dict) else {"total": 0, "here": 0},
     }

@@ -6,7 +6,8 @@ from django import forms
 from django.conf import settings
 from django.contrib import messages
 from django.core.exceptions import PermissionDenied
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import redirect
 from django.utils.http import urlencode
 from django.views.decorators.http import require_POST
 
@@ -24,7 +25,6 @@ from rs3gw.storage.selectors import get_bucket, list_buckets
 
 BUCKETS_MAX = 500
 VERSIONS_MAX = 20
-PARTS = ("trace",)
 
 
 class TraceForm(forms.Form):
@@ -50,39 +50,36 @@ def trace_page(request: HttpRequest) -> HttpResponse:
         "buckets": [bucket.name for bucket in list_buckets()[:BUCKETS_MAX]],
         "own_region": settings.RS3GW_REGION,
     }
-    is_moving = False
     if "key" in request.GET:
         form = TraceForm(request.GET)
         if form.is_valid():
-            found = _traced(form.cleaned_data)
-            context |= found
-            is_moving = "story" in found and found["story"].is_moving
+            context |= _trace_context(form.cleaned_data)
         else:
             context["problem"] = "Give a bucket, and a key of 1 to 1024 bytes in it."
     # Refresh only while a change is in transit: each trace asks all nodes and regions.
-    is_live = is_moving or "live" in request.GET
-    return respond(request, "replication/trace.html", context, live=PARTS if is_live else ())
+    is_live = "live" in request.GET or ("summary" in context and context["summary"].is_moving)
+    return respond(request, "replication/trace.html", context, live=["trace"] if is_live else [])
 
 
-def _traced(asked: dict[str, str]) -> dict[str, Any]:
+def _trace_context(data: dict[str, str]) -> dict[str, Any]:
     question = Question(
-        bucket=asked["bucket"], key=asked["key"], version_id=asked["version_id"] or None
+        bucket=data["bucket"], key=data["key"], version_id=data["version_id"] or None
     )
     try:
         report = trace(question)
     except Rs3gwError as error:
         return {"problem": error.message}
     rules = [rule for rule in report["rules"] if rule["bucket"] == question.bucket]
-    newest, story = newest_of(report), summarise(report)
+    newest, summary = newest_of(report), summarise(report)
     rule_ids = selectors.rule_ids(question.bucket)
-    regions = [{"place": place, "rule_id": rule_ids.get(place.rule)} for place in story.regions]
+    regions = [{"place": place, "rule_id": rule_ids.get(place.rule)} for place in summary.regions]
     return {
         "subtitle": question.key,
-        "query": urlencode({name: value for name, value in asked.items() if value}),
+        "query": urlencode({name: value for name, value in data.items() if value}),
         "report": report,
-        "story": story,
+        "summary": summary,
         "regions": regions,
-        "about": next((region for region in regions if region["place"] == story.about), None),
+        "about": next((region for region in regions if region["place"] == summary.about), None),
         "newest": newest,
         "steps": steps(report["events"], rules, newest.dot if newest else (0, 0)),
         "versions": report["versions"][:VERSIONS_MAX],
@@ -97,41 +94,29 @@ def act(request: HttpRequest) -> HttpResponse:
     form = ActForm(request.POST)
     if not form.is_valid():
         messages.error(request, "Enter a bucket and a key.")
-        return HttpResponseRedirect(trace_url("", ""))
-    asked = form.cleaned_data
+        return redirect(trace_url("", ""))
+    data = form.cleaned_data
+    right = "change_copyjob" if data["copy"] else "change_delivery"
+    if not request.user.has_perm(f"replication.{right}"):
+        raise PermissionDenied
     try:
-        if asked["copy"]:
-            _copy(request, asked["bucket"], asked["key"], asked["copy"])
-        elif asked["hurry"]:
-            _hurry(request, asked["hurry"])
-        else:
-            _retry(request, asked["retry"] or 0)
+        _act(request, data)
     except Rs3gwError as error:
         messages.error(request, error.message)
-    return HttpResponseRedirect(trace_url(asked["bucket"], asked["key"], asked["version_id"]))
+    return redirect(trace_url(data["bucket"], data["key"], data["version_id"]))
 
 
-def _copy(request: HttpRequest, bucket: str, key: str, region: str) -> None:
-    if not request.user.has_perm("replication.change_copyjob"):
-        raise PermissionDenied
-    author = request.user.get_username()
-    single_object.copy_once(bucket=get_bucket(bucket), key=key, region=region, author=author)
-    messages.success(request, f"The object is being copied to {region}.")
-
-
-def _hurry(request: HttpRequest, region: str) -> None:
-    if not request.user.has_perm("replication.change_delivery"):
-        raise PermissionDenied
-    operator_actions.retry_failures(
-        cause="", kind=DestinationKind.REGION, destination=region, state=failures.WAITING
-    )
-    messages.success(request, f"Retrying the link to {region} now.")
-
-
-def _retry(request: HttpRequest, delivery: int) -> None:
-    if not request.user.has_perm("replication.change_delivery"):
-        raise PermissionDenied
-    if operator_actions.retry_parked(failures.parked_deliveries(limit=1, pk=delivery)):
+def _act(request: HttpRequest, data: dict[str, Any]) -> None:
+    if region := data["copy"]:
+        bucket, author = get_bucket(data["bucket"]), request.user.get_username()
+        single_object.copy_once(bucket=bucket, key=data["key"], region=region, author=author)
+        messages.success(request, f"The object is being copied to {region}.")
+    elif region := data["hurry"]:
+        operator_actions.retry_failures(
+            cause="", kind=DestinationKind.REGION, destination=region, state=failures.WAITING
+        )
+        messages.success(request, f"Retrying the link to {region} now.")
+    elif operator_actions.retry_parked(failures.parked_deliveries(limit=1, pk=data["retry"] or 0)):
         messages.success(request, "It is being sent again.")
     else:
         messages.warning(request, "The change was given up.")

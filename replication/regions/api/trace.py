@@ -1,4 +1,4 @@
-"""`/api/trace/`: where one key is, and why it is not somewhere."""
+"""`/api/trace/`: where one key is, and why a copy is missing."""
 
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -69,7 +69,7 @@ ExplainedRuleSerializer = serializer_of(Explained, "ExplainedRule")
 
 
 class TracedDestinationSerializer(Serializer):
-    """How far a change is on its way to one destination."""
+    """The delivery of a change to one destination."""
 
     destination = serializers.CharField()
     kind = serializers.CharField(help_text="member or region.")
@@ -121,7 +121,7 @@ class TraceSerializer(Serializer):
 class TraceView(APIView):
     @operation("trace", query=TraceQuerySerializer, answer=TraceSerializer)
     def get(self, request: Request, data: Data) -> Response:
-        """Ask every member and every region that the key goes to, now, and say what is missing."""
+        """Ask all members and destination regions for a key, and report what is missing."""
         return Response(trace(Question(**data)))
 
 

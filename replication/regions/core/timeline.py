@@ -1,8 +1,8 @@
-"""What happened to a key, step by step: writes, checks of rules, sends, failures, next attempts."""
+"""The timeline of a key: writes, checks of rules, deliveries, failures and next attempts."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Any
 
 from replication.core.events import EventKind
@@ -34,16 +34,13 @@ KINDS: Mapping[str, str] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Step:
-    """One thing that happened, or that comes next.
+    """One line of the timeline.
 
     Attributes:
-        at: When; None for the current state.
+        at: None for the current state.
         tone: `ok`, `warn`, `bad`, `info` or `off`.
-        what: Its headline.
-        detail: More about it; "" for nothing.
-        rule: The rule that it is about; "" for none.
         node: The node whose log has the event.
-        delivery: What can be retried or skipped on that node; 0 for nothing.
+        delivery: The id of what can be retried or skipped on that node; 0 for nothing.
     """
 
     at: datetime | None = None
@@ -59,9 +56,9 @@ def is_readable(event: Json) -> bool:
     """Return whether another node's description of an event is well-formed."""
     try:
         datetime.fromisoformat(event["written_at"])
-        for told in event["destinations"]:
-            Leg.from_json(told)
-            str(told["kind"] + told["destination"])
+        for destination in event["destinations"]:
+            Leg.from_json(destination)
+            str(destination["kind"] + destination["destination"])
         return bool(event["node"] and event["kind"] and int(event["actor"]) and event["written_in"])
     except (ValueError, TypeError, KeyError, AttributeError):
         return False
@@ -75,54 +72,51 @@ def steps(events: Sequence[Json], rules: Sequence[Json], newest: tuple[int, int]
         rules: What each rule of the bucket does with the newest version.
         newest: Actor and number of the newest version; its rules and destinations are shown.
     """
-    found: list[Step] = []
-    told: set[tuple[int, int]] = set()
+    timeline: list[Step] = []
+    seen: set[tuple[int, int]] = set()
     for event in events:
         dot = (int(event["actor"]), int(event["seq"]))
-        if dot not in told:
-            told.add(dot)
-            found.append(_change(event))
+        if dot not in seen:
+            seen.add(dot)
+            timeline.append(_write_step(event))
             if dot == newest:
-                found += map(_check, rules)
+                timeline += map(_rule_step, rules)
         if dot == newest:
-            found += _sends(event)
+            timeline += _delivery_steps(event)
         else:
-            found += (step for step in _sends(event) if step.tone in ("bad", "warn"))
-    if found and all(step.tone not in ("bad", "info") for step in found):
-        found.append(Step(tone="off", what="Nothing is waiting, and nothing failed"))
-    return found
+            timeline += (step for step in _delivery_steps(event) if step.tone in ("bad", "warn"))
+    if timeline and all(step.tone not in ("bad", "info") for step in timeline):
+        timeline.append(Step(tone="off", what="Nothing is waiting, and nothing failed"))
+    return timeline
 
 
-def _change(event: Json) -> Step:
+def _write_step(event: Json) -> Step:
+    # Nodes of earlier releases send no request id.
+    request = f"by request {event['request_id']}; " if event.get("request_id") else ""
     return Step(
         at=datetime.fromisoformat(event["written_at"]),
         what=f"{KINDS.get(str(event['kind']), 'Changed')} in {event['written_in']}",
-        detail=f"{_request(event)}it is in the log of {event['node']}",
+        detail=f"{request}it is in the log of {event['node']}",
         node=str(event["node"]),
     )
 
 
-def _request(event: Json) -> str:
-    # Nodes of earlier releases send no request id.
-    return f"by request {event['request_id']}; " if event.get("request_id") else ""
+def _rule_step(rule: Json) -> Step:
+    tone, verb = "off", "does not send"
+    if rule["is_chosen"]:
+        tone, verb = "warn" if rule["reason"] else "ok", "sends"
+    what = f"{verb} it to {rule['region']}"
+    return Step(tone=tone, what=what, detail=rule["reason"], rule=rule["rule"])
 
 
-def _check(rule: Json) -> Step:
-    if not rule["is_chosen"]:
-        what = f"does not send it to {rule['region']}"
-        return Step(tone="off", what=what, detail=str(rule["reason"]), rule=str(rule["rule"]))
-    tone = "warn" if rule["reason"] else "ok"
-    what = f"sends it to {rule['region']}"
-    return Step(tone=tone, what=what, detail=str(rule["reason"]), rule=str(rule["rule"]))
-
-
-def _sends(event: Json) -> Iterator[Step]:
-    for told in event["destinations"]:
-        leg, name, node = Leg.from_json(told), str(told["destination"]), str(event["node"])
+def _delivery_steps(event: Json) -> Iterator[Step]:
+    node = str(event["node"])
+    for destination in event["destinations"]:
+        leg, name = Leg.from_json(destination), str(destination["destination"])
         if leg.state is LegState.DELIVERED:
             yield Step(what=f"Delivered to {name}", node=node)
         elif leg.state is LegState.SKIPPED:
-            yield Step(tone="off", what=f"Given up for {name}", detail=leg.words, node=node)
+            yield Step(tone="off", what=f"Given up for {name}", detail=leg.explanation, node=node)
         elif leg.state is not LegState.NOT_MEANT:
             yield from _unfinished(leg, name, node)
 
@@ -131,22 +125,13 @@ def _unfinished(leg: Leg, name: str, node: str) -> Iterator[Step]:
     if leg.attempts or leg.state is LegState.PARKED:
         times = f"{leg.attempts} times" if leg.attempts > 1 else "once"
         what = f"Sending to {name} failed {times}" if leg.attempts else f"{name} did not accept it"
-        yield Step(at=_moment(leg.since_ms), tone="bad", what=what, detail=leg.words, node=node)
+        yield Step(at=leg.failed_at, tone="bad", what=what, detail=leg.explanation, node=node)
+    detail = "" if leg.attempts else leg.explanation
     if leg.state is LegState.PARKED:
-        yield Step(
-            tone="bad",
-            what=f"Waits for you before it is sent to {name} again",
-            node=node,
-            delivery=leg.delivery,
-        )
-    elif leg.next_attempt_ms:
+        what = f"Waits for you before it is sent to {name} again"
+        yield Step(tone="bad", what=what, node=node, delivery=leg.delivery)
+    elif at := leg.next_attempt_at:
         what = f"Retrying for {name}"
-        at, detail = _moment(leg.next_attempt_ms), "" if leg.attempts else leg.words
         yield Step(at=at, tone="info", what=what, detail=detail, node=node, delivery=leg.delivery)
     else:
-        detail = "" if leg.attempts else leg.words
         yield Step(tone="info", what=f"Waits to be sent to {name}", detail=detail, node=node)
-
-
-def _moment(since_1970_ms: int) -> datetime | None:
-    return datetime.fromtimestamp(since_1970_ms / 1000, UTC) if since_1970_ms else None

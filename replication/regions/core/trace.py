@@ -12,8 +12,6 @@ from rs3gw.common.units import format_duration
 
 
 class ServedKind(StrEnum):
-    """What readers get."""
-
     OBJECT = "object"
     DELETE_MARKER = "delete_marker"
     DELETED = "deleted"
@@ -21,12 +19,9 @@ class ServedKind(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Served:
-    """The version of a key that a place serves, or the delete that it has seen.
+    """The version of a key that a node or region serves, or the delete that it has seen.
 
-    Attributes:
-        actor: Writer id; with `seq` the same everywhere.
-        hlc: Hybrid logical timestamp of the write.
-        etag: Without quotes; where a rule changes objects on their way, another one there.
+    `etag` has no quotes, and differs between regions if a rule transforms the object.
     """
 
     actor: int
@@ -69,13 +64,11 @@ class Served:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
-    """What a node or a region says of the key.
+    """What a node or region answers about the key.
 
     Attributes:
-        name: Whose answer it is.
-        served: None when it has none.
-        problem: Why there is no answer; "" when there is.
-        can_answer: Whether it is of a kind that can be asked.
+        problem: Why there is no answer; "" if there is one.
+        can_answer: False for an S3 endpoint.
     """
 
     name: str
@@ -97,15 +90,15 @@ class LegState(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Leg:
-    """A change on its way to one destination.
+    """The delivery of a change to one destination.
 
     Attributes:
-        attempts: Failed ones.
-        reason: Why it is not there yet, in words.
-        cause: The same as one of `replication.core.failures`; "" where nothing failed.
-        next_attempt_ms: When it is tried again, in ms since 1970; 0 for now or never.
-        since_ms: When it failed first; 0 when it has not.
-        delivery: Its row on the node that sends it, to be retried or skipped; 0 for none.
+        attempts: Failed attempts.
+        reason: Why it has not arrived.
+        cause: One of `replication.core.failures.Cause`; "" if nothing failed.
+        next_attempt_ms: In ms since 1970; 0 for now or never.
+        since_ms: When it first failed; 0 if it has not.
+        delivery: The id of its row on the sending node, to retry or skip it; 0 for none.
     """
 
     state: LegState
@@ -118,12 +111,14 @@ class Leg:
 
     @property
     def next_attempt_at(self) -> datetime | None:
-        """Return when it is tried again; None for now or never."""
-        since_1970_ms = self.next_attempt_ms
-        return datetime.fromtimestamp(since_1970_ms / 1000, UTC) if since_1970_ms else None
+        return _moment(self.next_attempt_ms)
 
     @property
-    def words(self) -> str:
+    def failed_at(self) -> datetime | None:
+        return _moment(self.since_ms)
+
+    @property
+    def explanation(self) -> str:
         """Return why the change has not arrived yet."""
         return in_words(self.cause, self.reason).strip().rstrip(".")
 
@@ -133,18 +128,14 @@ class Leg:
             "attempts": self.attempts,
             "reason": self.reason,
             "cause": self.cause,
-            "next_attempt_at": _text(self.next_attempt_ms),
-            "failed_at": _text(self.since_ms),
+            "next_attempt_at": self.next_attempt_at.isoformat() if self.next_attempt_at else None,
+            "failed_at": self.failed_at.isoformat() if self.failed_at else None,
             "delivery": self.delivery or None,
         }
 
     @classmethod
     def from_json(cls, value: Mapping[str, Any]) -> "Leg":
-        """Return what `to_json` wrote, also on a node of an earlier release.
-
-        Raises:
-            ValueError, TypeError, KeyError: It is something else.
-        """
+        """Parse `to_json` of any release; raises `ValueError`, `TypeError` or `KeyError`."""
         return cls(
             state=LegState(value["state"]),
             attempts=int(value["attempts"]),
@@ -156,9 +147,8 @@ class Leg:
         )
 
 
-def _text(since_1970_ms: int) -> str | None:
-    moment = datetime.fromtimestamp(since_1970_ms / 1000, UTC)
-    return moment.isoformat() if since_1970_ms else None
+def _moment(since_1970_ms: int) -> datetime | None:
+    return datetime.fromtimestamp(since_1970_ms / 1000, UTC) if since_1970_ms else None
 
 
 def _since_1970_ms(text: str | None) -> int:
@@ -167,8 +157,8 @@ def _since_1970_ms(text: str | None) -> int:
 
 def newest(answers: Iterable[Answer]) -> Served | None:
     """Return the newest version that any of these places serves."""
-    found = [answer.served for answer in answers if answer.served is not None]
-    return max(found, key=Served.order_key, default=None)
+    versions = [answer.served for answer in answers if answer.served is not None]
+    return max(versions, key=Served.order_key, default=None)
 
 
 def verdict(
@@ -182,29 +172,27 @@ def verdict(
     """Return in one or a few plain sentences where a key is, and what is missing where.
 
     Args:
-        members: The answers of all members of this region.
-        regions: Those of the remote regions that the key goes to.
+        regions: The answers of the remote regions that the key goes to.
         known: The versions that this region still holds, the newest first.
         legs: How far the newest version is on its way, by region.
-        now_ms: Now, in ms since 1970.
     """
-    subject = newest(members)
-    said = [_of_members(members, subject)]
-    said += [
-        _of_region(answer, subject, known, legs.get(answer.name), now_ms) for answer in regions
+    latest = newest(members)
+    sentences = [_of_members(members, latest)]
+    sentences += [
+        _of_region(answer, latest, known, legs.get(answer.name), now_ms) for answer in regions
     ]
-    if subject is not None and not regions:
-        said.append("No rule sends it to another region.")
-    return " ".join(said)
+    if latest is not None and not regions:
+        sentences.append("No rule sends it to another region.")
+    return " ".join(sentences)
 
 
-def _of_members(members: Sequence[Answer], subject: Served | None) -> str:
+def _of_members(members: Sequence[Answer], latest: Served | None) -> str:
     silent = [answer.name for answer in members if answer.problem]
     rest = f" {', '.join(silent)} {_verb(silent, 'does', 'do')} not answer." if silent else ""
-    if subject is None:
+    if latest is None:
         return f"No node of this region has it.{rest}"
-    having = [a for a in members if a.served is not None and a.served.dot == subject.dot]
-    is_there = subject.kind is ServedKind.OBJECT
+    having = [a for a in members if a.served is not None and a.served.dot == latest.dot]
+    is_there = latest.kind is ServedKind.OBJECT
     count = f"{len(having)} of {len(members)} {_verb(members, 'node', 'nodes')}"
     behind = [a.name for a in members if a not in having and not a.problem]
     if behind:
@@ -217,13 +205,13 @@ def _verb(things: Sequence[object], one: str, many: str) -> str:
 
 
 def _of_region(
-    answer: Answer, subject: Served | None, known: Sequence[Served], leg: Leg | None, now_ms: int
+    answer: Answer, latest: Served | None, known: Sequence[Served], leg: Leg | None, now_ms: int
 ) -> str:
     served = answer.served
-    if served is not None and (subject is None or served.dot == subject.dot):
+    if served is not None and (latest is None or served.dot == latest.dot):
         is_there = served.kind is ServedKind.OBJECT
         return f"{answer.name} has it." if is_there else f"It is deleted in {answer.name} too."
-    if subject is None:
+    if latest is None:
         return f"{answer.name} {_silence(answer) if answer.problem else 'does not have it'}."
     if answer.problem:
         state = _silence(answer)
@@ -231,33 +219,32 @@ def _of_region(
             return f"{answer.name} {state}; the newest was delivered there."
     elif served is None:
         state = "does not have it"
-    elif served.order_key() > subject.order_key():
+    elif served.order_key() > latest.order_key():
         if served.kind is not ServedKind.OBJECT:
             return f"It was deleted in {answer.name} since."
         return f"{answer.name} has a newer version, which was written elsewhere."
     else:
-        before = [other.dot for other in known if other.order_key() < subject.order_key()][:1]
+        before = [other.dot for other in known if other.order_key() < latest.order_key()][:1]
         state = f"has {'the version before this one' if served.dot in before else 'an older one'}"
-    return f"{answer.name} {state}; {_why(leg, subject, now_ms)}."
+    return f"{answer.name} {state}; {_why(leg, latest, now_ms)}."
 
 
 def _silence(answer: Answer) -> str:
     return "does not answer" if answer.can_answer else "cannot be asked"
 
 
-def _why(leg: Leg | None, subject: Served, now_ms: int) -> str:
+def _why(leg: Leg | None, latest: Served, now_ms: int) -> str:
     if leg is None or leg.state is LegState.NOT_MEANT:
         return "no rule sends the newest there"
     if leg.state is LegState.DELIVERED:
         return "the newest arrived there, but has not reached every node yet or was deleted since"
-    reason = leg.words
+    reason = leg.explanation
     if leg.state is LegState.PARKED:
         return f"the newest needs an operator: {reason}"
     if leg.state is LegState.SKIPPED:
         return f"the newest was given up: {reason}"
-    age = format_duration(max(0, now_ms - physical_ms(subject.hlc)) / 1000)
+    age = format_duration(max(0, now_ms - physical_ms(latest.hlc)) / 1000)
     if leg.next_attempt_ms > now_ms:
-        until = datetime.fromtimestamp(leg.next_attempt_ms / 1000, UTC).strftime("%H:%M:%S")
-        rests = f"the link is not retried until {until} UTC"
-        reason = f"{rests} ({reason})" if reason else rests
+        backoff = f"the link is not retried until {leg.next_attempt_at:%H:%M:%S} UTC"
+        reason = f"{backoff} ({reason})" if reason else backoff
     return f"the newest has waited for {age}{': ' if reason else ''}{reason}"

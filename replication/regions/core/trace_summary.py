@@ -17,12 +17,7 @@ MOVING = frozenset({LegState.WAITING, LegState.RETRY})
 class Explained:
     """What one rule does with a change.
 
-    Attributes:
-        rule: Its name.
-        bucket: The bucket that it is about.
-        region: Where it leads.
-        is_chosen: Whether it sends the change.
-        reason: Why it does not, or a caveat if it does; "" for nothing.
+    `is_chosen` if it sends the change. `reason` is why it does not, or a caveat if it does.
     """
 
     rule: str
@@ -33,21 +28,14 @@ class Explained:
 
 
 def explain(
-    rules: Iterable[Rule],
-    event: ReplicationEvent,
-    *,
-    own_region: str,
-    retention_seconds: float,
+    rules: Iterable[Rule], event: ReplicationEvent, *, own_region: str, retention_seconds: float
 ) -> list[Explained]:
-    """Return what each rule does with a change, in the order in which rules are asked.
+    """Return what each rule, of any bucket, does with a change, in the order of `by_rank`.
 
-    Args:
-        rules: All rules of this region, whatever their bucket.
-        event: The change, as it stands or stood in the log.
-        retention_seconds: How long the log keeps what was delivered.
+    `retention_seconds` is how long the log keeps delivered changes.
     """
     chosen: dict[str, str] = {}
-    found = []
+    explained = []
     for rule in by_rank(rules):
         reason = mismatch(rule, event, own_region=own_region)
         if not reason and not rule.reads_back_to(event.created_at_ms, retention_seconds):
@@ -61,7 +49,7 @@ def explain(
         if is_chosen:
             chosen[rule.region] = rule.name
             reason = "it is paused, so its changes wait" if rule.is_paused else ""
-        found.append(
+        explained.append(
             Explained(
                 rule=rule.name,
                 region=rule.region,
@@ -70,7 +58,7 @@ def explain(
                 bucket=rule.bucket,
             )
         )
-    return found
+    return explained
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,13 +66,10 @@ class Place:
     """A node or a region, and what it has of the key.
 
     Attributes:
-        state: A word or two.
         tone: `ok`, `warn`, `bad`, `info` or `off`.
-        served: What readers get there; None for nothing, or when it does not answer.
-        why: Why it is not the newest version, in a clause; "" when it is.
-        rule: The rule that decides about it; "" for none.
-        leg: How far the newest version is on its way there.
-        has_newest: Whether it serves the newest version that is known here.
+        served: What readers get there; None for nothing, or if it does not answer.
+        why: Why that is not the newest version, as a clause.
+        leg: The delivery of the newest version to this place.
     """
 
     name: str
@@ -107,12 +92,10 @@ class Summary:
     """The summary of a trace, for display.
 
     Attributes:
-        headline: Where the key is not and why; where it is when nothing is wrong.
-        tone: As in `Place`.
-        about: The region that the headline is about; None when it is about none.
-        nodes: The members of this region.
+        headline: Where the key is missing and why; where it is if nothing is wrong.
+        about: The region that the headline is about, if any.
         regions: The remote regions that rules of the bucket name.
-        is_moving: Whether something is on its way.
+        is_moving: Whether a change is in transit.
     """
 
     headline: str
@@ -125,18 +108,16 @@ class Summary:
 
 def legs_of(newest: Served | None, events: Iterable[Json]) -> dict[str, Leg]:
     """Return how far the newest version is on its way to each region, as its sender says."""
-    found: dict[str, Leg] = {}
+    legs: dict[str, Leg] = {}
     for event in events:
         if newest is None or (event.get("actor"), event.get("seq")) != newest.dot:
             continue
         for destination in event["destinations"]:
             name = str(destination["destination"])
-            known = found.get(name)
-            if destination["kind"] == "region" and (
-                known is None or known.state is LegState.NOT_MEANT
-            ):
-                found[name] = Leg.from_json(destination)
-    return found
+            is_first = name not in legs or legs[name].state is LegState.NOT_MEANT
+            if destination["kind"] == "region" and is_first:
+                legs[name] = Leg.from_json(destination)
+    return legs
 
 
 def newest_of(report: Json) -> Served | None:
@@ -155,14 +136,9 @@ def summarise(report: Json) -> Summary:
         _region(place, newest, legs.get(place["name"]), rules) for place in report["regions"]
     )
     headline, tone, about = _headline(newest, nodes, regions)
+    is_moving = any(one.is_moving for one in regions) or any(one.tone == "warn" for one in nodes)
     return Summary(
-        headline=headline,
-        tone=tone,
-        about=about,
-        nodes=nodes,
-        regions=regions,
-        is_moving=any(place.is_moving for place in regions)
-        or any(node.tone == "warn" for node in nodes),
+        headline=headline, tone=tone, about=about, nodes=nodes, regions=regions, is_moving=is_moving
     )
 
 
@@ -172,15 +148,15 @@ def _served(place: Json) -> Served | None:
 
 def _node(place: Json, newest: Served | None) -> Place:
     served = _served(place)
-    made = Place(name=place["name"], state="Nothing", tone="off", served=served)
+    base = Place(name=place["name"], state="Nothing", tone="off", served=served)
     if place["problem"]:
         why = "" if place["problem"] == SILENT else place["problem"]
-        return replace(made, state="No answer", tone="bad", why=why)
+        return replace(base, state="No answer", tone="bad", why=why)
     if newest is None:
-        return made
+        return base
     if served is not None and served.dot == newest.dot:
-        return replace(made, state=_label(served), tone="ok", has_newest=True)
-    return replace(made, state="Not received yet", tone="warn")
+        return replace(base, state=_label(served), tone="ok", has_newest=True)
+    return replace(base, state="Not received yet", tone="warn")
 
 
 def _label(served: Served) -> str:
@@ -190,52 +166,60 @@ def _label(served: Served) -> str:
 def _region(place: Json, newest: Served | None, leg: Leg | None, rules: Sequence[Json]) -> Place:
     served, name = _served(place), str(place["name"])
     chosen = [rule for rule in rules if rule["region"] == name and rule["is_chosen"]]
-    asked = chosen or [rule for rule in rules if rule["region"] == name]
-    made = Place(
+    candidates = chosen or [rule for rule in rules if rule["region"] == name]
+    base = Place(
         name=name,
         state="Nothing",
         tone="off",
         served=served,
-        rule=str(asked[0]["rule"]) if asked else "",
+        rule=str(candidates[0]["rule"]) if candidates else "",
         leg=leg,
     )
     if served is not None and (newest is None or served.dot == newest.dot):
-        return replace(made, state=_label(served), tone="ok", has_newest=True)
+        return replace(base, state=_label(served), tone="ok", has_newest=True)
     if newest is None:
-        return replace(made, why=place["problem"])
+        return replace(base, why=place["problem"])
     if served is not None and served.order_key() > newest.order_key():
         if served.kind is not ServedKind.OBJECT:
-            return replace(made, state="Deleted there", tone="info", why="it was deleted there")
-        return replace(made, state="Newer version", tone="info", why="it was written elsewhere")
+            return replace(base, state="Deleted there", tone="info", why="it was deleted there")
+        return replace(base, state="Newer version", tone="info", why="it was written elsewhere")
     if leg is None or leg.state is LegState.NOT_MEANT:
-        return _left_out(made, place, chosen, asked)
-    return _on_its_way(made, place, leg)
+        return _left_out(base, place, chosen, candidates)
+    return _with_delivery(base, place, leg)
 
 
-def _left_out(made: Place, place: Json, chosen: Sequence[Json], asked: Sequence[Json]) -> Place:
-    """Return a region to which nothing is on its way."""
+def _left_out(
+    base: Place, place: Json, chosen: Sequence[Json], candidates: Sequence[Json]
+) -> Place:
+    """Return the state of a region to which no change is in transit."""
     if chosen and place["problem"]:
         # An event that has left the log was delivered; otherwise the region would be marked as
         # needing a new copy.
-        return replace(made, state="Cannot say", why=place["problem"])
+        return replace(base, state="Unknown", why=place["problem"])
     if chosen:
-        return replace(made, state="Missing", tone="bad", why="it was sent and is gone there")
-    why = f"the rule leaves it out: {asked[0]['reason']}" if asked else "no rule sends it there"
-    return replace(made, state="Left out by rule", why=why)
+        return replace(base, state="Missing", tone="bad", why="it was sent and is gone there")
+    why = (
+        f"the rule leaves it out: {candidates[0]['reason']}"
+        if candidates
+        else "no rule sends it there"
+    )
+    return replace(base, state="Left out by rule", why=why)
 
 
-def _on_its_way(made: Place, place: Json, leg: Leg) -> Place:
+def _with_delivery(base: Place, place: Json, leg: Leg) -> Place:
     if leg.state is LegState.PARKED:
-        return replace(made, state="Needs you", tone="bad", why=leg.words)
+        return replace(base, state="Needs you", tone="bad", why=leg.explanation)
     if leg.state is LegState.SKIPPED:
-        return replace(made, state="Given up", tone="warn", why=f"it was given up: {leg.words}")
+        return replace(
+            base, state="Given up", tone="warn", why=f"it was given up: {leg.explanation}"
+        )
     if leg.state is LegState.DELIVERED:
         if place["problem"]:
-            return replace(made, state="Delivered", tone="ok", has_newest=True)
+            return replace(base, state="Delivered", tone="ok", has_newest=True)
         why = "it arrived there, but has not reached every node yet or was deleted since"
-        return replace(made, state="Delivered", tone="info", why=why)
-    why = leg.words or "it is waiting in the queue"
-    return replace(made, state="On its way", tone="warn", why=why)
+        return replace(base, state="Delivered", tone="info", why=why)
+    why = leg.explanation or "it is waiting in the queue"
+    return replace(base, state="On its way", tone="warn", why=why)
 
 
 def _headline(
