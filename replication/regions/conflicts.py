@@ -12,7 +12,6 @@ from django.db.models import QuerySet
 
 from cluster import selectors as cluster_selectors
 from replication.log import bodies, consistency, engine, polling
-from replication.log.bodies import open_body
 from replication.log.bucket_writes import delete_bucket_setting, put_bucket_setting
 from replication.log.errors import ControlError, StaleEdit
 from replication.log.object_writes import copy_object, decide_object
@@ -21,7 +20,7 @@ from replication.regions.core.conflict_choices import (
     Line,
     difference,
     folders_of,
-    key_beside,
+    key_for_loser,
     rule_like,
     shortened,
 )
@@ -45,11 +44,7 @@ NAMES_MAX = 20
 
 
 def get_strategy(bucket: Bucket) -> Strategy:
-    """Return how a bucket resolves conflicts.
-
-    Raises:
-        BadStrategy, BadRule: A node of a later version set what this one cannot read.
-    """
+    """Return a bucket's strategy; raises `BadStrategy` or `BadRule` for one of a later release."""
     return parse_strategy(bucket.resolution)
 
 
@@ -105,25 +100,26 @@ def get_rollout(bucket: Bucket) -> Rollout:
     answers = polling.ask(
         members,
         polling.request("GET", f"{STRATEGY_PATH}?bucket={bucket.incarnation}"),
-        is_enough=lambda found: len(found) >= len(members),
+        is_enough=lambda strategies: len(strategies) >= len(members),
     )
-    found = {node_id: answer.decode(errors="replace") for node_id, answer in answers.items()}
-    found[identity.load().node_id] = bucket.resolution_in_force
-    names = sorted({node.node_id for node in members} | found.keys())
-    done = tuple(name for name in names if found.get(name) == bucket.resolution)
+    strategies = {node_id: answer.decode(errors="replace") for node_id, answer in answers.items()}
+    strategies[identity.load().node_id] = bucket.resolution_in_force
+    names = sorted({node.node_id for node in members} | strategies.keys())
+    done = tuple(name for name in names if strategies.get(name) == bucket.resolution)
     return Rollout(done=done, waiting=tuple(name for name in names if name not in done))
 
 
 def find_value(record: ConflictRecord, name: str) -> ConflictValue:
-    """Return one of the writes of a conflict by its name, `actor.seq`.
-
-    Raises:
-        ControlError: The conflict has no such write.
-    """
+    """Return a write of a conflict by its name, `actor.seq`, or raise `ControlError`."""
     values = {str(value): value for value in record.values.all()}
     if name not in values:
         raise ControlError(f"This conflict has no write {name[:80]!r}; it has {', '.join(values)}.")
     return values[name]
+
+
+def shown_write(record: ConflictRecord) -> str:
+    """Return the name of the write that readers see, or saw before a decision."""
+    return f"{record.winner_actor}.{record.winner_seq}"
 
 
 def choose_value(record: ConflictRecord, wanted: str) -> ConflictValue:
@@ -134,19 +130,15 @@ def choose_value(record: ConflictRecord, wanted: str) -> ConflictValue:
         ControlError: A write never arrived on this node, so a rule cannot compare them.
     """
     values = list(record.values.select_related("record"))
-    named = [value for value in values if str(value) == wanted]
-    if named:
-        return named[0]
-    known = [resolution.candidate_of(read_value(value)) for value in values]
-    return values[choose(parse_rule(wanted), known)]
+    for value in values:
+        if str(value) == wanted:
+            return value
+    candidates = [resolution.candidate_of(read_value(value)) for value in values]
+    return values[choose(parse_rule(wanted), candidates)]
 
 
 def read_value(value: ConflictValue) -> Entry:
-    """Return a write of a conflict, as an entry whose body can be opened.
-
-    Raises:
-        ControlError: It never arrived on this node.
-    """
+    """Return a write of a conflict as an entry; raises `ControlError` if it never arrived."""
     entry = conflicts.read_entry(value)
     if entry is None:
         raise ControlError("This write never arrived on this node. Ask another node for it.")
@@ -159,9 +151,9 @@ def describe_value(record: ConflictRecord, value: ConflictValue) -> dict[str, An
     headers = None if entry is None else entry.headers
     return {
         "write": str(value),
-        "is_shown": (value.actor, value.seq) == (record.winner_actor, record.winner_seq),
+        "is_shown": str(value) == shown_write(record),
         "is_here": entry is not None,
-        "is_delete": entry is not None and _is_delete(entry),
+        "is_delete": entry is not None and is_delete(entry),
         "written_at": clock.from_ms(hlc.physical_ms(value.hlc)),
         "node": "" if entry is None else entry.origin_node,
         "region": "" if entry is None else entry.origin_region,
@@ -194,33 +186,24 @@ def keep_value(
     _require_bodies(entry)
     if others_to:
         others = [read_value(other) for other in record.values.exclude(pk=value.pk)]
-        _copy_all([other for other in others if not _is_delete(other)], bucket, others_to)
+        for number, other in enumerate((one for one in others if not is_delete(one)), 1):
+            _copy_value(other, bucket, others_to if number == 1 else f"{others_to}.{number}")
 
     def check(_: Bucket) -> None:
-        known = ConflictRecord.objects.filter(pk=record.pk, is_standing=record.is_standing)
-        if not known.exists():
+        unchanged = ConflictRecord.objects.filter(pk=record.pk, is_standing=record.is_standing)
+        if not unchanged.exists():
             raise StaleEdit
 
-    return decide_object(bucket=bucket, source=_of_here(entry), author=author, check=check)
+    source = _without_source_description(entry)
+    return decide_object(bucket=bucket, source=source, author=author, check=check)
 
 
-def _is_delete(entry: Entry) -> bool:
+def is_delete(entry: Entry) -> bool:
     return entry.is_tombstone or entry.is_delete_marker
 
 
-def _copy_all(entries: Sequence[Entry], bucket: Bucket, key: str) -> None:
-    for number, entry in enumerate(entries, 1):
-        copy_value(entry, bucket=bucket, key=key if number == 1 else f"{key}.{number}")
-
-
-def copy_value(entry: Entry, *, bucket: Bucket, key: str) -> Entry:
-    """Write a value of a conflict under another key, which must be free.
-
-    Raises:
-        ControlError: The key is in use, or is no key.
-        BodyMissing, BodyLost: No node that answers has its bytes.
-        WriteRefused, WriteIndeterminate: As in `put_object`.
-    """
+def _copy_value(entry: Entry, bucket: Bucket, key: str) -> None:
+    """Write a value of a conflict under another key, which must be free."""
     if not 0 < len(key.encode()) <= 1024:
         raise ControlError("A key has 1 to 1024 bytes.")
 
@@ -230,14 +213,14 @@ def copy_value(entry: Entry, *, bucket: Bucket, key: str) -> Entry:
 
     must_be_free(selectors.find_entry(bucket, key))
     _require_bodies(entry)
-    own = _of_here(entry)
-    return copy_object(
-        bucket=bucket, key=key, source=own, headers=own.headers, condition=must_be_free
+    source = _without_source_description(entry)
+    copy_object(
+        bucket=bucket, key=key, source=source, headers=source.headers, condition=must_be_free
     )
 
 
-def _of_here(entry: Entry) -> Entry:
-    """Return an entry without its description of a transformed source."""
+def _without_source_description(entry: Entry) -> Entry:
+    """Return an entry without the headers that describe the original of a transformed copy."""
     return replace(entry, headers=replace(entry.headers, source={}))
 
 
@@ -257,45 +240,34 @@ class Settled:
     has_more: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Others:
-    """Options for settling many conflicts.
-
-    Attributes:
-        decided: Include conflicts that a strategy has decided and no write has ended.
-        kept: Keep the losing values under other keys.
-    """
-
-    decided: bool = False
-    kept: bool = False
-
-
-WAITING_ONLY = Others()
-
-
 def conflicts_in(
-    bucket: Bucket, prefix: str = "", others: Others = WAITING_ONLY
+    bucket: Bucket, prefix: str, *, includes_decided: bool
 ) -> QuerySet[ConflictRecord]:
-    """Return a bucket's unsettled conflicts below a prefix, the oldest first."""
-    found = ConflictRecord.objects.filter(bucket=bucket, is_standing=True, key__gte=prefix)
-    end = successor(prefix)
-    if end is not None:
-        found = found.filter(key__lt=end)
-    if not others.decided:
-        found = found.filter(state=ConflictState.OPEN)
-    return found.order_by("pk").select_related("bucket")
+    """Return a bucket's unsettled conflicts below a prefix, the oldest first.
+
+    `includes_decided` adds conflicts that a strategy has decided and no write has ended.
+    """
+    records = ConflictRecord.objects.filter(bucket=bucket, is_standing=True, key__gte=prefix)
+    if (end := successor(prefix)) is not None:
+        records = records.filter(key__lt=end)
+    if not includes_decided:
+        records = records.filter(state=ConflictState.OPEN)
+    return records.order_by("pk").select_related("bucket")
 
 
-def settle_many(
+def settle_many(  # noqa: PLR0913  (the fields of the request)
     *,
     bucket: Bucket,
     prefix: str = "",
     rule: str = "newest",
     limit: int = 100,
-    others: Others = WAITING_ONLY,
+    includes_decided: bool = False,
+    keeps_others: bool = False,
     author: str,
 ) -> Settled:
     """Settle up to `limit` conflicts below a prefix by a rule such as `largest`, oldest first.
+
+    With `keeps_others`, the losing values are kept under other keys.
 
     Raises:
         BadRule: The rule cannot be read.
@@ -304,21 +276,21 @@ def settle_many(
     if not 1 <= limit <= MANY_MAX:
         raise ControlError(f"Settle 1 to {MANY_MAX} conflicts at once.")
     parse_rule(rule)
-    found = list(conflicts_in(bucket, prefix, others)[: limit + 1])
+    records = list(conflicts_in(bucket, prefix, includes_decided=includes_decided)[: limit + 1])
     failed: list[tuple[str, str]] = []
     done = 0
     deadline = clock.monotonic() + MANY_SECONDS_MAX
-    for record in found[:limit]:
+    for record in records[:limit]:
         if clock.monotonic() > deadline:
             break
         try:
             value = choose_value(record, rule)
-            others_to = key_beside(record.key, "other") if others.kept else ""
+            others_to = key_for_loser(record.key, "other") if keeps_others else ""
             keep_value(record=record, value=value, others_to=others_to, author=author)
             done += 1
         except Rs3gwError as error:
             failed.append((record.key, error.message))
-    has_more = len(found) > done + len(failed)
+    has_more = len(records) > done + len(failed)
     return Settled(done=done, failed=tuple(failed), has_more=has_more)
 
 
@@ -344,19 +316,14 @@ def compare_texts(old: ConflictValue, new: ConflictValue) -> Texts:
 
 
 def _lines_of(entry: Entry) -> list[str]:
-    """Return the lines of an object.
-
-    Raises:
-        ControlError: It is no text, or too large.
-        BodyMissing, BodyLost, BodySealed: Its bytes cannot be read.
-    """
-    if entry.is_tombstone or entry.is_delete_marker:
+    """Return the lines of a small text; raises `Rs3gwError` for other or unreadable objects."""
+    if is_delete(entry):
         return []
     if entry.size_bytes > TEXT_BYTES_MAX:
         limit = f"{TEXT_BYTES_MAX // 1024} KiB"
         raise ControlError(f"Only texts up to {limit} are compared. Download both instead.")
     try:
-        text = b"".join(open_body(entry)).decode()
+        text = b"".join(bodies.open_body(entry)).decode()
     except UnicodeDecodeError:
         text = "\0"
     if "\0" in text:
@@ -364,35 +331,26 @@ def _lines_of(entry: Entry) -> list[str]:
     return text.splitlines()
 
 
-@dataclass(frozen=True, slots=True)
-class Similar:
-    """The number of other conflicts below a prefix, up to `COUNTED_MAX`."""
+def count_similar(record: ConflictRecord) -> dict[str, int]:
+    """Count the other conflicts in each folder above a conflict, up to `COUNTED_MAX`.
 
-    prefix: str
-    count: int
-
-
-def similar(record: ConflictRecord) -> list[Similar]:
-    """Count the other conflicts in each folder above a conflict, the nearest folder first."""
-    found: list[Similar] = []
+    The nearest folder comes first. A folder that adds no conflict is left out.
+    """
+    counts: dict[str, int] = {}
     for prefix in folders_of(record.key):
-        others = conflicts_in(record.bucket, prefix, Others(decided=True)).exclude(pk=record.pk)
+        others = conflicts_in(record.bucket, prefix, includes_decided=True).exclude(pk=record.pk)
         count = others[:COUNTED_MAX].count()
-        if count > (found[-1].count if found else 0):
-            found.append(Similar(prefix, count))
-    return found
+        if count > max(counts.values(), default=0):
+            counts[prefix] = count
+    return counts
 
 
 def rule_of_choice(record: ConflictRecord, write: str) -> str:
-    """Return a rule that decides other conflicts as one write of this one would be kept.
-
-    Raises:
-        ControlError: There is no such write, or no rule says what was chosen.
-    """
+    """Return a rule that repeats this choice for other conflicts, or raise `ControlError`."""
     chosen = find_value(record, write)
     values = list(record.values.select_related("record"))
-    known = [resolution.candidate_of(read_value(value)) for value in values]
-    rule = rule_like(values.index(chosen), known)
+    candidates = [resolution.candidate_of(read_value(value)) for value in values]
+    rule = rule_like(values.index(chosen), candidates)
     if not rule:
         raise ControlError(
             "No rule can repeat this choice for other conflicts. Decide them one by one."
@@ -401,15 +359,11 @@ def rule_of_choice(record: ConflictRecord, write: str) -> str:
 
 
 def free_key(bucket: Bucket, key: str, label: str) -> str:
-    """Return an unused key that resembles the given one.
-
-    Raises:
-        ControlError: Too many of them are taken.
-    """
+    """Return an unused key that resembles the given one, or raise `ControlError`."""
     for number in range(1, NAMES_MAX + 1):
-        beside = key_beside(key, label, number)
-        if selectors.find_entry(bucket, beside) is None:
-            return beside
+        candidate = key_for_loser(key, label, number)
+        if selectors.find_entry(bucket, candidate) is None:
+            return candidate
     raise ControlError(f"Too many conflicts of {key[:80]} were kept beside it. Delete some.")
 
 
@@ -420,14 +374,11 @@ def undo_decision(*, record: ConflictRecord, author: str) -> Entry:
 
     Raises:
         StaleEdit: Somebody wrote the key since.
-        ControlError: Nobody decided it, or the value never arrived here.
-        BodyMissing, BodyLost: No node that answers has its bytes.
-        WriteRefused, WriteIndeterminate: As in `put_object`.
+        Rs3gwError: As in `keep_value`.
     """
     if not can_undo(record):
         raise StaleEdit
-    shown = find_value(record, f"{record.winner_actor}.{record.winner_seq}")
-    return keep_value(record=record, value=shown, author=author)
+    return keep_value(record=record, value=find_value(record, shown_write(record)), author=author)
 
 
 def can_undo(record: ConflictRecord) -> bool:
@@ -435,5 +386,4 @@ def can_undo(record: ConflictRecord) -> bool:
     if record.state != ConflictState.RESOLVED or not record.winner_actor:
         return False
     latest = next((e for e in entries_of(record.bucket, record.key) if e.is_latest), None)
-    order = None if latest is None else [latest.hlc, latest.actor, latest.seq]
-    return order is not None and order == list(record.settled_order)
+    return latest is not None and [latest.hlc, latest.actor, latest.seq] == record.settled_order

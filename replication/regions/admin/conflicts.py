@@ -1,8 +1,6 @@
 """Conflicts in the admin: the list, and the page on which one is decided."""
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from datetime import datetime
 from typing import Any
 
 from django import forms
@@ -18,7 +16,6 @@ from django.views.decorators.http import require_POST
 from replication.log.errors import ControlError
 from replication.log.quorum_reads import entries_of
 from replication.regions import conflicts
-from replication.regions.conflicts import MANY_MAX
 from replication.regions.core.trace_summary import summarise
 from replication.regions.tracing import Question, trace
 from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
@@ -26,13 +23,9 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import respond
 from rs3gw.common.units import format_bytes, format_duration, parse_count
 from rs3gw.storage.conflicts import read_entry
-from rs3gw.storage.models import Bucket, ConflictRecord, ConflictState
+from rs3gw.storage.models import ConflictRecord, ConflictState
 
-TONES = {
-    ConflictState.OPEN: "warn",
-    ConflictState.AUTO: "off",
-    ConflictState.RESOLVED: "ok",
-}
+TONES = {ConflictState.OPEN: "warn", ConflictState.AUTO: "off", ConflictState.RESOLVED: "ok"}
 BOTH = "both"
 # What readers see, by the strategy that decided.
 STRATEGIES = {
@@ -43,11 +36,11 @@ STRATEGIES = {
 }
 
 
-def _pairs(found: Mapping[str, str]) -> str:
-    return ", ".join(f"{name}={value}" for name, value in sorted(found.items()))
+def _pairs(values: Mapping[str, str]) -> str:
+    return ", ".join(f"{name}={value}" for name, value in sorted(values.items()))
 
 
-# What is compared: label, name in `describe_value`, and how it is written.
+# The compared properties: label, name in `describe_value`, and formatter.
 FACTS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
     ("Size", "size_bytes", format_bytes),
     ("ETag", "etag", str),
@@ -57,75 +50,32 @@ FACTS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Fact:
-    """A property of a write, and whether the other writes differ in it."""
-
-    label: str
-    text: str
-    differs: bool
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Side:
-    """One of the writes.
-
-    Attributes:
-        write: Its name in the conflict.
-        label: Its region; its node where both were written in one region.
-    """
-
-    write: str
-    label: str
-    node: str
-    written_at: datetime
-    version_id: str
-    is_shown: bool
-    is_here: bool
-    is_delete: bool
-    facts: tuple[Fact, ...]
+def sides(record: ConflictRecord) -> list[dict[str, Any]]:
+    """Return the writes of a conflict, the earliest first, with a `label` and their `facts`."""
+    writes = [conflicts.describe_value(record, value) for value in record.values.all()]
+    regions = {write["region"] for write in writes}
+    origin = "region" if len(regions) == len(writes) else "node"
+    arrived = [write for write in writes if write["is_here"]]
+    for number, write in enumerate(writes, 1):
+        write["label"] = write[origin] or f"write {number}"
+        write["facts"] = [
+            {
+                "label": label,
+                "text": show(write[name]) or "none",
+                "differs": any(other[name] != write[name] for other in arrived),
+            }
+            for label, name, show in FACTS
+            if any(other[name] for other in arrived)
+        ]
+    return writes
 
 
-def sides(record: ConflictRecord) -> list[Side]:
-    """Return the writes of a conflict, the earliest first."""
-    found = [conflicts.describe_value(record, value) for value in record.values.all()]
-    regions = [value["region"] for value in found]
-    is_by_region = len(set(regions)) == len(regions)
-    return [
-        Side(
-            write=value["write"],
-            label=str(value["region" if is_by_region else "node"] or f"write {number}"),
-            node=str(value["node"]),
-            written_at=value["written_at"],
-            version_id=str(value["version_id"]),
-            is_shown=value["is_shown"],
-            is_here=value["is_here"],
-            is_delete=value["is_delete"],
-            facts=_facts(value, found),
-        )
-        for number, value in enumerate(found, 1)
-    ]
-
-
-def _facts(value: Mapping[str, Any], all_values: Sequence[Mapping[str, Any]]) -> tuple[Fact, ...]:
-    here = [other for other in all_values if other["is_here"]]
-    return tuple(
-        Fact(
-            label=label,
-            text=show(value[name]) or "none",
-            differs=any(other[name] != value[name] for other in here),
-        )
-        for label, name, show in FACTS
-        if any(other[name] for other in here)
-    )
-
-
-def heading(record: ConflictRecord, found: Sequence[Side]) -> str:
-    """Return what happened, in a sentence."""
-    if len(found) < 2:
+def heading(writes: Sequence[Mapping[str, Any]]) -> str:
+    if len(writes) < 2:
         return "Concurrent writes of one object"
-    seconds = (found[-1].written_at - found[0].written_at).total_seconds()
-    who = f"{found[0].label} and {found[-1].label}" if len(found) == 2 else f"{len(found)} writers"
+    first, last = writes[0], writes[-1]
+    seconds = (last["written_at"] - first["written_at"]).total_seconds()
+    who = f"{first['label']} and {last['label']}" if len(writes) == 2 else f"{len(writes)} writers"
     when = f"{format_duration(seconds)} apart" if seconds > 0 else "in the same moment"
     return f"{who} wrote this object {when}"
 
@@ -137,37 +87,33 @@ def undoing_write(record: ConflictRecord) -> str:
     former = record.values.filter(actor=record.winner_actor, seq=record.winner_seq).first()
     before = read_entry(former) if former else None
     now = next((e for e in entries_of(record.bucket, record.key) if e.is_latest), None)
-    is_back = (
-        before
-        and now
-        and (before.etag, before.headers.metadata) == (now.etag, now.headers.metadata)
-    )
-    return f"{now.actor}.{now.seq}" if now and is_back else ""
+    if before is None or now is None:
+        return ""
+    is_back = (before.etag, before.headers.metadata) == (now.etag, now.headers.metadata)
+    return f"{now.actor}.{now.seq}" if is_back else ""
 
 
 def places(record: ConflictRecord) -> list[dict[str, str]]:
     """Return what each node and region serves now, by the names of the writes."""
     try:
-        story = summarise(trace(Question(bucket=record.bucket.name, key=record.key)))
+        summary = summarise(trace(Question(bucket=record.bucket.name, key=record.key)))
     except Rs3gwError as error:
         return [{"name": record.bucket.name, "text": error.message, "tone": "bad"}]
-    labels = {side.write: f"The version of {side.label}" for side in sides(record)}
+    labels = {side["write"]: f"The version of {side['label']}" for side in sides(record)}
     if record.settled_order:
         _, actor, seq = record.settled_order
         labels[f"{actor}.{seq}"] = "What was decided" if record.settled_by else "The later write"
     if undoing := undoing_write(record):
-        labels[undoing] = (
-            f"{labels[f'{record.winner_actor}.{record.winner_seq}']} (decision undone)"
-        )
-    found = []
-    for place in (*story.nodes, *story.regions):
+        labels[undoing] = f"{labels[conflicts.shown_write(record)]} (decision undone)"
+    rows = []
+    for place in (*summary.nodes, *summary.regions):
         text, tone = place.state, place.tone
         if place.served is not None:
             name = "{}.{}".format(*place.served.dot)
             text = labels.get(name, "Another write")
             tone = "ok" if place.has_newest else "warn"
-        found.append({"name": place.name, "text": text, "tone": tone})
-    return found
+        rows.append({"name": place.name, "text": text, "tone": tone})
+    return rows
 
 
 class KeepForm(forms.Form):
@@ -195,15 +141,13 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         return request.user.has_perm("storage.change_conflictrecord")
 
     def get_urls(self) -> list[URLPattern]:
-        own = [
-            path(f"<int:pk>/{name}/", self.admin_site.admin_view(view), name=f"conflict-{name}")
-            for name, view in (
-                ("keep", require_POST(self.keep)),
-                ("undo", require_POST(self.undo)),
-                ("served", self.served),
-            )
+        wrap = self.admin_site.admin_view
+        return [
+            path("<int:pk>/keep/", wrap(require_POST(self.keep)), name="conflict-keep"),
+            path("<int:pk>/undo/", wrap(require_POST(self.undo)), name="conflict-undo"),
+            path("<int:pk>/served/", wrap(self.served), name="conflict-served"),
+            *super().get_urls(),
         ]
-        return [*own, *super().get_urls()]
 
     @admin.display(description="Key", ordering="key")
     def short_key(self, record: ConflictRecord) -> SafeString | str:
@@ -228,28 +172,28 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
     ) -> HttpResponse:
         """Show the writes side by side, what differs, and the decision."""
         record = self._record(request, object_id)
-        found = sides(record)
+        writes = sides(record)
         context: dict[str, Any] = {
-            "title": heading(record, found),
+            "title": heading(writes),
             "record": record,
             "strategy": self.chosen(record),
             "tone": TONES[ConflictState(record.state)],
-            "sides": found,
+            "sides": writes,
             "may_decide": self.has_decide_permission(request),
             "can_undo": conflicts.can_undo(record),
             "is_undone": bool(undoing_write(record)),
             "both": BOTH,
         }
         if context["may_decide"] and record.is_standing:
-            loser = next((side for side in found if not side.is_shown), found[0])
+            loser = next((side for side in writes if not side["is_shown"]), writes[0])
             context |= {
                 "loser": loser,
-                "free_key": conflicts.free_key(record.bucket, record.key, loser.label),
-                "similar": conflicts.similar(record),
+                "free_key": conflicts.free_key(record.bucket, record.key, loser["label"]),
+                "similar": list(conflicts.count_similar(record).items()),
             }
         may_read = request.user.has_perm("storage.change_objectversion")
         context["may_read"] = may_read
-        if may_read and "text" in request.GET and len(found) == 2:
+        if may_read and "text" in request.GET and len(writes) == 2:
             values = list(record.values.select_related("record"))
             context["texts"] = conflicts.compare_texts(values[0], values[1])
         return respond(request, "replication/conflict.html", context)
@@ -262,23 +206,22 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
 
     def served(self, request: HttpRequest, pk: int) -> HttpResponse:
         """Show what every node and region serves now; the page loads this part afterwards."""
-        record = self._record(request, pk)
-        context = {"places": places(record), "record": record}
+        context = {"places": places(self._record(request, pk))}
         return respond(request, "replication/served.html", context)
 
     def keep(self, request: HttpRequest, pk: int) -> HttpResponse:
-        """Decide one conflict, and others like it when that is asked for."""
+        """Decide one conflict, and others like it if the form asks for that."""
         return self._act(request, pk, self._keep)
 
     def undo(self, request: HttpRequest, pk: int) -> HttpResponse:
         return self._act(request, pk, self._undo)
 
-    def _act(self, request: HttpRequest, pk: int, do: Any) -> HttpResponse:
+    def _act(self, request: HttpRequest, pk: int, action: Callable[..., None]) -> HttpResponse:
         if not self.has_decide_permission(request):
             raise PermissionDenied
         record = self._record(request, pk)
         try:
-            do(request, record)
+            action(request, record)
         except Rs3gwError as error:
             messages.error(request, error.message)
         return HttpResponseRedirect(reverse("admin:storage_conflictrecord_change", args=[pk]))
@@ -291,40 +234,32 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         form, author = KeepForm(request.POST), request.user.get_username()
         if not form.is_valid():
             raise ControlError("Choose one of the versions; a key has 1 to 1024 bytes.")
-        asked = form.cleaned_data
-        if asked["standing"] != str(record.is_standing):
+        data = form.cleaned_data
+        if data["standing"] != str(record.is_standing):
             raise ControlError("Someone settled this in the meantime. Look at it again.")
-        is_both = asked["write"] == BOTH
-        write = f"{record.winner_actor}.{record.winner_seq}" if is_both else asked["write"]
-        others_to = asked["others_to"] if is_both else ""
+        is_both = data["write"] == BOTH
+        write = conflicts.shown_write(record) if is_both else data["write"]
+        others_to = data["others_to"] if is_both else ""
         if is_both and not others_to:
             raise ControlError("Give the key under which the other one is kept.")
-        rule = conflicts.rule_of_choice(record, write) if asked["similar"] else ""
-        conflicts.keep_value(
-            record=record,
-            value=conflicts.find_value(record, write),
-            others_to=others_to,
+        rule = conflicts.rule_of_choice(record, write) if data["similar"] else ""
+        value = conflicts.find_value(record, write)
+        conflicts.keep_value(record=record, value=value, others_to=others_to, author=author)
+        messages.success(request, "Decided. Every node will serve this version.")
+        if not rule:
+            return
+        result = conflicts.settle_many(
+            bucket=record.bucket,
+            prefix=data["scope"],
+            rule=rule,
+            limit=conflicts.MANY_MAX,
+            includes_decided=True,
+            keeps_others=is_both,
             author=author,
         )
-        messages.success(request, "Decided. Every node will serve this version.")
-        if rule:
-            others = conflicts.Others(decided=True, kept=is_both)
-            self._keep_similar(request, record.bucket, asked["scope"], rule, others)
-
-    def _keep_similar(
-        self, request: HttpRequest, bucket: Bucket, prefix: str, rule: str, others: conflicts.Others
-    ) -> None:
-        found = conflicts.settle_many(
-            bucket=bucket,
-            prefix=prefix,
-            rule=rule,
-            limit=MANY_MAX,
-            others=others,
-            author=request.user.get_username(),
-        )
-        more = " There are more: decide another one in the same way." if found.has_more else ""
-        messages.success(request, f"{found.done:,} more decided alike, by “{rule}”.{more}")
-        for key, reason in found.failed[:5]:
+        more = " There are more: decide another one in the same way." if result.has_more else ""
+        messages.success(request, f"{result.done:,} more decided alike, by “{rule}”.{more}")
+        for key, reason in result.failed[:5]:
             messages.error(request, f"{key}: {reason}")
 
     @admin.action(description="Keep what readers see", permissions=["decide"])
@@ -332,7 +267,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         done = 0
         for record in queryset.filter(is_standing=True).select_related("bucket"):
             try:
-                value = conflicts.find_value(record, f"{record.winner_actor}.{record.winner_seq}")
+                value = conflicts.find_value(record, conflicts.shown_write(record))
                 conflicts.keep_value(record=record, value=value, author=request.user.get_username())
                 done += 1
             except Rs3gwError as error:

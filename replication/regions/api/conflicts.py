@@ -20,7 +20,7 @@ from replication.regions.conflicts import MANY_MAX, Texts
 from replication.regions.core.conflict_choices import Line
 from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation, serializer_of
 from rs3gw.storage import selectors
-from rs3gw.storage.models import ConflictRecord, ConflictValue
+from rs3gw.storage.models import ConflictRecord
 
 
 class ConflictValueSerializer(Serializer):
@@ -94,7 +94,7 @@ class SettleManySerializer(Serializer):
         default=False, help_text="Include current conflicts that a strategy has decided."
     )
     keeps_others = serializers.BooleanField(
-        default=False, help_text="Keep the values that lose under keys beside their own."
+        default=False, help_text="Keep the losing values under other keys."
     )
     is_dry_run = serializers.BooleanField(default=False, help_text="Only count them.")
 
@@ -146,7 +146,7 @@ class ConflictViewSet(ReadOnlyViewSet):
 
     @operation(body=KeepSerializer, answer=ConflictSerializer)
     @action(detail=True, methods=["post"])
-    def keep(self, request: Request, data: Data, identity: str) -> Response:
+    def keep(self, request: Request, data: Data, identity: str) -> Any:
         """Make one of the writes the current object, which settles the conflict."""
         record = self.get_object()
         conflicts.keep_value(
@@ -155,40 +155,35 @@ class ConflictViewSet(ReadOnlyViewSet):
             others_to=data["others_to"],
             author=request.user.get_username(),
         )
-        return Response(self.get_serializer(self.get_object()).data)
+        return self.get_object()
 
     @operation(body=SettleManySerializer, answer=SettledSerializer)
     @action(detail=False, methods=["post"], url_path="settle")
-    def settle(self, request: Request, data: Data) -> Response:
+    def settle(self, request: Request, data: Data) -> Any:
         """Settle the conflicts of a bucket that wait for a person, up to a limit."""
         bucket = selectors.get_bucket(data.pop("bucket"))
-        others = conflicts.Others(
-            decided=data.pop("includes_decided"), kept=data.pop("keeps_others")
+        matching = conflicts.conflicts_in(
+            bucket, data["prefix"], includes_decided=data["includes_decided"]
         )
-        count = conflicts.conflicts_in(bucket, data["prefix"], others).count()
+        count = matching.count()
         if data.pop("is_dry_run"):
-            has_more = count > data["limit"]
-            return Response({"count": count, "done": 0, "failed": [], "has_more": has_more})
-        found = conflicts.settle_many(
-            bucket=bucket, **data, others=others, author=request.user.get_username()
-        )
-        failed = [{"key": key, "reason": reason} for key, reason in found.failed]
-        result = {"done": found.done, "failed": failed, "has_more": found.has_more}
-        return Response({"count": count, **result})
+            result = conflicts.Settled(done=0, failed=(), has_more=count > data["limit"])
+        else:
+            result = conflicts.settle_many(
+                bucket=bucket, **data, author=request.user.get_username()
+            )
+        failed = [{"key": key, "reason": reason} for key, reason in result.failed]
+        return {"count": count, "done": result.done, "failed": failed, "has_more": result.has_more}
 
-    @extend_schema(request=None)
+    @operation(answer=ConflictSerializer)
     @action(detail=True, methods=["post"])
-    def undo(self, request: Request, identity: str) -> Response:
+    def undo(self, request: Request, identity: str) -> Any:
         """Bring back what readers saw before a person decided, if nobody wrote the key since."""
-        author = request.user.get_username()
-        conflicts.undo_decision(record=self.get_object(), author=author)
-        return Response(self.get_serializer(self.get_object()).data)
+        conflicts.undo_decision(record=self.get_object(), author=request.user.get_username())
+        return self.get_object()
 
     @extend_schema(
-        parameters=[
-            OpenApiParameter("write", OpenApiTypes.STR, required=True),
-            OpenApiParameter("other", OpenApiTypes.STR, required=True),
-        ],
+        parameters=[OpenApiParameter(name, str, required=True) for name in ("write", "other")],
         responses=DifferenceSerializer,
         filters=False,
     )
@@ -203,34 +198,24 @@ class ConflictViewSet(ReadOnlyViewSet):
         return Response(DifferenceSerializer(conflicts.compare_texts(old, new)).data)
 
     @extend_schema(
-        parameters=[OpenApiParameter("write", OpenApiTypes.STR, required=True)],
+        parameters=[OpenApiParameter("write", str, required=True)],
         responses={(200, "application/octet-stream"): OpenApiTypes.BINARY},
         filters=False,
     )
     @action(detail=True, methods=["get"], pagination_class=None, filter_backends=[])
     def content(self, request: Request, identity: str) -> HttpResponseBase:
-        """Download what one of the writes holds."""
-        record = self.get_object()
-        value = conflicts.find_value(record, request.query_params.get("write", ""))
-        return content_of(value)
-
-
-def content_of(value: ConflictValue) -> HttpResponseBase:
-    """Return the answer that downloads a write of a conflict.
-
-    Raises:
-        ControlError: It is a delete, or did not arrive here.
-        BodyMissing, BodyLost, BodySealed: Its bytes cannot be read.
-    """
-    entry = conflicts.read_value(value)
-    if entry.is_tombstone or entry.is_delete_marker:
-        raise ControlError("This write deleted the key; it has no bytes.")
-    response = StreamingHttpResponse(bodies.open_body(entry))
-    name = quote(entry.key.rpartition("/")[2] or "download", safe="")
-    response["Content-Length"] = str(entry.size_bytes)
-    response["Content-Type"] = "application/octet-stream"
-    response["Content-Disposition"] = f"attachment; filename*=UTF-8''{name}"
-    # Uploaded content must not run with the origin of the admin.
-    response["Content-Security-Policy"] = "sandbox; default-src 'none'"
-    response["X-Content-Type-Options"] = "nosniff"
-    return response
+        """Download the content of one of the writes."""
+        value = conflicts.find_value(self.get_object(), request.query_params.get("write", ""))
+        entry = conflicts.read_value(value)
+        if conflicts.is_delete(entry):
+            raise ControlError("This write deleted the key; it has no bytes.")
+        name = quote(entry.key.rpartition("/")[2] or "download", safe="")
+        headers = {
+            "Content-Length": str(entry.size_bytes),
+            "Content-Type": "application/octet-stream",
+            "Content-Disposition": f"attachment; filename*=UTF-8''{name}",
+            # Uploaded content must not run with the origin of the admin.
+            "Content-Security-Policy": "sandbox; default-src 'none'",
+            "X-Content-Type-Options": "nosniff",
+        }
+        return StreamingHttpResponse(bodies.open_body(entry), headers=headers)

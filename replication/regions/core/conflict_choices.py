@@ -16,11 +16,9 @@ KEY_BYTES_MAX = 1024
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """A line of one of the texts or of both.
+    """A line of a diff.
 
-    Attributes:
-        kind: `same`, `old`, `new`; or `gap`, for lines that are the same and left out.
-        text: The line without its end; for a gap how many lines it stands for.
+    `kind` is `same`, `old` or `new`; or `gap`, whose `text` is the number of equal lines left out.
     """
 
     kind: str
@@ -31,7 +29,7 @@ def difference(old: Sequence[str], new: Sequence[str]) -> list[Line]:
     """Return all lines of both texts, each marked with where it is."""
     head = _equal_lines(old, new)
     tail = _equal_lines(old[head:][::-1], new[head:][::-1])
-    middle = _between(old[head : len(old) - tail], new[head : len(new) - tail])
+    middle = _changed_middle(old[head : len(old) - tail], new[head : len(new) - tail])
     return [
         *(Line("same", text) for text in old[:head]),
         *middle,
@@ -48,12 +46,12 @@ def _equal_lines(old: Sequence[str], new: Sequence[str]) -> int:
     return count
 
 
-def _between(old: Sequence[str], new: Sequence[str]) -> Iterator[Line]:
+def _changed_middle(old: Sequence[str], new: Sequence[str]) -> Iterator[Line]:
     if len(old) * len(new) > CELLS_MAX:
         yield from (Line("old", text) for text in old)
         yield from (Line("new", text) for text in new)
         return
-    common = _table(old, new)
+    common = _common_lengths(old, new)
     i = j = 0
     while i < len(old) or j < len(new):
         if i < len(old) and j < len(new) and old[i] == new[j]:
@@ -67,7 +65,7 @@ def _between(old: Sequence[str], new: Sequence[str]) -> Iterator[Line]:
             j += 1
 
 
-def _table(old: Sequence[str], new: Sequence[str]) -> list[list[int]]:
+def _common_lengths(old: Sequence[str], new: Sequence[str]) -> list[list[int]]:
     """Return the length of the longest common subsequence for each pair of suffixes."""
     table = [[0] * (len(new) + 1) for _ in range(len(old) + 1)]
     for i in range(len(old) - 1, -1, -1):
@@ -79,21 +77,21 @@ def _table(old: Sequence[str], new: Sequence[str]) -> list[list[int]]:
 
 def shortened(lines: Sequence[Line]) -> list[Line]:
     """Return the changed lines with a few around them, and gaps for the others."""
-    changed = [place for place, line in enumerate(lines) if line.kind != "same"]
+    changed = [index for index, line in enumerate(lines) if line.kind != "same"]
     near = {
-        place + offset for place in changed for offset in range(-CONTEXT_LINES, CONTEXT_LINES + 1)
+        index + offset for index in changed for offset in range(-CONTEXT_LINES, CONTEXT_LINES + 1)
     }
-    found: list[Line] = []
+    kept: list[Line] = []
     left_out = 0
-    for place, line in enumerate(lines):
-        if place not in near:
+    for index, line in enumerate(lines):
+        if index not in near:
             left_out += 1
             continue
         if left_out:
-            found.append(Line("gap", str(left_out)))
+            kept.append(Line("gap", str(left_out)))
             left_out = 0
-        found.append(line)
-    return [*found, Line("gap", str(left_out))] if left_out else found
+        kept.append(line)
+    return [*kept, Line("gap", str(left_out))] if left_out else kept
 
 
 def rule_like(chosen: int, values: Sequence[Candidate]) -> str:
@@ -116,15 +114,15 @@ def folders_of(key: str, count_max: int = 3) -> list[str]:
 
     The last one is "", which stands for the whole bucket.
     """
-    found: list[str] = []
+    folders: list[str] = []
     end = key.rfind("/")
-    while end >= 0 and len(found) < count_max:
-        found.append(key[: end + 1])
+    while end >= 0 and len(folders) < count_max:
+        folders.append(key[: end + 1])
         end = key.rfind("/", 0, end)
-    return [*found, ""]
+    return [*folders, ""]
 
 
-def key_beside(key: str, label: str, number: int = 1) -> str:
+def key_for_loser(key: str, label: str, number: int = 1) -> str:
     """Return a key for a losing value: with its origin `label`, a number and the same extension."""
     folder, slash, name = key.rpartition("/")
     stem, dot, ending = name.rpartition(".")

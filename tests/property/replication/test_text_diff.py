@@ -9,7 +9,7 @@ from replication.regions.core.conflict_choices import (
     Line,
     difference,
     folders_of,
-    key_beside,
+    key_for_loser,
     rule_like,
     shortened,
 )
@@ -44,14 +44,14 @@ def test_a_long_text_is_compared_in_bounded_time():
 @given(st.text(min_size=1, max_size=400), st.integers(1, 30))
 def test_a_key_beside_another_is_a_key(key, number):
     key = key.encode(errors="ignore").decode()[:340] or "k"
-    beside = key_beside(key, "eu-west-1", number)
+    beside = key_for_loser(key, "eu-west-1", number)
     assert beside != key and 0 < len(beside.encode()) <= KEY_BYTES_MAX
     assert beside.rpartition("/")[0] == key.rpartition("/")[0]
 
 
 def test_the_other_value_keeps_its_folder_and_its_type():
-    assert key_beside("q3/figures.xlsx", "eu-west-1") == "q3/figures.conflict-eu-west-1.xlsx"
-    assert key_beside("q3/.profile", "b", 2) == "q3/.profile.conflict-b-2"
+    assert key_for_loser("q3/figures.xlsx", "eu-west-1") == "q3/figures.conflict-eu-west-1.xlsx"
+    assert key_for_loser("q3/.profile", "b", 2) == "q3/.profile.conflict-b-2"
     assert folders_of("a/b/c/d/e") == ["a/b/c/d/", "a/b/c/", "a/b/", ""]
 
 
