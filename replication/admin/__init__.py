@@ -1,5 +1,6 @@
-"""Admin pages of replication, and of buckets, whose changes must reach other nodes."""
+"""Admin pages of replication and of buckets. Importing a module registers its pages."""
 
+# ruff: noqa: F401
 from replication.admin import buckets, events, lanes
 from replication.log.admin import bandwidth, history, links
 from replication.regions.admin import (
@@ -15,25 +16,3 @@ from replication.regions.admin import (
 )
 from replication.regions.failover import admin as failover
 from replication.repair.admin import comparisons, evictions, healing
-
-__all__ = [
-    "bandwidth",
-    "buckets",
-    "comparisons",
-    "conflicts",
-    "connect",
-    "events",
-    "failover",
-    "healing",
-    "history",
-    "jobs",
-    "lanes",
-    "links",
-    "outage",
-    "pauses",
-    "regions",
-    "rules",
-    "search",
-    "evictions",
-    "trace",
-]

@@ -1,6 +1,7 @@
 """Admin pages of buckets. They call the services that replicate each change."""
 
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any
 
 from django import forms
@@ -19,11 +20,13 @@ from replication.log.core.consistency import make as make_consistency
 from replication.log.errors import WriteIndeterminate
 from replication.log.selectors import regions_by_bucket
 from replication.regions import conflicts
-from replication.regions.admin.strategies import STRATEGY_FIELDS, StrategyForm
 from rs3gw.common.admin import ServiceModelAdmin, badge, state_badge, table
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import CountField
 from rs3gw.storage import selectors
 from rs3gw.storage.core.names import check_bucket_name
+from rs3gw.storage.core.preferences import RULE_CHARS_MAX
+from rs3gw.storage.core.resolution import ConflictResolution
 from rs3gw.storage.models import Bucket, BucketState
 
 TONES = {
@@ -33,7 +36,7 @@ TONES = {
     BucketState.RENAMED: "warn",
 }
 CONSISTENCY_FIELDS = ["write", "read", "degrade_after_seconds"]
-_TONE = {False: "off", True: "bad"}
+STRATEGY_FIELDS = ["conflict_resolution", "conflict_resolver"]
 
 
 class BucketForm(forms.ModelForm):  # type: ignore[type-arg]
@@ -54,15 +57,36 @@ class BucketForm(forms.ModelForm):  # type: ignore[type-arg]
     def clean_name(self) -> str:
         """Check the name by S3's rules."""
         name = str(self.cleaned_data["name"])
-        problem = check_bucket_name(name)
-        if problem:
+        if problem := check_bucket_name(name):
             raise forms.ValidationError(problem)
         return name
 
 
-class ChangeBucketForm(StrategyForm):
+class ChangeBucketForm(forms.ModelForm):  # type: ignore[type-arg]
     """The advanced settings of a bucket."""
 
+    conflict_resolution = forms.ChoiceField(
+        label="If two sites change the same object",
+        required=False,
+        choices=[
+            (str(ConflictResolution.LAST_WRITE_WINS), "keep the newest"),
+            (str(ConflictResolution.FIRST_WRITE_WINS), "keep the oldest"),
+            (
+                str(ConflictResolution.VECTOR_CLOCK_MERGE),
+                "keep the newest, merge tags and metadata, and let a person decide",
+            ),
+            (str(ConflictResolution.CUSTOM), "let a resolver decide"),
+        ],
+    )
+    conflict_resolver = forms.CharField(
+        label="Resolver",
+        required=False,
+        max_length=RULE_CHARS_MAX,
+        help_text=(
+            "Only for the last choice: a rule such as 'region eu-west-1, us-east-1; largest', or "
+            "the path of a function from RS3GW_CONFLICT_RESOLVERS."
+        ),
+    )
     write = forms.ChoiceField(
         label="A write succeeds when it is on",
         required=False,
@@ -93,14 +117,31 @@ class ChangeBucketForm(StrategyForm):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        known = consistency.of(self.instance)
-        self.initial.setdefault("write", str(known.write or ""))
-        self.initial.setdefault("read", str(known.read))
-        self.initial.setdefault("degrade_after_seconds", known.degrade_after_seconds)
+        modes = consistency.of(self.instance)
+        self.initial.setdefault("write", str(modes.write or ""))
+        self.initial.setdefault("read", str(modes.read))
+        self.initial.setdefault("degrade_after_seconds", modes.degrade_after_seconds)
+        # If a newer release has set the strategy, the fields stay empty and leave it unchanged.
+        with suppress(Rs3gwError):
+            strategy = conflicts.get_strategy(self.instance)
+            self.initial.setdefault("conflict_resolution", str(strategy.kind))
+            self.initial.setdefault("conflict_resolver", strategy.resolver)
+
+    def changed_strategy(self) -> dict[str, str]:
+        """Return kind and resolver of the conflict strategy; nothing if the user kept it."""
+        kind = self.cleaned_data.get("conflict_resolution")
+        if not kind or not set(STRATEGY_FIELDS) & set(self.changed_data):
+            return {}
+        return {"kind": kind, "resolver": self.cleaned_data.get("conflict_resolver", "")}
 
     def clean(self) -> dict[str, Any]:
-        """Check the values against each other."""
+        """Check that this node can apply the strategy, and that the modes fit together."""
         cleaned: dict[str, Any] = super().clean() or {}
+        if strategy := self.changed_strategy():
+            try:
+                conflicts.check_strategy(**strategy)
+            except Rs3gwError as error:
+                self.add_error("conflict_resolver", error.message)
         if not self.errors:
             try:
                 self.wanted = make_consistency(
@@ -148,7 +189,7 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
     search_help_text = "Search by name or owner"
     fields = ["name", "owner"]
     readonly_fields = [
-        "confirmed",
+        "write_mode",
         "strategy_in_force",
         "status",
         "region",
@@ -172,10 +213,11 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
         return format_html(links, _page_of(bucket, "browse"), _page_of(bucket, "bucket-settings"))
 
     @admin.display(description="Write mode now")
-    def confirmed(self, bucket: Bucket) -> SafeString:
+    def write_mode(self, bucket: Bucket) -> SafeString:
         wanted, now = consistency.of(bucket).write, consistency.write_mode(bucket)
-        is_degraded = wanted is not None and wanted != now
-        return badge(f"{now}, degraded from {wanted}" if is_degraded else now, _TONE[is_degraded])
+        if wanted is not None and wanted != now:
+            return badge(f"{now}, degraded from {wanted}", "bad")
+        return badge(now, "off")
 
     @admin.display(description="Conflict mode now")
     def strategy_in_force(self, bucket: Bucket) -> str:
@@ -203,7 +245,7 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
         if obj is None:
-            return ["name", "owner"]
+            return self.fields
         may_change = self.has_change_permission(request, obj)
         modes = [*CONSISTENCY_FIELDS, *STRATEGY_FIELDS] if may_change else ["modes"]
         return [*modes, "owner", *self.readonly_fields]
@@ -223,7 +265,8 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
         if change:
             author = request.user.get_username()
             bucket_writes.save_consistency(bucket=obj, wanted=form.wanted, author=author)
-            form.save_strategy(author)
+            if strategy := form.changed_strategy():
+                conflicts.save_strategy(bucket=obj, **strategy, author=author)
             return
         try:
             saved = bucket_writes.create_bucket(name=obj.name, owner=obj.owner)
@@ -247,9 +290,8 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
         if request.method == "GET" and bucket and not selectors.is_bucket_empty(bucket):
             return HttpResponseRedirect(_page_of(bucket, "empty-bucket") + "&delete=1")
         regions = [] if bucket is None else regions_by_bucket().get(bucket.name, [])
-        return super().delete_view(
-            request, object_id, {"copies_in": regions, **(extra_context or {})}
-        )
+        context = {"copies_in": regions, **(extra_context or {})}
+        return super().delete_view(request, object_id, context)
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         bucket_writes.delete_bucket(bucket=obj)

@@ -6,7 +6,8 @@ from typing import Any
 from django import forms
 from django.contrib import messages
 from django.core.exceptions import PermissionDenied
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import redirect
 from django.urls import reverse
 from django.utils.http import urlencode
 from django.views.decorators.http import require_POST
@@ -25,6 +26,8 @@ from rs3gw.storage.selectors import list_buckets
 
 PAGE_ROWS = 50
 BUCKETS_MAX = 500
+# Changes with the same values failed for the same reason.
+GROUP_FIELDS = ("cause", "kind", "destination", "state")
 STATES = {
     "parked": ("Needs you", "bad"),
     "retry": ("Retrying", "warn"),
@@ -69,11 +72,11 @@ def events_page(request: HttpRequest) -> HttpResponse:
         return _log(request)
     if "cause" in request.GET or "delivery" in request.GET:
         return _changes(request)
-    found = [
-        {"failure": failure, "page": _page_of(failure), "query": _group_query(failure)}
-        for failure in failures.failures()
-    ]
-    context = {"title": "Events", "found": found, "view": "failures"}
+    groups = []
+    for failure in failures.failures():
+        query = urlencode({name: getattr(failure, name) for name in GROUP_FIELDS})
+        groups.append({"failure": failure, "page": _page_of(failure), "query": query})
+    context = {"title": "Events", "groups": groups, "view": "failures"}
     return respond(request, "replication/events.html", context, live=("failures",))
 
 
@@ -85,16 +88,13 @@ def _page_of(failure: Failure) -> dict[str, str]:
     return {"label": label, "url": f"{reverse(name)}?{urlencode(search)}".rstrip("?")}
 
 
-def _group_query(failure: Failure) -> str:
-    """Return the query string that selects the changes that failed for the same reason."""
-    names = ("cause", "kind", "destination", "state")
-    return urlencode({name: getattr(failure, name) for name in names})
-
-
 def _changes(request: HttpRequest) -> HttpResponse:
     form = GroupForm(request.GET)
     asked = form.cleaned_data if form.is_valid() else {}
-    rows = _deliveries(asked)
+    if asked.get("delivery"):
+        rows = Delivery.objects.filter(pk=asked["delivery"])
+    else:
+        rows = failures.deliveries(**{name: asked.get(name, "") for name in GROUP_FIELDS})
     shown = list(rows.select_related("lane", "event")[:PAGE_ROWS])
     failure = failures.of_delivery(shown[0]) if shown else None
     context = {
@@ -109,18 +109,11 @@ def _changes(request: HttpRequest) -> HttpResponse:
     return respond(request, "replication/changes.html", context)
 
 
-def _deliveries(asked: dict[str, Any]) -> Any:
-    if asked.get("delivery"):
-        return Delivery.objects.filter(pk=asked["delivery"])
-    names = ("cause", "kind", "destination", "state")
-    return failures.deliveries(**{name: asked.get(name, "") for name in names})
-
-
 def _log(request: HttpRequest) -> HttpResponse:
     form = LogForm(request.GET)
     asked = form.cleaned_data if form.is_valid() else {}
     wanted = Wanted(**{name: value for name, value in asked.items() if value})
-    found = recent_events.read(wanted)
+    result = recent_events.read(wanted)
     given = {name: value for name, value in asked.items() if value and name != "before"}
     context = {
         "title": "Events",
@@ -138,9 +131,9 @@ def _log(request: HttpRequest) -> HttpResponse:
                 "state": STATES[change.state],
                 "why_not_sent": why_it_stays(change.event.kind, change.event.payload),
             }
-            for change in found.changes
+            for change in result.changes
         ],
-        "older": _query(given | {"before": found.before}) if found.before else "",
+        "older": _query(given | {"before": result.before}) if result.before else "",
         "looked_through": recent_events.LOOKED_THROUGH_ROWS if wanted.is_bounded else 0,
     }
     return respond(request, "replication/log.html", context)
@@ -178,24 +171,24 @@ def settle(request: HttpRequest) -> HttpResponse:
             messages.error(request, "Choose changes from the list.")
     except Rs3gwError as error:
         messages.error(request, error.message)
-    return HttpResponseRedirect(reverse("admin:events"))
+    return redirect("admin:events")
 
 
-def _settle(request: HttpRequest, asked: dict[str, Any]) -> None:
-    delivery, reason = asked.pop("delivery"), asked.pop("reason")
+def _settle(request: HttpRequest, data: dict[str, Any]) -> None:
+    delivery, reason = data.pop("delivery"), data.pop("reason")
     if "retry" in request.POST:
         if delivery:
             count = operator_actions.retry_parked(Delivery.objects.filter(pk=delivery))
         else:
-            count = operator_actions.retry_failures(**asked)
-        waits = asked["state"] == failures.WAITING
-        said = "Retrying the link now." if waits else f"Changes to be retried now: {count:,}."
-        messages.success(request, said)
+            count = operator_actions.retry_failures(**data)
+        waits = data["state"] == failures.WAITING
+        message = "Retrying the link now." if waits else f"Changes to be retried now: {count:,}."
+        messages.success(request, message)
         return
     author = request.user.get_username()
-    del asked["state"]
+    del data["state"]
     if delivery:
         count = operator_actions.skip_one(delivery, reason=reason, author=author)
     else:
-        count = operator_actions.skip_failures(**asked, reason=reason, author=author)
+        count = operator_actions.skip_failures(**data, reason=reason, author=author)
     messages.success(request, f"{count:,} given up; the destination will not get them.")

@@ -29,8 +29,12 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.hlc import physical_ms
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 
-LANE_TONES = {LaneState.RUNNING: "ok", LaneState.PAUSED: "info", LaneState.HELD: "warn"}
-LANE_TONES[LaneState.RESYNC] = "bad"
+LANE_TONES = {
+    LaneState.RUNNING: "ok",
+    LaneState.PAUSED: "info",
+    LaneState.HELD: "warn",
+    LaneState.RESYNC: "bad",
+}
 DELIVERY_TONES = {
     DeliveryState.RETRY: "warn",
     DeliveryState.PARKED: "bad",
@@ -39,11 +43,11 @@ DELIVERY_TONES = {
 }
 
 
-def _look_up(lanes: Iterable[Any]) -> None:
+def _attach_backlogs(lanes: Iterable[Any]) -> None:
     """Attach each lane's backlog to its row, reading the log only once."""
     statuses = {status.lane.pk: status for status in selectors.lanes_overview()}
     for lane in lanes:
-        lane.now = statuses.get(lane.pk)
+        lane.backlog = statuses.get(lane.pk)
 
 
 @admin.register(Lane)
@@ -53,7 +57,7 @@ class LaneAdmin(ReadOnlyModelAdmin):
         "status",
         "lag",
         "waiting",
-        "aside",
+        "undelivered",
         "rate",
         "problem",
         "last_success_at",
@@ -72,7 +76,7 @@ class LaneAdmin(ReadOnlyModelAdmin):
         "status",
         "lag",
         "waiting",
-        "aside",
+        "undelivered",
         "cursor",
         "rate",
         "peak",
@@ -90,21 +94,21 @@ class LaneAdmin(ReadOnlyModelAdmin):
 
     def get_changelist_instance(self, request: HttpRequest) -> Any:
         changes = super().get_changelist_instance(request)
-        _look_up(changes.result_list)
+        _attach_backlogs(changes.result_list)
         return changes
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
-        found = super().get_object(request, object_id, from_field)
-        if found is not None:
-            _look_up([found])
-        return found
+        lane = super().get_object(request, object_id, from_field)
+        if lane is not None:
+            _attach_backlogs([lane])
+        return lane
 
     def has_operate_permission(self, request: HttpRequest) -> bool:
         return request.user.has_perm("replication.change_lane")
 
     @admin.display(description="Kind", ordering="destination_kind")
     def kind(self, lane: Lane) -> str:
-        return "member" if lane.destination_kind == "member" else "region"
+        return lane.destination_kind
 
     @admin.display(description="State", ordering="state")
     def status(self, lane: Lane) -> SafeString:
@@ -114,18 +118,18 @@ class LaneAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Lag")
     def lag(self, lane: Any) -> str:
-        lag_seconds = lane.now.lag_seconds if lane.now else 0
+        lag_seconds = lane.backlog.lag_seconds if lane.backlog else 0
         return format_duration(lag_seconds) if lag_seconds else "–"
 
     @admin.display(description="Waiting")
     def waiting(self, lane: Any) -> str:
-        if not lane.now or not lane.now.pending:
+        if not lane.backlog or not lane.backlog.pending:
             return "0"
-        return f"{lane.now.pending:,} ({format_bytes(lane.now.pending_bytes)})"
+        return f"{lane.backlog.pending:,} ({format_bytes(lane.backlog.pending_bytes)})"
 
     @admin.display(description="Retrying / parked")
-    def aside(self, lane: Any) -> str:
-        return f"{lane.now.retrying:,} / {lane.now.parked:,}" if lane.now else "0 / 0"
+    def undelivered(self, lane: Any) -> str:
+        return f"{lane.backlog.retrying:,} / {lane.backlog.parked:,}" if lane.backlog else "0 / 0"
 
     @admin.display(description="Rate", ordering="rate_bytes_per_second")
     def rate(self, lane: Lane) -> str:
@@ -246,9 +250,9 @@ class DeliveryAdmin(ReadOnlyModelAdmin):
 
     @admin.action(description="Skip parked changes", permissions=["operate"])
     def skip(self, request: HttpRequest, queryset: QuerySet[Delivery]) -> None:
-        words = request.POST.get("reason", "").strip() or "no reason given"
+        reason = request.POST.get("reason", "").strip() or "no reason given"
         count = operator_actions.skip_parked(
-            queryset, reason=f"{request.user.get_username()}: {words}"
+            queryset, reason=f"{request.user.get_username()}: {reason}"
         )
         messages.success(request, f"{count} skipped; the destination will not get them.")
 
@@ -276,21 +280,18 @@ class ReplicationEventRecordAdmin(ReadOnlyModelAdmin):
         "request",
         "dot",
         "place",
-        "journey",
+        "destinations",
         "payload",
     ]
 
     def get_queryset(self, request: HttpRequest) -> Any:
-        beside = Delivery.objects.filter(event=OuterRef("pk"))
-        ahead = Lane.objects.filter(shard=OuterRef("shard"), cursor__lt=OuterRef("position"))
-        return (
-            super()
-            .get_queryset(request)
-            .annotate(
-                is_waiting=Exists(ahead),
-                is_retrying=Exists(beside.filter(state=DeliveryState.RETRY)),
-                is_parked=Exists(beside.filter(state=DeliveryState.PARKED)),
-            )
+        deliveries = Delivery.objects.filter(event=OuterRef("pk"))
+        lanes_behind = Lane.objects.filter(shard=OuterRef("shard"), cursor__lt=OuterRef("position"))
+        events = super().get_queryset(request)
+        return events.annotate(
+            is_waiting=Exists(lanes_behind),
+            is_retrying=Exists(deliveries.filter(state=DeliveryState.RETRY)),
+            is_parked=Exists(deliveries.filter(state=DeliveryState.PARKED)),
         )
 
     @admin.display(description="Kind", ordering="kind")
@@ -330,7 +331,7 @@ class ReplicationEventRecordAdmin(ReadOnlyModelAdmin):
         return f"shard {event.shard}, position {event.position}"
 
     @admin.display(description="Where it is")
-    def journey(self, event: ReplicationEventRecord) -> SafeString:
+    def destinations(self, event: ReplicationEventRecord) -> SafeString:
         settled = {row.lane_id: row for row in Delivery.objects.filter(event=event)}
         lanes = Lane.objects.filter(shard=event.shard)
         rows = [(lane.destination, *_stage(event, lane, settled.get(lane.pk))) for lane in lanes]
