@@ -57,21 +57,18 @@ def connect() -> None:
     hooks.on_catching_up.append(gaps.take_over)
     hooks.on_copied.append(returned_members.review)
     hooks.on_returning.append(writer_ids.is_old_copy)
-    hooks.on_renewing.extend([replication_status.keep_own, writer_ids.renew_actor])
+    hooks.on_renewing.extend([replication_status.store_own_progress, writer_ids.renew_actor])
     hooks.on_leaving.extend([drain.finish_members, gaps.hand_over, leaving.copy_out])
     hooks.on_shrinking.append(gaps.is_handed_over)
     progress.blockers.append(comparisons.under_way)
     register_scope_secret(PAIR_PREFIX.rstrip(":"), pairing_keys.accepted_secrets)
     register_scope_secret(INVITE_SCOPE, invite_secrets)
-    hooks.gossip_sections["frontiers"] = (_produce_frontiers, _consume_frontiers)
+    hooks.gossip_sections["frontiers"] = (_frontiers_for_gossip, _save_frontiers_from_gossip)
     hooks.gossip_sections["regions"] = (
         replication_status.for_gossip,
         replication_status.save_from_gossip,
     )
-    hooks.gossip_sections["links"] = (
-        link_reports.for_gossip,
-        link_reports.save_from_gossip,
-    )
+    hooks.gossip_sections["links"] = (link_reports.for_gossip, link_reports.save_from_gossip)
     hooks.gossip_sections["stability"] = (eviction.for_gossip, eviction.save_from_gossip)
 
 
@@ -89,11 +86,11 @@ def _on_node_state_changed(*, node_id: str = "", new: str = "", **_: object) -> 
         links.member_failed(node_id)
 
 
-def _produce_frontiers() -> dict[str, int]:
+def _frontiers_for_gossip() -> dict[str, int]:
     return {str(actor): seq for actor, seq in selectors.frontiers().items()}
 
 
-def _consume_frontiers(node_id: str, section: object) -> None:
+def _save_frontiers_from_gossip(node_id: str, section: object) -> None:
     """Move the lanes to a member up to what it reports to have applied.
 
     If it has applied more of this node's changes than this node has, an old copy of this node's

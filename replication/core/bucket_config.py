@@ -12,8 +12,6 @@ class BucketReplicationConfig:
     """Which objects of a bucket go where.
 
     Attributes:
-        destination_regions: Where its objects are copied to; at least one, none twice, and not the
-            source.
         filter: Which objects are copied; None for all.
         conflict_resolution: Which of concurrent values readers see, wherever the bucket is.
         conflict_resolver: For the custom resolution: a rule, or the path of a registered function.
@@ -29,11 +27,7 @@ class BucketReplicationConfig:
     encryption: bool = False
 
     def __post_init__(self) -> None:
-        """Order the destinations by priority.
-
-        Raises:
-            ValueError: There is no destination, one is named twice, or one is the source.
-        """
+        """Check the destinations, and order them by priority."""
         ordered = tuple(route_order(self.destination_regions))
         names = [region.id for region in ordered]
         if not names or len(set(names)) != len(names):
@@ -46,5 +40,5 @@ class BucketReplicationConfig:
 
     def destinations_of(self, key: str, tags: dict[str, str]) -> tuple[ReplicationRegion, ...]:
         """Return the regions that get an object with this key and these tags."""
-        is_meant = self.filter is None or self.filter.matches(key, tags)
-        return self.destination_regions if is_meant else ()
+        is_selected = self.filter is None or self.filter.matches(key, tags)
+        return self.destination_regions if is_selected else ()

@@ -20,11 +20,9 @@ _LISTS = ("and", "or", "not")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Facts:
-    """The properties of an object that filters look at.
+    """The properties of an object that filters check.
 
-    Attributes:
-        content_type: Its media type, with parameters if it has any.
-        metadata: Its user metadata, names in lower case without `x-amz-meta-`.
+    `content_type` may have parameters. Names in `metadata` are lower-case, without `x-amz-meta-`.
     """
 
     key: str
@@ -39,14 +37,10 @@ class ReplicationFilter:
     """Conditions on an object, which must all hold.
 
     Attributes:
-        key_prefix: Beginning of the key; "" for any.
-        required_tags: Tags with their values.
         parts: Filters that must match too.
         any_of: Filters of which one must match, if there are any.
         none_of: Filters that must not match.
-        size_max_bytes: Largest size; None for any.
         content_types: Patterns such as `image/*`, of which one must match the media type.
-        required_metadata: User metadata with its values.
     """
 
     key_prefix: str = ""
@@ -87,11 +81,7 @@ class ReplicationFilter:
 
     @classmethod
     def or_(cls, filters: Sequence["ReplicationFilter"]) -> "ReplicationFilter":
-        """Select what at least one of `filters` selects.
-
-        Raises:
-            ValueError: There is no filter.
-        """
+        """Select what at least one of `filters` selects."""
         if not filters:
             raise ValueError('"or" needs at least one filter')
         return cls(any_of=tuple(filters))
@@ -109,12 +99,10 @@ class ReplicationFilter:
 
     def mismatch(self, facts: Facts) -> str:
         """Return for people why the filter does not select an object; "" if it does."""
-        own = self._own_mismatch(facts)
-        if own:
-            return own
+        if reason := self._failed_condition(facts):
+            return reason
         for part in self.parts:
-            reason = part.mismatch(facts)
-            if reason:
+            if reason := part.mismatch(facts):
                 return reason
         if self.any_of and not any(part.accepts(facts) for part in self.any_of):
             return "none of the alternatives matches"
@@ -122,7 +110,7 @@ class ReplicationFilter:
             return "it is excluded"
         return ""
 
-    def _own_mismatch(self, facts: Facts) -> str:
+    def _failed_condition(self, facts: Facts) -> str:
         if not facts.key.startswith(self.key_prefix):
             return f"the key does not start with {self.key_prefix!r}"
         for name, value in self.required_tags:
@@ -162,8 +150,8 @@ class ReplicationFilter:
             "or": [part.to_json() for part in self.any_of],
             "not": [part.to_json() for part in self.none_of],
         }
-        found = {name: content for name, content in value.items() if content}
-        return found if self.size_max_bytes is None else found | {"size_max": self.size_max_bytes}
+        value = {name: content for name, content in value.items() if content}
+        return value if self.size_max_bytes is None else value | {"size_max": self.size_max_bytes}
 
     @classmethod
     def from_json(cls, value: Mapping[str, Any], *, depth: int = 0) -> "ReplicationFilter":
@@ -180,17 +168,17 @@ class ReplicationFilter:
             name: tuple(cls.from_json(part, depth=depth + 1) for part in value.get(name, []))
             for name in _LISTS
         }
-        types = value.get("content_type", [])
+        patterns, metadata = value.get("content_type", []), _pairs(value.get("metadata", {}))
         return cls(
-            value.get("prefix", ""),
-            _pairs(value.get("tags", {})),
-            inner["and"],
-            inner["or"],
-            inner["not"],
-            value.get("size_min", 0),
-            value.get("size_max"),
-            tuple(sorted(str(pattern).lower() for pattern in types)),
-            tuple((name.lower(), text) for name, text in _pairs(value.get("metadata", {}))),
+            key_prefix=value.get("prefix", ""),
+            required_tags=_pairs(value.get("tags", {})),
+            parts=inner["and"],
+            any_of=inner["or"],
+            none_of=inner["not"],
+            size_min_bytes=value.get("size_min", 0),
+            size_max_bytes=value.get("size_max"),
+            content_types=tuple(sorted(str(pattern).lower() for pattern in patterns)),
+            required_metadata=tuple((name.lower(), text) for name, text in metadata),
         )
 
 

@@ -31,11 +31,7 @@ _SETTINGS = {
 
 
 def why_it_stays(kind: str, payload: Mapping[str, Any]) -> str:
-    """Return for people why a change stays in its region; "" if rules may send it.
-
-    Args:
-        kind: One of `EventKind`.
-    """
+    """Return why a change stays in its region, for people; "" if rules may send it."""
     if kind == EventKind.DELETE_BUCKET:
         return "a bucket's deletion stays in its region"
     if kind == EventKind.PUT_OBJECT_TIER:

@@ -12,11 +12,7 @@ _NODE_ADDRESS = re.compile(r"(https?://)?(\[[0-9a-fA-F:.]+\]|[^\s:/,]+):\d{1,5}"
 class ReplicationRegion:
     """A region that buckets can be replicated to, with the specification's fields.
 
-    Attributes:
-        endpoint: The first address; the first of `endpoints` if those are given.
-        priority: 1 or more; the lowest is served first.
-        endpoints: All addresses; `(endpoint,)` if left out.
-        kind: `rs3gw` for a region of rs3gw.
+    `endpoint` is the first of `endpoints`; give either. The lowest `priority` is served first.
     """
 
     id: str
@@ -26,11 +22,7 @@ class ReplicationRegion:
     kind: str = "rs3gw"
 
     def __post_init__(self) -> None:
-        """Fill in `endpoint` or `endpoints`, whichever was left out.
-
-        Raises:
-            ValueError: There is no name or no endpoint, or the priority is below 1.
-        """
+        """Fill in `endpoint` or `endpoints`, whichever was left out."""
         if not self.id or self.priority < 1:
             raise ValueError("a region needs a name and a priority of at least 1")
         endpoints = tuple(self.endpoints) or ((self.endpoint,) if self.endpoint else ())

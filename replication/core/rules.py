@@ -74,8 +74,8 @@ class Rule:
     Attributes:
         destination_bucket: Name of the bucket there; the same as here if empty.
         priority: 0 or more; of rules that select an object, the highest decides.
-        is_enabled: Whether it is on. Changes made while it is off are found by a comparison later.
-        is_paused: Whether its events wait in the log.
+        is_enabled: While it is off, changes are skipped; a comparison finds them later.
+        is_paused: While it is paused, changes wait in the log.
         delete_markers: Whether deletes of keys are sent.
         version_deletes: Whether deletes of single versions are sent.
         replica_changes: Whether tags, access lists and locks are sent that were set here on objects
@@ -84,7 +84,6 @@ class Rule:
         on_exit: What happens there to an object that no longer matches.
         storage_class: Storage class there; the same as here if empty.
         transforms: Changes on the way, in order; each a JSON object with a `kind`.
-        compression_level: Level of zstd, 1 to 19.
         encryption: Whether to encrypt the traffic inside the connection as well.
         bandwidth_bytes_per_second: Its bandwidth limit; 0 for none.
         schedule: Other limits at certain hours; each a JSON object.
@@ -92,7 +91,6 @@ class Rule:
         rpo_seconds: Longest time that a change should wait; 0 for no target.
         read_through: Whether that region reads objects from here that have not arrived yet.
         since_hlc: Only objects written from this time on are sent; 0 for all.
-        revision: Grows with each change of the rule.
         selects_since_ms: When its selection last changed, in ms since 1970.
         places_since_ms: When its filter or the keys there last changed. Pausing it, or switching it
             off and on, does not count.
@@ -148,10 +146,13 @@ class Rule:
         """
         return written_at_ms >= self.selects_since_ms - retention_seconds * 1000
 
+    def options(self) -> dict[str, Any]:
+        """Return the options as `save_rule` takes them."""
+        return {name: getattr(self, name) for name in OPTION_NAMES}
+
     def to_json(self) -> dict[str, Any]:
         """Return the options as they are stored in the rule's register."""
-        value = {name: getattr(self, name) for name in OPTION_NAMES}
-        return value | {
+        return self.options() | {
             "filter": self.filter.to_json(),
             "transforms": [dict(step) for step in self.transforms],
             "schedule": [dict(window) for window in self.schedule],
@@ -191,11 +192,7 @@ def facts_of(event: ReplicationEvent) -> Facts:
 
 
 def mismatch(rule: Rule, event: ReplicationEvent, *, own_region: str) -> str:
-    """Return for people why a rule does not send an event; "" if it does.
-
-    Args:
-        event: The event as it stands in the log.
-    """
+    """Return why a rule does not send an event of the log, for people; "" if it sends it."""
     if event.bucket != rule.bucket:
         return f"it applies to the bucket {rule.bucket}"
     if not rule.is_enabled:
@@ -224,12 +221,7 @@ def _mismatch_of_kind(rule: Rule, event: ReplicationEvent) -> str:
 
 
 def choose(ranked: Iterable[Rule], event: ReplicationEvent, *, own_region: str) -> Rule | None:
-    """Return the rule that sends an event to its region, or None.
-
-    Args:
-        ranked: The rules to one region, in the order of `by_rank`.
-        event: The event as it stands in the log.
-    """
+    """Return the rule that sends an event; `ranked` are the rules to one region, `by_rank`."""
     for rule in ranked:
         if not mismatch(rule, event, own_region=own_region):
             return rule
@@ -263,9 +255,7 @@ def precedes(event: ReplicationEvent, rule: Rule) -> bool:
 def decided_hlc(rules: Iterable[Rule], tagged_hlc: int = 0) -> int:
     """Return the time of the last change that decided whether a region gets an object.
 
-    Args:
-        rules: The rules from its bucket to the region.
-        tagged_hlc: When its tags were last changed; 0 for never.
+    That is an edit of the `rules` from its bucket to the region, or a change of its tags.
     """
     return max([tagged_hlc, *(hlc.pack(rule.places_since_ms) for rule in rules)])
 

@@ -29,10 +29,8 @@ class Window:
 
     Attributes:
         days: Days on which it begins, 0 for Monday.
-        start_minute: Minute of the day at which it begins.
-        end_minute: Minute at which it ends; on the next day if it is not after the start.
+        end_minute: Minute of the day in `zone`; of the next day if it is not after the start.
         bytes_per_second: The limit at that time; 0 for none.
-        zone: Time zone of the days and minutes.
     """
 
     days: frozenset[int]
@@ -95,30 +93,17 @@ class Limit:
 
 
 def check_rate(value: object, what: str = "A limit") -> int:
-    """Return a valid rate.
-
-    Raises:
-        BadLimit: It is not a whole number from RATE_MIN to RATE_MAX, nor 0.
-    """
-    is_number = isinstance(value, int) and not isinstance(value, bool)
-    if not is_number or not (value == 0 or RATE_MIN <= value <= RATE_MAX):  # type: ignore[operator]
+    """Return a valid rate, or raise `BadLimit`."""
+    if type(value) is not int or not (value == 0 or RATE_MIN <= value <= RATE_MAX):
         raise BadLimit(
             f"{what} must be a whole number of bytes per second from {RATE_MIN} to {RATE_MAX}, or "
             "0 for none."
         )
-    return int(value)  # type: ignore[call-overload, no-any-return]
+    return value
 
 
 def parse_schedule(windows: object) -> tuple[Window, ...]:
-    """Read the schedule of a rule or limit.
-
-    Args:
-        windows: A list of JSON objects with `days`, `from`, `to` and `bytes_per_second`, in UTC
-            or in a `zone`. A window that ends at or before its start ends on the next day.
-
-    Raises:
-        BadLimit: It has another form.
-    """
+    """Parse a list of what `Window.to_json` writes, or raise `BadLimit`."""
     if not isinstance(windows, list | tuple) or len(windows) > WINDOWS_MAX:
         raise BadLimit(f"A schedule is a list of up to {WINDOWS_MAX} windows such as {_EXAMPLE}.")
     return tuple(_window(number, window) for number, window in enumerate(windows, start=1))
@@ -149,7 +134,7 @@ def _days(what: str, given: object) -> frozenset[int]:
 
 
 def _minute(what: str, given: object) -> int:
-    found = _TIME.fullmatch(given) if isinstance(given, str) else None
-    if found is None:
+    match = _TIME.fullmatch(given) if isinstance(given, str) else None
+    if match is None:
         raise BadLimit(f'{what}: "from" and "to" must be times such as 06:30, up to 23:59.')
-    return int(found[1]) * 60 + int(found[2])
+    return int(match[1]) * 60 + int(match[2])

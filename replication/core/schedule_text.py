@@ -1,4 +1,4 @@
-"""Bandwidth schedules as people say them: `Mon-Fri 08:00-18:00, 10 MB/s`."""
+"""Reads and writes bandwidth schedules as text: `Mon-Fri 08:00-18:00, 10 MB/s`."""
 
 import re
 from itertools import groupby
@@ -38,19 +38,19 @@ def read(text: str, zone: str = "UTC") -> list[Window]:
 
 
 def _window(line: str, zone: str) -> Window:
-    words, _, own_zone = line.removesuffix(")").partition(" (")
-    found = _LINE.fullmatch(words) if len(line) <= LINE_CHARS_MAX else None
-    if found is None:
+    text, _, line_zone = line.removesuffix(")").partition(" (")
+    match = _LINE.fullmatch(text) if len(line) <= LINE_CHARS_MAX else None
+    if match is None:
         raise Unreadable(HINT)
-    rate = typed_values.rate(found[4])
+    rate = typed_values.rate(match[4])
     if rate and not RATE_MIN <= rate <= RATE_MAX:
         raise Unreadable("Write a rate from 1 KiB/s to 1 TiB/s, or “no limit”.")
     return Window(
-        days=_days(found[1].lower()),
-        start_minute=_minute(found[2] or "0"),
-        end_minute=_minute(re.sub(r"^24(?![:.h]0?[1-9])", "0", found[3] or "0")),
+        days=_days(match[1].lower()),
+        start_minute=_minute(match[2] or "0"),
+        end_minute=_minute(re.sub(r"^24(?![:.h]0?[1-9])", "0", match[3] or "0")),
         bytes_per_second=rate,
-        zone=typed_values.zone(own_zone or zone).key,
+        zone=typed_values.zone(line_zone or zone).key,
     )
 
 
@@ -60,8 +60,8 @@ def _minute(text: str) -> int:
 
 
 def _days(text: str) -> frozenset[int]:
-    for words, span in _GROUPS.items():
-        text = re.sub(words, span, text)
+    for pattern, span in _GROUPS.items():
+        text = re.sub(pattern, span, text)
     days: set[int] = set()
     for part in re.split(r" and |[ ,]+", re.sub(r" ?- ?| to ", "-", text.replace(".", ""))):
         start, _, end = part.partition("-")
@@ -71,10 +71,10 @@ def _days(text: str) -> frozenset[int]:
 
 
 def _day(word: str) -> int:
-    found = [day for day, name in enumerate(_NAMES) if name.startswith(word)]
-    if len(found) != 1 or len(word) < 2:
+    days = [day for day, name in enumerate(_NAMES) if name.startswith(word)]
+    if len(days) != 1 or len(word) < 2:
         raise Unreadable(f"The days are {', '.join(DAYS).title()}. {HINT}")
-    return found[0]
+    return days[0]
 
 
 def in_words(window: Window, zone: str = "") -> str:

@@ -18,10 +18,10 @@ def allowed(host: str, port: int, *, called: str) -> list[str]:
         DestinationRefused: One of its addresses is forbidden.
     """
     try:
-        found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+        entries = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as error:
         raise PeerUnreachable(f"{host} cannot be resolved: {error}") from None
-    addresses = list(dict.fromkeys(str(entry[4][0]) for entry in found))
+    addresses = list(dict.fromkeys(str(entry[4][0]) for entry in entries))
     for address in addresses:
         reason = refusal_of(address, settings.RS3GW_LOCAL_TARGETS)
         if reason:

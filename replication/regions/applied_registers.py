@@ -1,4 +1,4 @@
-"""How registers of regions, rules, limits and held deletes take effect on this node."""
+"""Applies the registers of regions, rules, pairings, limits and held deletes on this node."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -7,15 +7,33 @@ from django.db.models import F
 
 from replication.log import bucket_state, flow_control, registers, write_holds
 from replication.log.bandwidth import BANDWIDTH_SCOPE
-from replication.models import BandwidthLimit, DeleteHold, HoldState
+from replication.models import BandwidthLimit, DeleteHold, HoldState, RegionPairing
 from replication.regions import pairing_keys, region_rows, shared_settings
-from replication.regions.core.shared_settings import REGION_SCOPE, RULE_SCOPE, SHARED_SCOPE
-from rs3gw.common import clock, identity
+from replication.regions.core.shared_settings import (
+    REGION_SCOPE,
+    RULE_SCOPE,
+    SHARED_SCOPE,
+    parse_shares,
+)
+from rs3gw.common import clock, identity, secretbox
 from rs3gw.storage.models import Bucket
 
 HOLD_SCOPE = "delete-hold"
 DECISION_SCOPE = "delete-decision"
 BUCKET_SCOPE = "bucket"
+
+
+def define_registers() -> None:
+    registers.define(REGION_SCOPE, apply_region)
+    registers.define(RULE_SCOPE, apply_rule)
+    registers.define(SHARED_SCOPE, apply_shared)
+    registers.define(pairing_keys.PAIRING_SCOPE, apply_pairing)
+    registers.define(pairing_keys.PARTNER_SCOPE, apply_partner)
+    registers.define(BUCKET_SCOPE, apply_setting)
+    registers.define(BANDWIDTH_SCOPE, apply_limit)
+    registers.define(HOLD_SCOPE, apply_hold)
+    registers.define(DECISION_SCOPE, apply_decision)
+    registers.define(write_holds.SCOPE, write_holds.apply_hold)
 
 
 def apply_hold(name: str, value: registers.Value) -> None:
@@ -25,18 +43,11 @@ def apply_hold(name: str, value: registers.Value) -> None:
         # The holder's own row is the source, and may know more by now.
         return
     since = clock.from_ms(message["since_ms"])
-    known = DeleteHold.objects.filter(name=name).first()
-    fields = {
-        "node_id": message["node"],
-        "region": message["region"],
-        "is_outgoing": message["is_outgoing"],
-        "bucket": message["bucket"],
-        "state": message["state"],
-        "held": message["held"],
-        "sample": message["sample"],
-        "held_since": since,
-    }
-    if message["state"] != HoldState.HELD or known is None or known.held_since != since:
+    stored = DeleteHold.objects.filter(name=name).first()
+    copied = ("region", "is_outgoing", "bucket", "state", "held", "sample")
+    fields = {field: message[field] for field in copied}
+    fields |= {"node_id": message["node"], "held_since": since}
+    if message["state"] != HoldState.HELD or stored is None or stored.held_since != since:
         fields["decision"] = ""
     DeleteHold.objects.update_or_create(name=name, defaults=fields)
 
@@ -52,29 +63,16 @@ def apply_decision(name: str, value: registers.Value) -> None:
     )
 
 
-def define_registers() -> None:
-    registers.define(REGION_SCOPE, apply_region)
-    registers.define(RULE_SCOPE, apply_rule)
-    registers.define(SHARED_SCOPE, shared_settings.apply_shared)
-    registers.define(pairing_keys.PAIRING_SCOPE, shared_settings.apply_pairing)
-    registers.define(pairing_keys.PARTNER_SCOPE, shared_settings.apply_partner)
-    registers.define(BUCKET_SCOPE, apply_setting)
-    registers.define(BANDWIDTH_SCOPE, apply_limit)
-    registers.define(HOLD_SCOPE, apply_hold)
-    registers.define(DECISION_SCOPE, apply_decision)
-    registers.define(write_holds.SCOPE, write_holds.apply_hold)
-
-
 def apply_setting(name: str, value: registers.Value) -> None:
     """Update a bucket's row after one of its settings changed.
 
     Every write needs versioning, quota and conflict strategy, so the row has copies of them.
     """
     incarnation = name.rpartition("/")[0].partition(":")[2]
-    life = Bucket.objects.select_related("alias_of").filter(incarnation=incarnation).first()
-    if life is None:
+    bucket = Bucket.objects.select_related("alias_of").filter(incarnation=incarnation).first()
+    if bucket is None:
         return
-    home = bucket_state.home_of(life)
+    home = bucket_state.home_of(bucket)
     scopes = [f"{BUCKET_SCOPE}:{one.incarnation}" for one in bucket_state.undeleted_lives(home)]
     Bucket.objects.filter(pk=home.pk).update(
         settings_revision=F("settings_revision") + 1, **registers.in_bucket_row(scopes)
@@ -93,8 +91,42 @@ def apply_rule(name: str, value: registers.Value) -> None:
     shared_settings.settle(rules={name})
 
 
+def apply_shared(name: str, value: registers.Value) -> None:
+    """Apply a region or rule of a paired region; `name` is `shared:HOME/KIND/NAME`."""
+    _, kind, plain_name = name.split("/")
+    if kind == REGION_SCOPE:
+        shared_settings.settle(regions={plain_name})
+    else:
+        shared_settings.settle(rules={plain_name})
+
+
+def apply_pairing(name: str, value: registers.Value) -> None:
+    """Record the next pairing key, and the settings that this region offers to share."""
+    if value is None:
+        RegionPairing.objects.filter(region=name).delete()
+    else:
+        sealed, purpose = str(value.get("next_key", "")), pairing_keys.PURPOSE
+        key = secretbox.unseal_from_cluster(sealed, purpose=purpose) if sealed else b""
+        RegionPairing.objects.update_or_create(
+            region=name,
+            defaults={
+                "sealed_next_key": secretbox.seal(key, purpose=purpose) if key else "",
+                "next_from_ms": int(str(value.get("next_from_ms", 0))),
+                "shares": parse_shares(value.get("shares")),
+            },
+        )
+    shared_settings.settle()
+
+
+def apply_partner(name: str, value: registers.Value) -> None:
+    """Record the settings that a paired region offers to share."""
+    shares = parse_shares((value or {}).get("shares"))
+    RegionPairing.objects.update_or_create(region=name, defaults={"their_shares": shares})
+    shared_settings.settle()
+
+
 def apply_limit(name: str, value: registers.Value) -> None:
-    """Make a bandwidth limit's row what its register says; its name is `scope/name`."""
+    """Update a bandwidth limit's row; `name` is `SCOPE/NAME`."""
     scope, _, limited = name.partition("/")
     if value is None:
         BandwidthLimit.objects.filter(scope=scope, name=limited).delete()

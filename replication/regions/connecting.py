@@ -4,8 +4,9 @@ import contextlib
 import json
 import secrets
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field
 from email.utils import parsedate_to_datetime
+from functools import partial
 from http import HTTPStatus
 
 from django.conf import settings
@@ -14,22 +15,11 @@ from cluster import transport as cluster_transport
 from replication.core.rules import by_rank
 from replication.log import links, transport
 from replication.log.errors import ControlError
-from replication.models import (
-    BucketReplicationConfig,
-    RegionKind,
-    RegionTest,
-    ReplicationRegion,
-)
-from replication.regions import pairing_keys
+from replication.models import BucketReplicationConfig, RegionKind, RegionTest, ReplicationRegion
+from replication.regions import pairing, pairing_keys
 from replication.regions.core.pairing import PairingToken
 from replication.regions.core.region_checks import Check, Verdict, clock_check, worst
-from replication.regions.pairing import (
-    ASK_SECONDS,
-    INVITE_SCOPE,
-    PAIR_PATH,
-    join_region,
-    read_token,
-)
+from replication.regions.pairing import INVITE_SCOPE
 from replication.regions.region_rows import CREDENTIALS
 from replication.regions.region_writes import (
     S3Options,
@@ -49,14 +39,20 @@ DRAFT_PURPOSE = "region-draft"
 
 def run_region_test(region: ReplicationRegion, *, author: str = "") -> RegionTest:
     """Test a region and save the result; takes up to a few minutes, and removes its objects."""
-    checks = _check_s3(region) if region.kind == RegionKind.S3 else _check_nodes(region)
-    test = keep_region_test(region, [check.to_json() for check in checks], author=author)
+    if region.kind == RegionKind.S3:
+        rows = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
+        rules = by_rank(row.to_rule() for row in rows.select_related("region"))
+        buckets = list(dict.fromkeys(rule.target_bucket for rule in rules))
+        checks = _check_s3(region, buckets[:BUCKETS_MAX])
+    else:
+        checks = _check_nodes(region)
+    test = _save_test(region, [check.to_json() for check in checks], author=author)
     if verdict_of(test) is not Verdict.FAILED:
         links.probe_soon(links.of_region(region.name))
     return test
 
 
-def keep_region_test(
+def _save_test(
     region: ReplicationRegion, checks: Sequence[dict[str, str]], *, author: str
 ) -> RegionTest:
     """Save the checks of a test for the region's page."""
@@ -72,16 +68,13 @@ def verdict_of(test: RegionTest) -> Verdict:
     return worst(check["verdict"] for check in test.checks)
 
 
-def _check_s3(region: ReplicationRegion) -> list[Check]:
+def _check_s3(region: ReplicationRegion, bucket_names: list[str]) -> list[Check]:
     # As in `replication.regions.routing`: the client library is large.
     from replication.regions.s3_endpoints import buckets, checks
 
-    found = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
-    rules = by_rank(rule.to_rule() for rule in found.select_related("region"))
-    names = list(dict.fromkeys(rule.target_bucket for rule in rules))[:BUCKETS_MAX]
     return checks.check_region(
         buckets.accesses_of(region, timeout_seconds=TIMEOUT_SECONDS),
-        names or [f"{checks.CANARY_KEY}-{secrets.token_hex(6)}"],
+        bucket_names or [f"{checks.CANARY_KEY}-{secrets.token_hex(6)}"],
         creates_buckets=region.creates_buckets,
     )
 
@@ -89,16 +82,15 @@ def _check_s3(region: ReplicationRegion) -> list[Check]:
 def _check_nodes(region: ReplicationRegion) -> list[Check]:
     secret = pairing_keys.signing_secret(region.name)
     if not secret:
-        return [
-            Check(
-                name="pairing",
-                title="Pairing key",
-                verdict=Verdict.FAILED,
-                found="this region has none yet",
-                meaning="Nothing is sent there.",
-                advice="Give the region the key that the other side shows.",
-            )
-        ]
+        failed = Check(
+            name="pairing",
+            title="Pairing key",
+            verdict=Verdict.FAILED,
+            found="this region has none yet",
+            meaning="Nothing is sent there.",
+            advice="Give the region the key that the other side shows.",
+        )
+        return [failed]
     return [
         check for address in region.endpoints for check in _check_node(region.name, address, secret)
     ]
@@ -107,45 +99,35 @@ def _check_nodes(region: ReplicationRegion) -> list[Check]:
 def _check_node(name: str, address: str, secret: str) -> list[Check]:
     scope = f"pair:{settings.RS3GW_REGION}"
     client = cluster_transport.PeerClient(address, scope=scope, secret=secret)
-    title = f"Endpoint {address}"
+    result = partial(Check, name="endpoint", title=f"Endpoint {address}")
     started = clock.monotonic()
     try:
         answer = client.request("GET", transport.PING_PATH, timeout_seconds=transport.PING_SECONDS)
     except cluster_transport.PeerRefused as error:
-        return [
-            Check(
-                name="pairing",
-                title=title,
-                verdict=Verdict.FAILED,
-                found=error.message,
-                meaning="It answers, and refuses what this region sends.",
-                advice=(
-                    f"Add a region named {settings.RS3GW_REGION} there, with the pairing key that "
-                    f"{name} has here, and compare the clocks."
-                ),
-            )
-        ]
+        failed = result(
+            name="pairing",
+            verdict=Verdict.FAILED,
+            found=error.message,
+            meaning="It answers, and refuses what this region sends.",
+            advice=f"Add a region named {settings.RS3GW_REGION} there, with the pairing key that "
+            f"{name} has here, and compare the clocks.",
+        )
+        return [failed]
     except cluster_transport.PeerError as error:
-        return [
-            Check(
-                name="endpoint",
-                title=title,
-                verdict=Verdict.FAILED,
-                found=error.message,
-                meaning="Nothing is sent through this endpoint.",
-                advice="Give the cluster port of a node there, and open it in the firewall.",
-            )
-        ]
+        failed = result(
+            verdict=Verdict.FAILED,
+            found=error.message,
+            meaning="Nothing is sent through this endpoint.",
+            advice="Give the cluster port of a node there, and open it in the firewall.",
+        )
+        return [failed]
     took_ms = (clock.monotonic() - started) * 1000
     ahead_seconds = None
     with contextlib.suppress(ValueError, TypeError):
         date = parsedate_to_datetime(str(answer.headers["Date"]))
         ahead_seconds = date.timestamp() - clock.now()
     found = f"answers in {took_ms:.0f} ms and shares the pairing key"
-    return [
-        Check(name="endpoint", title=title, verdict=Verdict.OK, found=found),
-        clock_check(ahead_seconds, address),
-    ]
+    return [result(verdict=Verdict.OK, found=found), clock_check(ahead_seconds, address)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -155,7 +137,7 @@ class RegionDraft:
     Attributes:
         kind: `rs3gw`, which needs a pairing `token`, or `s3`, which needs the other fields.
         bucket: A bucket to test with; "" creates one if that is allowed.
-        found: The checks of its last test, as JSON.
+        checks: The results of its last test, as JSON.
     """
 
     kind: str = RegionKind.RS3GW.value
@@ -164,23 +146,20 @@ class RegionDraft:
     endpoints: tuple[str, ...] = ()
     options: S3Options = S3Options()
     bucket: str = ""
-    found: tuple[dict[str, str], ...] = field(default=(), compare=False)
+    checks: tuple[dict[str, str], ...] = field(default=(), compare=False)
 
     def seal(self) -> str:
         """Encrypt the draft, so that a hidden form field can carry it."""
-        options = {name: getattr(self.options, name) for name in S3Options.__slots__}
-        values = {name: getattr(self, name) for name in RegionDraft.__slots__}
-        values["options"] = options
-        return secretbox.seal(json.dumps(values).encode(), purpose=DRAFT_PURPOSE)
+        return secretbox.seal(json.dumps(asdict(self)).encode(), purpose=DRAFT_PURPOSE)
 
 
 def open_draft(sealed: str) -> RegionDraft | None:
     """Return the draft that `seal` wrote, None for any other text."""
     try:
         values = json.loads(secretbox.unseal(sealed, purpose=DRAFT_PURPOSE))
-    except (SealError, ValueError):
+        lists = {name: tuple(values[name]) for name in ("endpoints", "checks")}
+    except (SealError, ValueError, KeyError):
         return None
-    lists = {name: tuple(values[name]) for name in ("endpoints", "found")}
     return RegionDraft(**{**values, **lists, "options": S3Options(**values["options"])})
 
 
@@ -190,16 +169,8 @@ def try_region(draft: RegionDraft) -> list[Check]:
     Raises:
         ControlError: The input is invalid.
     """
-    if draft.kind == RegionKind.S3:
-        return _try_s3(draft)
-    token = read_token(draft.token)
-    return [_invitation(token), *map(_answers, _endpoints_of(token))]
-
-
-def _try_s3(draft: RegionDraft) -> list[Check]:
-    # As in `replication.regions.routing`: the client library is large.
-    from replication.regions.s3_endpoints import buckets, checks
-
+    if draft.kind != RegionKind.S3:
+        return _check_invitation(pairing.read_token(draft.token))
     check_new_s3_region(draft.name, draft.endpoints, draft.options)
     keys = json.dumps((draft.options.access_key, draft.options.secret_key))
     region = ReplicationRegion(
@@ -209,75 +180,55 @@ def _try_s3(draft: RegionDraft) -> list[Check]:
         sealed_credentials=secretbox.seal(keys.encode(), purpose=CREDENTIALS),
         signing_region=draft.options.signing_region,
         addressing=draft.options.addressing,
-    )
-    return checks.check_region(
-        buckets.accesses_of(region, timeout_seconds=TIMEOUT_SECONDS),
-        [draft.bucket or f"{checks.CANARY_KEY}-{secrets.token_hex(6)}"],
         creates_buckets=draft.options.creates_buckets,
     )
+    return _check_s3(region, [draft.bucket] if draft.bucket else [])
 
 
-def _look(token: PairingToken, address: str) -> cluster_transport.PeerResponse:
-    """Ask for an invitation without using it."""
-    client = cluster_transport.PeerClient(
-        address, scope=f"{INVITE_SCOPE}:{token.invite_id}", secret=token.secret
-    )
-    return client.request("GET", PAIR_PATH, timeout_seconds=ASK_SECONDS)
-
-
-def _invitation(token: PairingToken) -> Check:
-    check = Check(
-        name="invitation", title=f"Invitation of {token.region}", verdict=Verdict.OK,
-        found=f"{token.endpoint} answers, and the token is valid",
-    )  # fmt: skip
+def _check_invitation(token: PairingToken) -> list[Check]:
+    """Check a token without using it up, and then the other nodes of its region."""
+    result = partial(Check, name="invitation", title=f"Invitation of {token.region}")
     try:
-        _look(token, token.endpoint)
+        answer = pairing.ask_inviter(token, "GET")
     except cluster_transport.PeerRefused as error:
-        return replace(
-            check,
+        used = "it refuses the token, which was used or has expired"
+        failed = result(
             verdict=Verdict.FAILED,
-            found="it refuses the token, which was used or has expired"
-            if error.status == HTTPStatus.UNAUTHORIZED
-            else error.message,
+            found=used if error.status == HTTPStatus.UNAUTHORIZED else error.message,
             meaning="The regions cannot be paired with this token.",
             advice=f"Make a new token in {token.region}, and compare the clocks of both.",
         )
+        return [failed]
     except cluster_transport.PeerError as error:
-        return replace(
-            check,
+        failed = result(
             verdict=Verdict.FAILED,
             found=error.message,
             meaning="This node does not reach the one that made the token.",
             advice="Open its cluster port in the firewall, or make the token on another node.",
         )
-    return check
+        return [failed]
+    others = []
+    with contextlib.suppress(ValueError, KeyError, TypeError):
+        others = [str(one) for one in json.loads(answer)["endpoints"] if one != token.endpoint]
+    valid = result(verdict=Verdict.OK, found=f"{token.endpoint} answers, and the token is valid")
+    return [valid, *map(_check_reachable, others)]
 
 
-def _endpoints_of(token: PairingToken) -> list[str]:
+def _check_reachable(address: str) -> Check:
+    result = partial(Check, name="endpoint", title=f"Endpoint {address}")
     try:
-        addresses = json.loads(_look(token, token.endpoint).body)["endpoints"]
-        return [str(address) for address in addresses if address != token.endpoint]
-    except (cluster_transport.PeerError, ValueError, KeyError, TypeError):
-        return []
-
-
-def _answers(address: str) -> Check:
-    """Return whether a node can be reached; any answer says that it can."""
-    check = Check(name="endpoint", title=f"Endpoint {address}", verdict=Verdict.OK, found="answers")
-    try:
-        client = cluster_transport.PeerClient(address, scope=INVITE_SCOPE, secret=INVITE_SCOPE)
-        client.request("GET", PAIR_PATH, timeout_seconds=ASK_SECONDS)
-    except cluster_transport.PeerRefused:
-        return check
+        # A refusal is an answer too.
+        with contextlib.suppress(cluster_transport.PeerRefused):
+            client = cluster_transport.PeerClient(address, scope=INVITE_SCOPE, secret=INVITE_SCOPE)
+            client.request("GET", pairing.PAIR_PATH, timeout_seconds=pairing.ASK_SECONDS)
     except cluster_transport.PeerError as error:
-        return replace(
-            check,
+        return result(
             verdict=Verdict.WARNING,
             found=error.message,
             meaning="Replication uses only the other endpoints.",
             advice="Open its port in the firewall, so that one node there may fail.",
         )
-    return check
+    return result(verdict=Verdict.OK, found="answers")
 
 
 def add_region(draft: RegionDraft, *, author: str) -> ReplicationRegion:
@@ -287,13 +238,13 @@ def add_region(draft: RegionDraft, *, author: str) -> ReplicationRegion:
         ControlError: The input is invalid, or the other region refuses the pairing.
     """
     if draft.kind != RegionKind.S3:
-        return join_region(draft.token, author=author)
+        return pairing.join_region(draft.token, author=author)
     check_new_s3_region(draft.name, draft.endpoints, draft.options)
     region = save_s3_region(
         name=draft.name, endpoints=draft.endpoints, options=draft.options, author=author
     )
-    if draft.found:
-        keep_region_test(region, draft.found, author=author)
+    if draft.checks:
+        _save_test(region, draft.checks, author=author)
     return region
 
 

@@ -30,18 +30,12 @@ SWITCH_AFTER_MS = 60_000
 
 
 class NotInvited(Rs3gwError):
-    """An invitation was used, has ended, or was never made here."""
-
     code = "NotInvited"
     default_message = "This pairing token was used or has expired. Make a new pairing token."
 
 
 def invite_region(*, author: str = "", expires_seconds: float = EXPIRES_SECONDS) -> str:
-    """Return a single-use pairing token. Only this node accepts it, so it cannot be used twice.
-
-    Raises:
-        ControlError: The lifetime is out of range.
-    """
+    """Return a single-use pairing token. Only this node accepts it, so nobody can use it twice."""
     if not 0 < expires_seconds <= EXPIRES_SECONDS_MAX:
         raise ControlError("A pairing token lasts for more than 0 seconds and at most 30 days.")
     token = PairingToken(
@@ -81,15 +75,15 @@ def accept_region(
         NotInvited: The token was used meanwhile.
         ControlError: The region's name or endpoints are invalid.
     """
-    secret = next(iter(invite_secrets(invite_id)), "")
-    invite = PairingInvite.objects.filter(pk=invite_id, used_by="")
     if region == settings.RS3GW_REGION:
         raise ControlError(f"Both regions are called {region}: their names must differ.")
-    if not secret or not invite.update(used_by=region):
+    secret = next(iter(invite_secrets(invite_id)), "")
+    unused = PairingInvite.objects.filter(pk=invite_id, used_by="")
+    if not secret or not unused.update(used_by=region):
         raise NotInvited
     key = region_writes.new_pairing_key()
     author = PairingInvite.objects.get(pk=invite_id).created_by
-    _save(region, endpoints[:ENDPOINTS_MAX], key, author)
+    _save_region(region, endpoints[:ENDPOINTS_MAX], Keys(key), author)
     ours = share_agreements.receive_offer(region, {"shares": shares})
     return {
         "shares": ours["shares"],
@@ -110,6 +104,14 @@ def read_token(text: str) -> PairingToken:
     return token
 
 
+def ask_inviter(token: PairingToken, method: str, body: bytes = b"") -> bytes:
+    """Send a request to the node that made a token; only a POST uses the token up."""
+    client = cluster_transport.PeerClient(
+        token.endpoint, scope=f"{INVITE_SCOPE}:{token.invite_id}", secret=token.secret
+    )
+    return client.request(method, PAIR_PATH, body=body, timeout_seconds=ASK_SECONDS).body
+
+
 def join_region(text: str, *, author: str = "") -> ReplicationRegion:
     """Pair this region with the one that made a token; return that region.
 
@@ -117,15 +119,10 @@ def join_region(text: str, *, author: str = "") -> ReplicationRegion:
         ControlError: The token is invalid or used, or its region does not answer.
     """
     token = read_token(text)
-    client = cluster_transport.PeerClient(
-        token.endpoint, scope=f"{INVITE_SCOPE}:{token.invite_id}", secret=token.secret
-    )
-    shares = dict(share_agreements.wishes(token.region)[0])
-    asked = {"region": settings.RS3GW_REGION, "endpoints": own_endpoints(), "shares": shares}
-    body = json.dumps(asked).encode()
+    shares = dict(share_agreements.offered_shares(token.region)[0])
+    ours = {"region": settings.RS3GW_REGION, "endpoints": own_endpoints(), "shares": shares}
     try:
-        response = client.request("POST", PAIR_PATH, body=body, timeout_seconds=ASK_SECONDS)
-        message = json.loads(response.body)
+        message = json.loads(ask_inviter(token, "POST", json.dumps(ours).encode()))
         key = secretbox.unseal_with(token.secret, str(message["key"]), purpose=PURPOSE).decode()
         endpoints = [str(endpoint) for endpoint in message["endpoints"]]
     except cluster_transport.PeerRefused as error:
@@ -134,22 +131,25 @@ def join_region(text: str, *, author: str = "") -> ReplicationRegion:
         raise ControlError(f"{token.region} does not answer: {error.message}") from None
     except (ValueError, KeyError, TypeError):
         raise ControlError(f"{token.region} sent an unreadable answer.") from None
-    _save(token.region, endpoints[:ENDPOINTS_MAX], key, author)
+    _save_region(token.region, endpoints[:ENDPOINTS_MAX], Keys(key), author)
     share_agreements.receive_offer(token.region, {"shares": message.get("shares")})
     return ReplicationRegion.objects.get(name=token.region)
 
 
-def _save(region: str, endpoints: Sequence[str], key: str, author: str) -> None:
-    known = ReplicationRegion.objects.filter(name=region).first()
+def _save_region(
+    name: str, endpoints: Sequence[str], keys: Keys, author: str, *, is_enabled: bool = True
+) -> None:
+    stored = ReplicationRegion.objects.filter(name=name).first() or ReplicationRegion()
     region_writes.save_region(
-        name=region,
+        name=name,
         endpoints=endpoints,
-        label="" if known is None else known.label,
-        priority=1 if known is None else known.priority,
-        pairing_key=key,
+        label=stored.label,
+        priority=stored.priority,
+        pairing_key=keys.current,
+        is_enabled=is_enabled,
         author=author,
     )
-    share_agreements.put_pairing(region, Keys(key), share_agreements.wishes(region)[0], author)
+    share_agreements.put_pairing(name, keys, share_agreements.offered_shares(name)[0], author)
 
 
 def own_endpoints() -> list[str]:
@@ -180,26 +180,12 @@ def rotate_pairing_key(region: ReplicationRegion, *, author: str = "") -> None:
 
 def take_next_key(region: str, key: str, *, author: str = "") -> None:
     """Accept a paired region's new key, and sign with it after `SWITCH_AFTER_MS`."""
-    now_ms = clock.now_ms()
-    keys = pairing_keys.keys_of(region).rotated(key, now_ms, SWITCH_AFTER_MS)
+    keys = pairing_keys.keys_of(region).rotated(key, clock.now_ms(), SWITCH_AFTER_MS)
     row = ReplicationRegion.objects.get(name=region)
-    region_writes.save_region(
-        name=row.name,
-        endpoints=row.endpoints,
-        label=row.label,
-        priority=row.priority,
-        pairing_key=keys.current,
-        is_enabled=row.is_enabled,
-        author=author,
-    )
-    share_agreements.put_pairing(region, keys, share_agreements.wishes(region)[0], author)
+    _save_region(region, row.endpoints, keys, author, is_enabled=row.is_enabled)
 
 
 def open_next_key(region: str, sealed: str) -> str:
-    """Return the key that a paired region sealed under one that both have.
-
-    Raises:
-        SealError: It was sealed under another one.
-    """
+    """Return the key that a paired region sealed with a shared one; raises `SealError`."""
     accepted = pairing_keys.accepted_secrets(region)
     return secretbox.unseal_with_any(accepted, sealed, purpose=PURPOSE).decode()

@@ -31,31 +31,8 @@ _paired = prepared(ReplicationRegion.objects.exclude(sealed_pairing_key="").valu
 _SHARES = "SELECT shares, their_shares FROM replication_regionpairing WHERE region = %s"
 
 
-def apply_pairing(name: str, value: registers.Value) -> None:
-    if value is None:
-        RegionPairing.objects.filter(region=name).delete()
-        return
-    sealed = str(value.get("next_key", ""))
-    key = secretbox.unseal_from_cluster(sealed, purpose=PURPOSE) if sealed else b""
-    RegionPairing.objects.update_or_create(
-        region=name,
-        defaults={
-            "sealed_next_key": secretbox.seal(key, purpose=PURPOSE) if key else "",
-            "next_from_ms": int(str(value.get("next_from_ms", 0))),
-            "shares": core.wish_from(value.get("shares")),
-        },
-    )
-
-
-def apply_partner(name: str, value: registers.Value) -> None:
-    """Record the settings that a paired region offers to share."""
-    RegionPairing.objects.update_or_create(
-        region=name, defaults={"their_shares": core.wish_from((value or {}).get("shares"))}
-    )
-
-
 def keys_of(region_name: str) -> Keys:
-    # Each batch that arrives asks for them.
+    # Raw SQL, because each batch that arrives needs the keys.
     row = database.fetch_one(_KEYS, (region_name,))
     if row is None or not row[0]:
         return Keys("")
@@ -80,13 +57,15 @@ def accepted_secrets(region_name: str) -> Sequence[str]:
 def agreed(region_name: str) -> Mapping[Share, int]:
     """Return what this region and another one share, and since when in ms since 1970."""
     row = database.fetch_one(_SHARES, (region_name,))
-    return {} if row is None else core.agreed(*(core.wish_from(json.loads(text)) for text in row))
+    if row is None:
+        return {}
+    return core.agreed(*(core.parse_shares(json.loads(text)) for text in row))
 
 
 def partners(share: Share) -> Mapping[str, int]:
     """Return the regions with which something is shared, and since when in ms since 1970."""
-    found = {row.region: _agreed(row) for row in _pairings()}
-    return {region: shared[share] for region, shared in found.items() if share in shared}
+    by_region = {row.region: _agreed(row) for row in _pairings()}
+    return {region: shared[share] for region, shared in by_region.items() if share in shared}
 
 
 def sharing_regions() -> Sequence[str]:
@@ -96,14 +75,14 @@ def sharing_regions() -> Sequence[str]:
 
 
 def _agreed(row: RegionPairing) -> Mapping[Share, int]:
-    return core.agreed(core.wish_from(row.shares), core.wish_from(row.their_shares))
+    return core.agreed(core.parse_shares(row.shares), core.parse_shares(row.their_shares))
 
 
 def goes_to(event: ReplicationEvent, region_name: str, shared: Collection[Share]) -> bool:
     """Return whether an event changes a setting that is shared with a region."""
     if event.kind not in REGISTER_KINDS or not shared or event.origin_region == region_name:
         return False
-    scope, name = _named(event)
+    scope, name = _register_of(event)
     share = core.share_to(scope, name, event.payload.get("value"), to=region_name)
     # This region passes on changes of its own regions and rules, whoever made them.
     is_ours = event.origin_region == settings.RS3GW_REGION or share in core.HOMED
@@ -112,7 +91,7 @@ def goes_to(event: ReplicationEvent, region_name: str, shared: Collection[Share]
 
 def refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:
     """Return code and reason if another region may not make this change; else two ""."""
-    own, (scope, name) = settings.RS3GW_REGION, _named(event)
+    own, (scope, name) = settings.RS3GW_REGION, _register_of(event)
     share = core.share_from(scope, name, own=own, sender=region_name)
     if share is None:
         return "parked", f"{own} takes no {scope.partition(':')[0]} from another region"
@@ -122,10 +101,10 @@ def refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:
     value = event.payload.get("value")
     if value is not None and not isinstance(value, dict):
         return "parked", "its value is not an object"
-    scope, name = core.inside(scope, name, own=own)
+    scope, name = core.local_name(scope, name, own=own)
     why = core.refusal(scope, name, value, registers.read(scope, name))
     return ("parked", why) if why else ("", "")
 
 
-def _named(event: ReplicationEvent) -> tuple[str, str]:
+def _register_of(event: ReplicationEvent) -> tuple[str, str]:
     return str(event.payload.get("scope", "")), str(event.payload.get("name", ""))

@@ -13,7 +13,7 @@ from replication.log import links, registers
 from replication.log.errors import ControlError
 from replication.log.publishing import put_register
 from replication.models import ReplicationRegion
-from replication.regions.core.shared_settings import Share, place_of
+from replication.regions.core.shared_settings import Share, register_of
 from rs3gw.common import clock
 
 LONGEST = timedelta(days=90)
@@ -23,7 +23,7 @@ Regions = Sequence[ReplicationRegion]
 def pause(
     regions: Regions, *, author: str, until: datetime | None = None, reason: str = ""
 ) -> None:
-    """Let changes wait in the log. An end or a reason replaces those of a running pause."""
+    """Pause regions; changes wait in the log. An end or a reason replaces a running pause."""
     now = clock.utcnow()
     if not regions:
         raise ControlError("Replication runs to no other region, so there is nothing to pause.")
@@ -50,10 +50,10 @@ def resume(regions: Regions, *, author: str) -> None:
 def _write(regions: Regions, change: dict[str, object], author: str) -> None:
     values = {}
     for region in regions:
-        place = place_of(Share.REGIONS, region.name, region.home)
-        if (value := registers.read(*place)) is None:
+        register = register_of(Share.REGIONS, region.name, region.home)
+        if (value := registers.read(*register)) is None:
             raise ControlError(f"{region.name} is not complete yet: give it endpoints and a key.")
-        values[place] = {name: item for name, item in value.items() if name != "pause"} | change
+        values[register] = {name: item for name, item in value.items() if name != "pause"} | change
     for (scope, name), changed in values.items():
         put_register(scope=scope, name=name, value=changed, author=author)
 

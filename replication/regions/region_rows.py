@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Mapping
+from typing import Any
 
 from django.conf import settings
 
@@ -23,7 +24,7 @@ from rs3gw.storage import clock_shards, rows
 
 CREDENTIALS = "s3-credentials"
 
-Value = Mapping[str, object]
+Value = Mapping[str, Any]
 
 
 def write_region(name: str, value: Value, *, home: str = "") -> None:
@@ -39,7 +40,7 @@ def write_region(name: str, value: Value, *, home: str = "") -> None:
             "home": home,
             "label": str(value.get("label", "")),
             "endpoints": endpoints if isinstance(endpoints, list) else [],
-            "priority": int(str(value.get("priority", 1))),
+            "priority": int(value.get("priority", 1)),
             "is_enabled": is_enabled,
             "pause": None if is_enabled else pause.to_json(),
         },
@@ -56,10 +57,10 @@ def _rs3gw_fields(value: Value) -> dict[str, object]:
 
 
 def _s3_fields(value: Value) -> dict[str, object]:
-    found = secretbox.unseal_from_cluster(str(value["credentials"]), purpose=CREDENTIALS)
+    credentials = secretbox.unseal_from_cluster(str(value["credentials"]), purpose=CREDENTIALS)
     return {
         "kind": RegionKind.S3,
-        "sealed_credentials": secretbox.seal(found, purpose=CREDENTIALS),
+        "sealed_credentials": secretbox.seal(credentials, purpose=CREDENTIALS),
         "signing_region": str(value["signing_region"]),
         "addressing": str(value["addressing"]),
         "creates_buckets": bool(value["creates_buckets"]),
@@ -101,13 +102,13 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
     region, _ = ReplicationRegion.objects.get_or_create(
         name=str(value["region"]), defaults={"is_enabled": False}
     )
-    found = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
-    former = None if found is None else found.to_rule()
+    stored = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
+    former = None if stored is None else stored.to_rule()
     # An earlier version writes fewer options: the others are at their defaults.
     options = {option: value[option] for option in OPTION_NAMES if option in value}
     # Another region may have written this time, so limit it to the allowed clock skew.
     latest_ms = clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000)
-    places_since_ms = min(int(str(value.get("places_since_ms", 0))), latest_ms)
+    places_since_ms = min(int(value.get("places_since_ms", 0)), latest_ms)
     rule, _ = BucketReplicationConfig.objects.update_or_create(
         name=name,
         defaults={
@@ -116,9 +117,9 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
             "region": region,
             "home": home,
             "saved_in": str(value.get("saved_in", "")),
-            "since_hlc": int(str(value.get("since_hlc", 0))),
-            "revision": int(str(value.get("revision", 1))),
-            "selects_since_ms": max(since_ms, int(str(value.get("selects_since_ms", 0)))),
+            "since_hlc": int(value.get("since_hlc", 0)),
+            "revision": int(value.get("revision", 1)),
+            "selects_since_ms": max(since_ms, int(value.get("selects_since_ms", 0))),
             "places_since_ms": places_since_ms,
         },
     )
@@ -132,16 +133,8 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
         links.probe_soon(links.of_region(region.name))
 
 
-def drop_rule(name: str) -> None:
-    BucketReplicationConfig.objects.filter(name=name).delete()
-
-
 def credentials_of(region: ReplicationRegion) -> tuple[str, str]:
-    """Return the access key and the secret key for an S3 endpoint; texts are empty without any.
-
-    Raises:
-        SealError: They were sealed with another key of this node.
-    """
+    """Return access key and secret key of an S3 endpoint, empty if none; may raise `SealError`."""
     if not region.sealed_credentials:
         return "", ""
     access_key, secret_key = json.loads(

@@ -16,7 +16,7 @@ from replication.log.core.lanes import DELIVERED_CODES
 from replication.log.senders import Parcel
 from replication.log.transport import PeerSender, exchange
 from replication.regions import rewriting
-from replication.regions.core import rewriting as shape
+from replication.regions.core import rewriting as core
 from replication.regions.secrets_between_regions import for_region
 from rs3gw.common import database
 from rs3gw.common.errors import SealError
@@ -41,8 +41,10 @@ class RegionSender(PeerSender):
     def prepare(self, parcels: Sequence[Parcel]) -> Callable[[], tuple[int, list[ItemResult]]]:
         """Encode a batch, and return the function that sends it."""
         originals = [parcel.entry.event for parcel in parcels]
-        known = self.records_of(originals)
-        former = {one: seen for one in known if (seen := bucket_state.seen_of_earlier_buckets(one))}
+        buckets = self.records_of(originals)
+        former = {
+            one: seen for one in buckets if (seen := bucket_state.seen_of_earlier_buckets(one))
+        }
         outgoing = [self._outgoing(parcel, former) for parcel in parcels]
         events = [event for some in outgoing if isinstance(some, list) for event in some]
         if not events:
@@ -54,7 +56,7 @@ class RegionSender(PeerSender):
             events,
             coding=coding,
             settled=progress.own_settled(),
-            records=_renamed(known, parcels),
+            records=_renamed_buckets(buckets, parcels),
         )
 
         def deliver() -> tuple[int, list[ItemResult]]:
@@ -65,16 +67,18 @@ class RegionSender(PeerSender):
 
     def _outgoing(self, parcel: Parcel, former: Mapping[str, VectorClock]) -> Outgoing:
         rule, original = parcel.rule, parcel.entry.event
-        event = rewriting.leaving(original, rule) if rule and parcel.is_leaving else original
+        event = (
+            rewriting.removal_of_copy(original, rule) if rule and parcel.is_leaving else original
+        )
         if event is None:
             return "superseded", ""
-        behind = rewriting.tagged_object(event, rule) if rule else None
+        tagged = rewriting.tagged_object(event, rule) if rule else None
         try:
             if rule is None:
                 return [for_region(event, self._secret)]
             return [
-                for_region(rewriting.shaped(_following(former, one), rule), self._secret)
-                for one in filter(None, (behind, event))
+                for_region(rewriting.shaped(_with_earlier_context(former, one), rule), self._secret)
+                for one in filter(None, (tagged, event))
             ]
         except SealError as error:
             return "retry", tell(Cause.SEALED, error.message)
@@ -107,7 +111,9 @@ def _results(
     return results
 
 
-def _following(former: Mapping[str, VectorClock], event: ReplicationEvent) -> ReplicationEvent:
+def _with_earlier_context(
+    former: Mapping[str, VectorClock], event: ReplicationEvent
+) -> ReplicationEvent:
     """Add to an event's context what earlier buckets of the same name held.
 
     Their copies are still there, and the write would otherwise conflict with them.
@@ -120,13 +126,13 @@ def _following(former: Mapping[str, VectorClock], event: ReplicationEvent) -> Re
     return replace(event, context=event.context.merge(same))
 
 
-def _renamed(known: Records, parcels: Sequence[Parcel]) -> Records:
-    """Return the records of buckets under the names and incarnations that they have there."""
+def _renamed_buckets(buckets: Records, parcels: Sequence[Parcel]) -> Records:
+    """Return the buckets' records under their names and incarnations at the destination."""
     rules = {parcel.entry.event.bucket_incarnation: parcel.rule for parcel in parcels}
     records = {}
-    for incarnation, record in known.items():
+    for incarnation, record in buckets.items():
         if rule := rules[incarnation]:
-            passage = shape.passage_of(rule, settings.RS3GW_REGION)
+            passage = core.passage_of(rule, settings.RS3GW_REGION)
             records[passage.incarnation(incarnation)] = {**record, "name": passage.other_bucket}
         else:
             records[incarnation] = dict(record)

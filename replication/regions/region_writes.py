@@ -8,10 +8,10 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Unpack
 
 from django.conf import settings
-from django.db.models import Max
+from django.db.models import Max, Q
 
 from replication.core.jobs import Order
-from replication.core.rules import OPTION_NAMES, Left, Rule, RuleOptions, matches_more
+from replication.core.rules import Left, Rule, RuleOptions, matches_more
 from replication.core.schedule import check_rate, parse_schedule
 from replication.jobs import steering
 from replication.log import registers, selectors
@@ -27,7 +27,6 @@ from replication.models import (
 )
 from replication.regions import pauses, routing, share_agreements, shared_settings
 from replication.regions.copying.removal import snapshot
-from replication.regions.core.preview import Leaving
 from replication.regions.core.rewriting import body_steps, check_rule, may_leave
 from replication.regions.core.shared_settings import (
     ENDPOINT,
@@ -35,7 +34,7 @@ from replication.regions.core.shared_settings import (
     REGION_SCOPE,
     SIGNING_REGION,
     Share,
-    place_of,
+    register_of,
 )
 from replication.regions.core.topology import lossy_ring
 from replication.regions.insight import preview, topology
@@ -45,18 +44,14 @@ from rs3gw.common import clock, hlc, secretbox
 from rs3gw.storage.models import ClockShard
 
 PAIRING_KEY_BYTES = 32
-LEAVING = (
-    "{found} that {rule} copies to {region} would no longer match. Say what becomes of the "
-    'copies: "left": "keep" leaves them there as they are, "remove" has a job remove them.'
-)
-_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?")
+_REGION_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?")
 
 
 def new_pairing_key() -> str:
     return secrets.token_urlsafe(PAIRING_KEY_BYTES)
 
 
-def save_region(  # noqa: PLR0913  (what a region's or rule's form holds)
+def save_region(  # noqa: PLR0913  (the fields of a region's form)
     *,
     name: str,
     endpoints: Sequence[str],
@@ -86,17 +81,16 @@ def save_region(  # noqa: PLR0913  (what a region's or rule's form holds)
     if pairing_key is not None:
         if len(pairing_key) < PAIRING_KEY_BYTES:
             raise ControlError(f"A pairing key has at least {PAIRING_KEY_BYTES} characters.")
-        sealed = secretbox.seal_for_cluster(pairing_key.encode(), purpose="pairing")
+        key = pairing_key.encode()
     elif current is not None and current.sealed_pairing_key:
         key = secretbox.unseal(current.sealed_pairing_key, purpose="pairing")
-        sealed = secretbox.seal_for_cluster(key, purpose="pairing")
     else:
         raise ControlError("A new region needs a pairing key: the same one on both sides.")
     value = {
         "label": label,
         "endpoints": list(endpoints),
         "priority": priority,
-        "pairing_key": sealed,
+        "pairing_key": secretbox.seal_for_cluster(key, purpose="pairing"),
         **pauses.state(current, is_enabled=is_enabled, author=author),
     }
     put_register(scope=REGION_SCOPE, name=name, value=value, author=author)
@@ -127,14 +121,14 @@ def delete_region(*, region: ReplicationRegion, author: str = "") -> None:
         raise ControlError(f"Rules still lead to {region.name}: {', '.join(rules)}.")
     if region.kind == RegionKind.RS3GW:
         share_agreements.leave(region.name, author=author)
-    scope, name = place_of(Share.REGIONS, region.name, region.home)
+    scope, name = register_of(Share.REGIONS, region.name, region.home)
     delete_register(scope=scope, name=name, author=author)
 
 
-def rule_of(
+def checked_rule(
     *, name: str, bucket: str, region: ReplicationRegion, **options: Unpack[RuleOptions]
-) -> Rule:
-    """Return a rule as it would be saved.
+) -> tuple[Rule, BucketReplicationConfig | None]:
+    """Return a rule as it would be saved, and the stored rule of that name.
 
     Raises:
         ControlError: The rule is invalid, or conflicts with another one.
@@ -142,19 +136,19 @@ def rule_of(
     rule = Rule(name=name, bucket=bucket, region=region.name, **options)
     if rule.read_through and region.kind == RegionKind.S3:
         raise ControlError(f"Turn read-through off: {region.name} is not a region of rs3gw.")
-    others = BucketReplicationConfig.objects.filter(bucket=bucket, region=region)
-    others = others.exclude(name=name).select_related("region")
+    related = BucketReplicationConfig.objects.filter(Q(name=name) | Q(bucket=bucket, region=region))
+    rows = {row.name: row for row in related.select_related("region")}
+    stored = rows.pop(name, None)
     try:
-        check_rule(rule, [other.to_rule() for other in others])
+        check_rule(rule, [other.to_rule() for other in rows.values()])
         check_rate(rule.bandwidth_bytes_per_second, "its bandwidth limit")
         parse_schedule(rule.schedule)
     except ValueError as error:
-        why = str(error).rstrip(".")
-        raise ControlError(f"This rule cannot work: {why}.") from None
-    return rule
+        raise ControlError(f"This rule cannot work: {str(error).rstrip('.')}.") from None
+    return rule, stored
 
 
-def save_rule(  # noqa: PLR0913  (what a rule's form holds)
+def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     *,
     name: str,
     bucket: str,
@@ -180,19 +174,23 @@ def save_rule(  # noqa: PLR0913  (what a rule's form holds)
         ObjectsLeave: There are such copies, and `left` is None.
         ControlError: The rule is invalid, or conflicts with another one.
     """
-    found = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
-    former = None if found is None else found.to_rule()
-    _refuse_elsewhere(found, region)
-    wanted = replace(
-        rule_of(name=name, bucket=bucket, region=region, **options),
-        since_hlc=_since(former, copies_existing=copies_existing),
-    )
-    if body_steps(wanted):
+    wanted, stored = checked_rule(name=name, bucket=bucket, region=region, **options)
+    former, home = (stored.to_rule(), stored.home) if stored else (None, "")
+    if stored and home and stored.region != region:
+        # The rule's home region may not know the new destination.
+        raise ControlError(
+            f"{name} was made in {home}: change its destination there, or add a rule."
+        )
+    wanted = replace(wanted, since_hlc=_since_hlc(former, copies_existing=copies_existing))
+    if body_steps(wanted) and region.kind != RegionKind.S3:
         _refuse_lossy_ring(wanted, region)
     if sends_offer and wanted.read_through and wanted.is_enabled:
         offers.send(wanted)
-    places_since_ms = _places_since_ms(wanted, former)
-    removal = None if former is None else _removal(former, wanted, left, places_since_ms)
+    removes_copies = former is not None and _removes_copies(former, wanted, left)
+    selects_since_ms, places_since_ms = _change_times_ms(former, wanted)
+    removal = _removal_job(former, places_since_ms) if former and removes_copies else None
+    scope, register = register_of(Share.RULES, name, home)
+    previous = (registers.read(scope, register) if stored else None) or {}
     value = {
         **wanted.to_json(),
         "saved_in": settings.RS3GW_REGION,
@@ -201,67 +199,58 @@ def save_rule(  # noqa: PLR0913  (what a rule's form holds)
         "region": region.name,
         "since_hlc": wanted.since_hlc,
         "revision": 1 if former is None else former.revision + 1,
-        "selects_since_ms": _selects_since_ms(wanted, former),
+        "selects_since_ms": selects_since_ms,
         "places_since_ms": places_since_ms,
         "left": str(left or ""),
+        "created_ms": previous.get("created_ms", clock.now_ms()),
     }
-    _put_rule(name, "" if found is None else found.home, value, author)
-    _begin_jobs(former, wanted, removal, author)
+    put_register(scope=scope, name=register, value=value, author=author)
+    _start_jobs(former, wanted, removal, author)
     return BucketReplicationConfig.objects.select_related("region").get(name=name)
 
 
-def _begin_jobs(former: Rule | None, wanted: Rule, removal: Order | None, author: str) -> None:
+def _start_jobs(former: Rule | None, wanted: Rule, removal: Order | None, author: str) -> None:
     """Start jobs that remove copies which no longer match, and copy objects which now do."""
     if removal is not None:
         steering.start(removal, "the rule selects fewer objects", author=author, is_anew=True)
-    goes_on = former is not None and former.is_paused and not wanted.is_paused
-    if matches_more(former, wanted) or (goes_on and wanted.is_enabled):
+    is_resumed = former is not None and former.is_paused and not wanted.is_paused
+    if matches_more(former, wanted) or (is_resumed and wanted.is_enabled):
         order = Order(
             kind=CopyKind.BACKFILL, region=wanted.region, bucket=wanted.bucket, rule=wanted.name
         )
-        reason = "the rule was resumed" if goes_on else "the rule selects more objects"
+        reason = "the rule was resumed" if is_resumed else "the rule selects more objects"
         steering.start(order, reason if former else "new rule", author=author, is_anew=True)
 
 
-def _removal(former: Rule, wanted: Rule, left: Left | None, at_ms: int) -> Order | None:
-    """Return the job that removes copies which an edited rule no longer selects, if any.
+def _removes_copies(former: Rule, wanted: Rule, left: Left | None) -> bool:
+    """Return whether an edit leaves copies to remove; raise `ObjectsLeave` if nobody decided."""
+    if left is Left.KEEP:
+        return False
+    unmatched = preview.leaving(wanted)
+    if unmatched.is_any and left is None:
+        raise ObjectsLeave(
+            f"{unmatched} that {former.name} copies to {former.region} would no longer match. Say "
+            'what becomes of the copies: "left": "keep" leaves them there as they are, "remove" '
+            "has a job remove them."
+        )
+    return unmatched.is_any
 
-    Raises:
-        ObjectsLeave: There are such copies, and `left` is None.
-        ControlError: The rule was edited too often while such a job runs.
-    """
-    found = preview.leaving(wanted) if left is not Left.KEEP else Leaving()
-    if not found.is_any:
-        return None
-    if left is None:
-        raise ObjectsLeave(LEAVING.format(found=found, rule=former.name, region=former.region))
+
+def _removal_job(former: Rule, edited_at_ms: int) -> Order:
+    """Return the job that removes the copies which an edited rule no longer selects."""
     order = Order(
         kind=CopyKind.LEAVE,
         region=former.region,
         bucket=former.bucket,
         rule=former.name,
-        former=snapshot(replace(former, places_since_ms=at_ms)),
+        former=snapshot(replace(former, places_since_ms=edited_at_ms)),
     )
+    # Before the rule is saved: this refuses too many edits while such a job runs.
     steering.former_of(order)
     return order
 
 
-def _refuse_elsewhere(found: BucketReplicationConfig | None, region: ReplicationRegion) -> None:
-    """Refuse to change the destination of a shared rule: its home may not know the new one."""
-    if found is not None and found.home and found.region != region:
-        raise ControlError(
-            f"{found.name} was made in {found.home}: change its destination there, or add a rule."
-        )
-
-
-def _put_rule(name: str, home: str, value: Mapping[str, object], author: str) -> None:
-    scope, register = place_of(Share.RULES, name, home)
-    known = registers.read(scope, register) or {}
-    made_ms = known.get("created_ms", clock.now_ms())
-    put_register(scope=scope, name=register, value={**value, "created_ms": made_ms}, author=author)
-
-
-def _since(former: Rule | None, *, copies_existing: bool | None) -> int:
+def _since_hlc(former: Rule | None, *, copies_existing: bool | None) -> int:
     """Return the time of the oldest objects that a rule copies; 0 for all."""
     if copies_existing is None:
         return 0 if former is None else former.since_hlc
@@ -283,15 +272,8 @@ def _set_paused(rule: BucketReplicationConfig, *, is_paused: bool, author: str) 
     current = BucketReplicationConfig.objects.select_related("region").get(pk=rule.pk)
     if current.is_paused == is_paused:
         raise ControlError(f"{rule.name} is {'' if is_paused else 'not '}paused.")
-    known = current.to_rule()
-    options: Any = {name: getattr(known, name) for name in OPTION_NAMES}
-    save_rule(
-        name=rule.name,
-        bucket=rule.bucket,
-        region=current.region,
-        author=author,
-        **{**options, "is_paused": is_paused},
-    )
+    options = current.to_rule().options() | {"is_paused": is_paused}
+    save_rule(name=rule.name, bucket=rule.bucket, region=current.region, author=author, **options)
 
 
 def _refuse_lossy_ring(rule: Rule, region: ReplicationRegion) -> None:
@@ -299,35 +281,33 @@ def _refuse_lossy_ring(rule: Rule, region: ReplicationRegion) -> None:
 
     If the region does not answer now, `GET /api/topology/` warns later.
     """
-    if region.kind == RegionKind.S3:
-        # Nothing comes back from there.
-        return
     edges = topology.ask_rules(routing.destination_of(region)) or []
-    problem = lossy_ring(topology.edge_of(rule), edges)
-    if problem:
+    if problem := lossy_ring(topology.edge_of(rule), edges):
         raise ControlError(f"{problem}.")
 
 
-def _selects_since_ms(wanted: Rule, former: Rule | None) -> int:
-    """Return when a rule's selection last changed; a new time is later than any other rule's."""
+def _change_times_ms(former: Rule | None, wanted: Rule) -> tuple[int, int]:
+    """Return when a rule's selection and its placement last changed.
+
+    A new time is later than that of any other rule. A new placement is also later than any write.
+    """
+    newest = BucketReplicationConfig.objects.aggregate(
+        selects=Max("selects_since_ms", default=0), places=Max("places_since_ms", default=0)
+    )
+    written_hlc = ClockShard.objects.aggregate(newest=Max("hlc", default=0))["newest"]
+    now_ms = clock.now_ms()
+    selects_ms = max(now_ms, newest["selects"] + 1)
+    places_ms = max(now_ms, newest["places"] + 1, hlc.physical_ms(written_hlc) + 1)
     if former is not None and wanted.selection() == former.selection():
-        return former.selects_since_ms
-    newest = BucketReplicationConfig.objects.aggregate(newest=Max("selects_since_ms"))["newest"]
-    return max(clock.now_ms(), (newest or 0) + 1)
-
-
-def _places_since_ms(wanted: Rule, former: Rule | None) -> int:
-    """Return when a rule's placement last changed; a new time is later than any write here."""
+        selects_ms = former.selects_since_ms
     if former is not None and not may_leave(former, wanted):
-        return former.places_since_ms
-    newest = BucketReplicationConfig.objects.aggregate(newest=Max("places_since_ms"))["newest"]
-    written = ClockShard.objects.aggregate(newest=Max("hlc"))["newest"]
-    return max(clock.now_ms(), (newest or 0) + 1, hlc.physical_ms(written or 0) + 1)
+        places_ms = former.places_since_ms
+    return selects_ms, places_ms
 
 
 def delete_rule(*, rule: BucketReplicationConfig, author: str = "") -> None:
     """Remove a rule, also in a region that shares it. Its copies stay."""
-    scope, name = place_of(Share.RULES, rule.name, rule.home)
+    scope, name = register_of(Share.RULES, rule.name, rule.home)
     delete_register(scope=scope, name=name, author=author)
 
 
@@ -341,8 +321,13 @@ class S3Options:
     addressing: str = Addressing.PATH.value
     creates_buckets: bool = True
 
+    @classmethod
+    def among(cls, values: Mapping[str, Any]) -> "S3Options":
+        """Return the options among the values of a form."""
+        return cls(**{name: values[name] for name in cls.__slots__ if name in values})
 
-def save_s3_region(  # noqa: PLR0913  (what a region's form holds)
+
+def save_s3_region(  # noqa: PLR0913  (the fields of a region's form)
     *,
     name: str,
     endpoints: Sequence[str],
@@ -361,21 +346,21 @@ def save_s3_region(  # noqa: PLR0913  (what a region's form holds)
     Raises:
         ControlError: A value is invalid, credentials are missing, or the name is taken.
     """
-    current = _of_that_name(name)
+    current = _find_s3_region(name)
     check_s3_region(endpoints, options)
-    scope, register = place_of(Share.REGIONS, name, current.home if current else "")
-    known = registers.read(scope, register) or {}
+    scope, register = register_of(Share.REGIONS, name, current.home if current else "")
+    previous = registers.read(scope, register) or {}
     value = {
         "kind": RegionKind.S3.value,
         "label": label,
         "endpoints": [endpoint.rstrip("/") for endpoint in endpoints],
         "priority": priority,
-        "credentials": _sealed(options, current),
+        "credentials": _sealed_credentials(options, current),
         "signing_region": options.signing_region,
         "addressing": options.addressing,
         "creates_buckets": options.creates_buckets,
         **pauses.state(current, is_enabled=is_enabled, author=author),
-        "created_ms": known.get("created_ms", clock.now_ms()),
+        "created_ms": previous.get("created_ms", clock.now_ms()),
     }
     put_register(scope=scope, name=register, value=value, author=author)
     return ReplicationRegion.objects.get(name=name)
@@ -391,21 +376,20 @@ def save_region_form(values: Mapping[str, Any], *, author: str) -> ReplicationRe
     common = {name: values[name] for name in names if name in values}
     if values.get("kind") != RegionKind.S3:
         return save_region(**common, pairing_key=values.get("pairing_key") or None, author=author)
-    options = S3Options(**{name: values[name] for name in S3Options.__slots__ if name in values})
-    return save_s3_region(**common, options=options, author=author)
+    return save_s3_region(**common, options=S3Options.among(values), author=author)
 
 
 def check_new_s3_region(name: str, endpoints: Sequence[str], options: S3Options) -> None:
     """Raise `ControlError` if a new S3 region is invalid, before anything is sent there."""
-    if _of_that_name(name) is not None:
+    if _find_s3_region(name) is not None:
         raise ControlError(f"There is a region {name} already. Change it on its page.")
-    if not _NAME.fullmatch(name):
+    if not _REGION_NAME.fullmatch(name):
         raise ControlError("A name has 1 to 63 lower-case letters, digits, dots and hyphens.")
     check_s3_region(endpoints, options)
-    _sealed(options, None)
+    _sealed_credentials(options, None)
 
 
-def _of_that_name(name: str) -> ReplicationRegion | None:
+def _find_s3_region(name: str) -> ReplicationRegion | None:
     """Return the S3 region that has this name; refuse a name of another kind."""
     current = ReplicationRegion.objects.filter(name=name).first()
     if name == settings.RS3GW_REGION:
@@ -431,8 +415,8 @@ def check_s3_region(endpoints: Sequence[str], options: S3Options) -> None:
         raise ControlError(f"Addressing is one of {', '.join(Addressing.values)}.")
 
 
-def _sealed(options: S3Options, current: ReplicationRegion | None) -> str:
-    """Return the credentials as they travel to the other nodes."""
+def _sealed_credentials(options: S3Options, current: ReplicationRegion | None) -> str:
+    """Return the credentials, sealed for the other nodes."""
     if bool(options.access_key) != bool(options.secret_key):
         raise ControlError("An access key and its secret key belong together: give both or none.")
     keys = (options.access_key, options.secret_key)

@@ -45,7 +45,7 @@ FRESH_SECONDS = 1.0
 OWN_FRESH_SECONDS = 0.5
 STORE_INTERVAL_SECONDS = 5.0
 # A report lists this many retried or failed changes; all later changes count as pending.
-ASIDE_MAX = 1000
+UNDELIVERED_MAX = 1000
 # Lanes that need a new copy are left out: the log no longer has all their changes.
 _LANES = (
     "SELECT l.destination, c.actor, c.seq, (SELECT e.seq FROM replication_replicationeventrecord e "
@@ -84,17 +84,14 @@ def of_version(bucket_name: str, entry: Entry) -> Arrival | None:
         return None
     regions: dict[str, ArrivalStatus] = {}
     for rule in rules:
-        is_chosen = rule.region not in regions and _chooses(rule, entry)
-        if is_chosen:
-            progress = _progress(rule.region, entry.actor)
-            regions[rule.region] = progress.status_of(
-                entry.seq, rule_since_ms=rule.selects_since_ms
-            )
+        if rule.region not in regions and _sends(rule, entry):
+            sent = _progress(rule.region, entry.actor)
+            regions[rule.region] = sent.status_of(entry.seq, rule_since_ms=rule.selects_since_ms)
     status = overall(regions.values())
     return None if status is None else Arrival(status, regions)
 
 
-def _chooses(rule: Rule, entry: Entry) -> bool:
+def _sends(rule: Rule, entry: Entry) -> bool:
     """Return whether a rule sends a version: the log held it for the rule, and it matches."""
     written_at_ms = hlc.physical_ms(entry.hlc)
     is_seen = rule.reads_back_to(written_at_ms, settings.RS3GW_EVENT_RETENTION_SECONDS)
@@ -107,64 +104,64 @@ def _progress(region: str, actor: int) -> Progress:
 
 
 def _read_rules() -> dict[str, list[Rule]]:
-    found = BucketReplicationConfig.objects.filter(is_enabled=True).select_related("region")
+    rows = BucketReplicationConfig.objects.filter(is_enabled=True).select_related("region")
     by_bucket: dict[str, list[Rule]] = {}
-    for rule in by_rank(row.to_rule() for row in found):
+    for rule in by_rank(row.to_rule() for row in rows):
         by_bucket.setdefault(rule.bucket, []).append(rule)
     return by_bucket
 
 
 def _read_remote_writers() -> frozenset[int]:
     """Return the writers of other regions, including those that only other members know."""
-    found = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
+    actors = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
     for disk, settled in MemberFrontier.objects.values_list("actor", "settled"):
-        found |= {int(actor) for actor in settled if int(actor) & ~SHARD_MASK != disk}
-    return frozenset(found)
+        actors |= {int(actor) for actor in settled if int(actor) & ~SHARD_MASK != disk}
+    return frozenset(actors)
 
 
 def read_own() -> dict[str, dict[int, Progress]]:
     """Return how far this node's own changes were sent, by region and writer."""
     # Read in this order, or a change could be reported as delivered too early.
-    rules_at = _rules_at()
+    rules_at = _rule_change_times_ms()
     lanes = database.fetch_all(_LANES, ())
     if not lanes:
         return {}
-    aside, end = _aside()
-    found: dict[str, dict[int, Progress]] = {}
+    undelivered, end = _undelivered()
+    report: dict[str, dict[int, Progress]] = {}
     for region, actor, last_seq, next_seq in lanes:
         through = last_seq if next_seq is None else next_seq - 1
         waiting, failed = (
-            tuple(ranges_of(aside.get((region, actor, is_failed), ())))
+            tuple(ranges_of(undelivered.get((region, actor, is_failed), ())))
             for is_failed in (False, True)
         )
-        found.setdefault(region, {})[actor] = Progress(
+        report.setdefault(region, {})[actor] = Progress(
             through if end is None else min(through, end), waiting, failed, rules_at.get(region, 0)
         )
-    return found
+    return report
 
 
-def _rules_at() -> dict[str, int]:
-    found: dict[str, int] = {}
+def _rule_change_times_ms() -> dict[str, int]:
+    newest: dict[str, int] = {}
     for region, since_ms in _rule_times():
-        found[region] = max(since_ms, found.get(region, 0))
-    return found
+        newest[region] = max(since_ms, newest.get(region, 0))
+    return newest
 
 
-def _aside() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
+def _undelivered() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
     """Return retried and failed changes to regions, and the number at which the list is cut."""
     given_up = Q(state=DeliveryState.SKIPPED) & ~Q(reason=drain.NOT_MEANT)
     open_states = Q(state__in=[DeliveryState.RETRY, DeliveryState.PARKED])
-    found = (
+    deliveries = (
         Delivery.objects.filter(open_states | given_up)
         .filter(lane__destination_kind=DestinationKind.REGION)
         .order_by("event__seq")
         .values_list("lane__destination", "event__actor", "event__seq", "state")
     )
-    listed = list(found[: ASIDE_MAX + 1])
+    listed = list(deliveries[: UNDELIVERED_MAX + 1])
     numbers: dict[tuple[str, int, bool], list[int]] = {}
-    for region, actor, seq, state in listed[:ASIDE_MAX]:
+    for region, actor, seq, state in listed[:UNDELIVERED_MAX]:
         numbers.setdefault((region, actor, state != DeliveryState.RETRY), []).append(seq)
-    return numbers, listed[-1][2] - 1 if len(listed) > ASIDE_MAX else None
+    return numbers, listed[-1][2] - 1 if len(listed) > UNDELIVERED_MAX else None
 
 
 _rules = Expiring(_read_rules, FRESH_SECONDS)
@@ -183,19 +180,18 @@ class _Reports:
 
     def find(self, region: str, actor: int) -> Progress | None:
         """Return how far a writer's changes were sent to a region, None if unknown."""
-        report = self._known().get(actor & ~SHARD_MASK, {})
-        return report.get(region, {}).get(actor)
+        return self.of_disk(actor & ~SHARD_MASK).get(region, {}).get(actor)
 
     def of_disk(self, disk: int) -> Report:
-        return self._known().get(disk, {})
+        return self._all().get(disk, {})
 
     def note(self, disk: int, report: Report) -> None:
-        known = self._known()
-        if known.get(disk) != report:
+        reports = self._all()
+        if reports.get(disk) != report:
             _newest.update({disk: report})
             shared.renew(_newest_version)
         with self._lock:
-            stored_at, stored = self._stored.get(disk, (float("-inf"), known.get(disk, {})))
+            stored_at, stored = self._stored.get(disk, (float("-inf"), reports.get(disk, {})))
             now = clock.monotonic()
             if stored == report or now - stored_at < STORE_INTERVAL_SECONDS:
                 return
@@ -204,7 +200,7 @@ class _Reports:
             disk=disk, defaults={"regions": report_to_json(report), "told_at": clock.utcnow()}
         )
 
-    def _known(self) -> Mapping[int, Report]:
+    def _all(self) -> Mapping[int, Report]:
         by_disk, version = self._by_disk, _newest_version[0]
         if by_disk is None or version != self._version:
             if by_disk is None:
@@ -233,7 +229,7 @@ def for_gossip() -> dict[str, object]:
     return dict(report_to_json(read_own()))
 
 
-def keep_own() -> None:
+def store_own_progress() -> None:
     """Store this node's progress before it takes a new writer id."""
     _reports.note(identity.load().actor, read_own())
 
@@ -260,6 +256,6 @@ def save_from_gossip(node_id: str, section: object) -> None:
 
 
 def forget() -> None:
-    """Read everything anew; for tests."""
-    for kept in (_rules, _remote_writers, _own, _reports):
-        kept.forget()
+    """Clear the caches; for tests."""
+    for cache in (_rules, _remote_writers, _own, _reports):
+        cache.forget()

@@ -48,15 +48,6 @@ class TransformFailed(Exception):
     """An object cannot be changed as its rule asks; the message says why."""
 
 
-def recompress(chunks: Iterator[bytes], *, old: str, new: str) -> Iterator[bytes]:
-    """Convert a stream between the content encodings `gzip`, `zstd` and "" for none.
-
-    Raises:
-        TransformFailed: While reading: the bytes do not have the old encoding.
-    """
-    return _encode(_decode(chunks, old), new)
-
-
 def _decode(chunks: Iterator[bytes], encoding: str) -> Iterator[bytes]:
     if not encoding:
         yield from chunks
@@ -71,7 +62,7 @@ def _decode(chunks: Iterator[bytes], encoding: str) -> Iterator[bytes]:
             yield decoder.decompress(chunk)
         yield decoder.flush()
     except (zlib.error, zstandard.ZstdError) as error:
-        raise TransformFailed(f"it says that it is {encoding} and is not: {error}") from None
+        raise TransformFailed(f"its bytes are not valid {encoding}: {error}") from None
     if isinstance(decoder, type(zlib.decompressobj())) and not decoder.eof:
         raise TransformFailed(f"its {encoding} ends early")
 
@@ -90,26 +81,14 @@ def _encode(chunks: Iterator[bytes], encoding: str) -> Iterator[bytes]:
     yield encoder.flush()
 
 
-def find(name: str) -> Transform:
-    """Return the registered transform of this name.
-
-    Raises:
-        TransformFailed: This node does not have it.
-    """
-    found = _registered(tuple(settings.RS3GW_TRANSFORMS)).get(name)
-    if found is None:
-        raise TransformFailed(f"this node has no transform {name!r}: name it in RS3GW_TRANSFORMS")
-    return found
-
-
 @lru_cache(maxsize=1)
 def _registered(paths: tuple[str, ...]) -> dict[str, Transform]:
     """Return the transforms of these paths by the names of their functions."""
-    found: dict[str, Transform] = {}
+    transforms: dict[str, Transform] = {}
     for path in paths:
         module, _, function = path.partition(":")
-        found[function] = getattr(import_module(module), function)
-    return found
+        transforms[function] = getattr(import_module(module), function)
+    return transforms
 
 
 def shaped(event: ReplicationEvent, rule: Rule) -> ReplicationEvent:
@@ -132,15 +111,15 @@ def tagged_object(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | Non
     """Return the object to send along with a change of its tags, which may make it match."""
     if event.kind != EventKind.PUT_OBJECT_TAGGING or not rule.filter.looks_at_tags():
         return None
-    behind = _tagged_version(event, rule)
-    return None if behind is None else rewriting.brought_back(behind, event.hlc)
+    version = _tagged_version(event, rule)
+    return None if version is None else rewriting.brought_back(version, event.hlc)
 
 
-def leaving(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
+def removal_of_copy(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return the event that removes the copy of an object that no longer matches, if it has one."""
     if event.kind == EventKind.PUT_OBJECT_TAGGING:
-        behind = _tagged_version(event, rule)
-        return None if behind is None else rewriting.taken_away(behind, event.hlc)
+        version = _tagged_version(event, rule)
+        return None if version is None else rewriting.taken_away(version, event.hlc)
     if event.kind != EventKind.PUT_OBJECT or not event.context:
         return None
     # The write replaces the older copy there, but stays hidden itself.
@@ -148,7 +127,7 @@ def leaving(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
 
 
 def _tagged_version(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
-    """Return the event of the version whose tags an event changes, None when it is not ours."""
+    """Return the event of the version whose tags changed; None if it must not be sent."""
     version, _ = entries.event_attribute(event)
     row = database.fetch_one(_BY_DOT, (version.actor, version.seq))
     if row is None:
@@ -172,13 +151,13 @@ def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> Replicat
     if encryption and "key" not in encryption:
         raise TransformFailed("it is encrypted with a key that only its writer has")
     data_key = keyring.unwrap(encryption["key_id"], encryption["key"]) if encryption else None
-    chunks, encoding = _changed(entry, event, steps)
+    chunks, encoding = _transformed_chunks(entry, event, steps)
     staged = blobs.stage(chunks, key=data_key)
     staged.install()
     small = staged.inline
     if small is not None:
         commit.run(lambda: rows.upsert_inline(staged.sha256_hex, small))
-    headers = {**event.payload.get("headers", {}), "source": _source(entry, steps)}
+    headers = {**event.payload.get("headers", {}), "source": _source_description(entry, steps)}
     payload: dict[str, Any] = {
         **event.payload,
         "etag": staged.md5_hex,
@@ -193,7 +172,7 @@ def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> Replicat
     )
 
 
-def _source(entry: Entry, steps: tuple[Step, ...]) -> dict[str, str]:
+def _source_description(entry: Entry, steps: tuple[Step, ...]) -> dict[str, str]:
     """Return the description of its source that a transformed copy carries."""
     return {
         "etag": entry.etag,
@@ -203,7 +182,7 @@ def _source(entry: Entry, steps: tuple[Step, ...]) -> dict[str, str]:
     }
 
 
-def _changed(
+def _transformed_chunks(
     entry: Entry, event: ReplicationEvent, steps: tuple[Step, ...]
 ) -> tuple[Iterator[bytes], str]:
     """Return an object's bytes after these steps, and their content encoding."""
@@ -215,9 +194,14 @@ def _changed(
                 raise TransformFailed(f"its encoding {encoding!r} is not known")
             wanted = "" if step["encoding"] == "identity" else str(step["encoding"])
             if wanted != encoding:
-                chunks = recompress(chunks, old=encoding, new=wanted)
+                chunks = _encode(_decode(chunks, encoding), wanted)
             encoding = wanted
         else:
-            params: Mapping[str, Any] = step.get("params", {})
-            chunks = find(step["name"])(chunks, facts_of(event), params)
+            name = step["name"]
+            transform = _registered(tuple(settings.RS3GW_TRANSFORMS)).get(name)
+            if transform is None:
+                raise TransformFailed(
+                    f"this node has no transform {name!r}: name it in RS3GW_TRANSFORMS"
+                )
+            chunks = transform(chunks, facts_of(event), step.get("params", {}))
     return chunks, encoding

@@ -10,11 +10,7 @@ from replication.log import transport
 from replication.log.core.envelope import EVENTS_MAX
 from replication.log.outbox import LogEntry
 from replication.log.senders import Parcel, Route, Select, Sender
-from replication.models import (
-    BucketReplicationConfig,
-    RegionKind,
-    ReplicationRegion,
-)
+from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions import pairing_keys
 from replication.regions.core.shared_settings import Share
 from replication.regions.delete_guard import GuardedSender
@@ -46,10 +42,10 @@ def region_route(name: str, former: Sequence[Rule] = ()) -> Route | None:
     if former:
         return _build_route(name, former)
     # The settings are read first, so the next call notices a change made in between.
-    found, known = database.fetch_all(_SETTINGS, (name,)), _routes.get(name)
-    if known is None or known[0] != found:
-        known = _routes[name] = (found, _build_route(name, ()))
-    return known[1]
+    rows, cached = database.fetch_all(_SETTINGS, (name,)), _routes.get(name)
+    if cached is None or cached[0] != rows:
+        cached = _routes[name] = (rows, _build_route(name, ()))
+    return cached[1]
 
 
 def _build_route(name: str, former: Sequence[Rule]) -> Route | None:

@@ -5,19 +5,13 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from replication.core.filters import ReplicationFilter
-from replication.core.rules import OPTION_NAMES, Left
+from django.db.models import QuerySet
+
+from replication.core.rules import Left, Rule
 from replication.log.errors import ControlError, StaleEdit
 from replication.models import BucketReplicationConfig, RegisterRevision, ReplicationRegion
-from replication.regions.core.rule_wording import (
-    SINCE,
-    Change,
-    changes,
-    content_of,
-    content_of_rule,
-    mark_of,
-)
-from replication.regions.core.shared_settings import Share, place_of
+from replication.regions.core.rule_wording import SINCE, Change, changes, content_of, etag_of
+from replication.regions.core.shared_settings import Share, register_of
 from replication.regions.region_writes import save_rule
 
 SHOWN_MAX = 100
@@ -43,40 +37,43 @@ class RuleRevision:
 
 
 def rule_revisions(rule: BucketReplicationConfig) -> list[RuleRevision]:
-    """Return the states that a rule had, the newest first; `rule.region` must be loaded."""
+    """Return a rule's revisions, the newest first; `rule.region` must be loaded."""
     rows = list(_revisions_of(rule)[: SHOWN_MAX + 1])
-    now = content_of_rule(rule.to_rule())
-    found = []
+    current = content_of_row(rule)
+    revisions: list[RuleRevision] = []
     has_current = False
-    for place, row in enumerate(rows[:SHOWN_MAX]):
-        before = next((r for r in rows[place + 1 :] if r.is_winner), None)
+    for index, row in enumerate(rows[:SHOWN_MAX]):
+        before = next((older for older in rows[index + 1 :] if older.is_winner), None)
         content = content_of(row.value or {})
-        is_current = not has_current and row.is_winner and content == now
+        is_current = not has_current and row.is_winner and content == current
         has_current |= is_current
-        found.append(
+        edits: tuple[Change, ...] = ()
+        if before is not None and not before.is_deleted and not row.is_deleted:
+            edits = changes(content_of(before.value or {}), content)
+        revisions.append(
             RuleRevision(
-                name=_name_of(row),
+                name=f"{row.actor}.{row.seq}",
                 created_at=row.created_at,
                 author=row.author,
                 is_current=is_current,
                 is_lost=not row.is_winner,
                 is_deleted=row.is_deleted,
-                changes=()
-                if row.is_deleted or before is None or before.is_deleted
-                else changes(content_of(before.value or {}), content),
+                changes=edits,
             )
         )
-    return found
+    return revisions
 
 
-def _revisions_of(rule: BucketReplicationConfig) -> Any:
-    scope, name = place_of(Share.RULES, rule.name, rule.home)
-    found = RegisterRevision.objects.filter(register__scope=scope, register__name=name)
-    return found.order_by("-hlc", "-actor", "-seq")
+def content_of_row(row: BucketReplicationConfig) -> dict[str, Any]:
+    """Return a stored rule as `content_of` returns its register; `row.region` must be loaded."""
+    rule = row.to_rule()
+    return {**rule.to_json(), "bucket": rule.bucket, "region": rule.region, SINCE: rule.since_hlc}
 
 
-def _name_of(row: RegisterRevision) -> str:
-    return f"{row.actor}.{row.seq}"
+def _revisions_of(rule: BucketReplicationConfig) -> QuerySet[RegisterRevision]:
+    scope, name = register_of(Share.RULES, rule.name, rule.home)
+    rows = RegisterRevision.objects.filter(register__scope=scope, register__name=name)
+    return rows.order_by("-hlc", "-actor", "-seq")
 
 
 def restore_rule(
@@ -88,17 +85,11 @@ def restore_rule(
     rows = _revisions_of(rule).filter(is_deleted=False)
     row = rows.filter(actor=int(actor), seq=int(seq)).first() if is_name else None
     if row is None:
-        raise ControlError(f"{rule.name} never had the state {revision[:80]!r}.")
+        raise ControlError(f"{rule.name} has no revision {revision[:80]!r}.")
     content = content_of(row.value or {})
     region = ReplicationRegion.objects.filter(name=content["region"]).first()
     if region is None:
         raise ControlError(f"The region {content['region']} that it led to is gone.")
-    options: Any = {name: content[name] for name in OPTION_NAMES}
-    options |= {
-        "filter": ReplicationFilter.from_json(content["filter"]),
-        "transforms": tuple(content["transforms"]),
-        "schedule": tuple(content["schedule"]),
-    }
     return save_rule(
         name=rule.name,
         bucket=content["bucket"],
@@ -106,7 +97,7 @@ def restore_rule(
         copies_existing=not content[SINCE],
         left=left,
         author=author,
-        **options,
+        **Rule.from_json(rule.name, content).options(),
     )
 
 
@@ -114,10 +105,9 @@ class StaleRule(StaleEdit):
     """A rule was changed since somebody opened it.
 
     Attributes:
-        author: Who changed it last.
-        changed_at: When; None when that is not known.
-        seen: The content that was opened; None when it is not known any more.
-        stored: The content that the rule has.
+        last: The revision that is in effect; None if unknown.
+        seen: The content that the user opened; None if that revision is gone.
+        stored: The rule's content now.
     """
 
     def __init__(
@@ -127,28 +117,24 @@ class StaleRule(StaleEdit):
         seen: Mapping[str, Any] | None,
         stored: Mapping[str, Any],
     ) -> None:
-        self.author = "" if last is None else last.author
-        self.changed_at = None if last is None else last.created_at
-        self.seen, self.stored = seen, stored
-        who = self.author or "Somebody"
+        self.last, self.seen, self.stored = last, seen, stored
         super().__init__(
-            f"{who} changed {name} after it was opened here. Nothing was saved. Compare both and "
-            "save again, or take the stored rule."
+            f"{(last and last.author) or 'Somebody'} changed {name} after it was opened here. "
+            "Nothing was saved. Compare both and save again, or take the stored rule."
         )
 
 
-def mark_of_rule(rule: BucketReplicationConfig) -> str:
-    """Return a hash of a rule's content; `rule.region` must be loaded."""
-    return mark_of(content_of_rule(rule.to_rule()))
+def etag_of_rule(rule: BucketReplicationConfig) -> str:
+    return etag_of(content_of_row(rule))
 
 
-def refuse_stale(name: str, mark: str) -> None:
-    """Raise `StaleRule` if a rule no longer has the given hash; "" skips the check."""
+def refuse_stale(name: str, etag: str) -> None:
+    """Raise `StaleRule` if a rule no longer has the given ETag; "" skips the check."""
     rule = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
-    if not mark or rule is None or mark_of_rule(rule) == mark:
+    if not etag or rule is None or etag_of_rule(rule) == etag:
         return
     rows = list(_revisions_of(rule)[:SHOWN_MAX])
     contents = (content_of(row.value or {}) for row in rows)
-    seen = next((content for content in contents if mark_of(content) == mark), None)
+    seen = next((content for content in contents if etag_of(content) == etag), None)
     last = next((row for row in rows if row.is_winner), None)
-    raise StaleRule(name, last, seen, content_of_rule(rule.to_rule()))
+    raise StaleRule(name, last, seen, content_of_row(rule))

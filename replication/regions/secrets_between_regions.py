@@ -25,82 +25,68 @@ _REGISTER_SECRETS = {
 
 
 def for_region(event: ReplicationEvent, pairing_secret: str) -> ReplicationEvent:
-    """Return an event as it is sent to another region.
-
-    Raises:
-        SealError: This node cannot open a secret in it.
-    """
+    """Return an event as it is sent to another region; raises `SealError`."""
     encryption = _encryption(event)
     if "key" in encryption:
         data_key = keyring.unwrap(str(encryption["key_id"]), str(encryption["key"]))
         sealed = secretbox.seal_with(pairing_secret, data_key, purpose=PURPOSE)
-        return _with(event, {"alg": encryption["alg"], "sealed": sealed})
+        return _with_encryption(event, {"alg": encryption["alg"], "sealed": sealed})
     if event.kind not in REGISTER_KINDS:
         return event
-    event = _renamed(event, shared_settings.outside)
-    found = _register_secret(event)
-    if found is None:
-        return event
-    name, purpose, text = found
-    plain = secretbox.unseal_from_cluster(text, purpose=purpose)
-    return _with_value(event, name, secretbox.seal_with(pairing_secret, plain, purpose=purpose))
+
+    def reseal(text: str, purpose: str) -> str:
+        plain = secretbox.unseal_from_cluster(text, purpose=purpose)
+        return secretbox.seal_with(pairing_secret, plain, purpose=purpose)
+
+    return _converted_register(event, shared_settings.exported_name, reseal)
 
 
 def from_region(event: ReplicationEvent, pairing_secrets: Sequence[str]) -> ReplicationEvent:
-    """Return an event of another region with its secrets sealed for this one.
-
-    Raises:
-        SealError: None of the pairing keys opens a secret.
-    """
+    """Return another region's event with its secrets sealed for this one; raises `SealError`."""
     encryption = _encryption(event)
     if "sealed" in encryption:
         sealed = str(encryption["sealed"])
         data_key = secretbox.unseal_with_any(pairing_secrets, sealed, purpose=PURPOSE)
         key_id, wrapped = keyring.wrap(data_key)
-        return _with(event, {"alg": encryption["alg"], "key_id": key_id, "key": wrapped})
+        return _with_encryption(event, {"alg": encryption["alg"], "key_id": key_id, "key": wrapped})
     if event.kind not in REGISTER_KINDS:
         return event
-    event = _renamed(event, shared_settings.inside)
-    found = _register_secret(event)
-    if found is None:
-        return event
-    name, purpose, text = found
-    plain = secretbox.unseal_with_any(pairing_secrets, text, purpose=purpose)
-    return _with_value(event, name, secretbox.seal_for_cluster(plain, purpose=purpose))
+
+    def reseal(text: str, purpose: str) -> str:
+        plain = secretbox.unseal_with_any(pairing_secrets, text, purpose=purpose)
+        return secretbox.seal_for_cluster(plain, purpose=purpose)
+
+    return _converted_register(event, shared_settings.local_name, reseal)
 
 
 def _encryption(event: ReplicationEvent) -> Mapping[str, Any]:
     headers = event.payload.get("headers")
-    found = headers.get("encryption") if isinstance(headers, Mapping) else None
-    return found if isinstance(found, Mapping) else {}
+    encryption = headers.get("encryption") if isinstance(headers, Mapping) else None
+    return encryption if isinstance(encryption, Mapping) else {}
 
 
-def _with(event: ReplicationEvent, encryption: Mapping[str, Any]) -> ReplicationEvent:
+def _with_encryption(event: ReplicationEvent, encryption: Mapping[str, Any]) -> ReplicationEvent:
     headers = {**event.payload["headers"], "encryption": dict(encryption)}
     return replace(event, payload={**event.payload, "headers": headers})
 
 
-def _renamed(event: ReplicationEvent, rename: Callable[..., tuple[str, str]]) -> ReplicationEvent:
-    """Return a register's event under its name on the other side."""
-    old = (str(event.payload["scope"]), str(event.payload["name"]))
+def _converted_register(
+    event: ReplicationEvent,
+    rename: Callable[..., tuple[str, str]],
+    reseal: Callable[[str, str], str],
+) -> ReplicationEvent:
+    """Return a register's event with the name and the sealed secret that the other side needs."""
+    payload, key = dict(event.payload), event.key
+    old = (str(payload["scope"]), str(payload["name"]))
     scope, name = rename(*old, own=settings.RS3GW_REGION)
-    if (scope, name) == old:
-        return event
-    payload = {**event.payload, "scope": scope, "name": name}
-    return replace(event, key=f"{scope}/{name}", payload=payload)
-
-
-def _register_secret(event: ReplicationEvent) -> tuple[str, str, str] | None:
-    """Return name, purpose and text of the secret in a register's event, None without one."""
-    scope, name = str(event.payload.get("scope", "")), str(event.payload.get("name", ""))
-    known = _REGISTER_SECRETS.get(shared_settings.kind_of(scope, name))
-    value = event.payload.get("value")
-    if known is None or not isinstance(value, Mapping):
-        return None
-    member, purpose = known
-    return member, purpose, str(value.get(member, ""))
-
-
-def _with_value(event: ReplicationEvent, name: str, text: str) -> ReplicationEvent:
-    value = {**event.payload["value"], name: text}
-    return replace(event, payload={**event.payload, "value": value})
+    if (scope, name) != old:
+        payload |= {"scope": scope, "name": name}
+        key = f"{scope}/{name}"
+    secret, value = (
+        _REGISTER_SECRETS.get(shared_settings.kind_of(scope, name)),
+        payload.get("value"),
+    )
+    if secret is not None and isinstance(value, Mapping):
+        field, purpose = secret
+        payload["value"] = {**value, field: reseal(str(value.get(field, "")), purpose)}
+    return replace(event, key=key, payload=payload)

@@ -5,8 +5,9 @@ copy of the settings that were in effect.
 """
 
 import json
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
@@ -26,7 +27,7 @@ from replication.models import (
 from replication.regions import pairing_keys, routing, shared_settings
 from replication.regions.core import shared_settings as core
 from replication.regions.core.pairing import Keys
-from replication.regions.core.shared_settings import HOMED, SHARED_SCOPE, Decided, Share, Wish
+from replication.regions.core.shared_settings import HOMED, SHARED_SCOPE, Decided, Share, Shares
 from rs3gw.common import clock, hlc, secretbox
 from rs3gw.storage import commit, rows
 from rs3gw.storage.models import ClockShard
@@ -40,8 +41,7 @@ def share_with_region(
 ) -> str:
     """Set the kinds of settings that this region offers to share with a paired one.
 
-    Returns:
-        A warning if the other region could not be told, else "".
+    Return a warning if the other region could not be reached, else "".
 
     Raises:
         ControlError: The region is not paired, or the kinds are invalid.
@@ -52,15 +52,14 @@ def share_with_region(
         wanted = core.check_shares(shares)
     except ValueError as error:
         raise ControlError(str(error)) from None
-    ours, theirs = wishes(region.name)
-    ours = core.renewed(ours, wanted, clock.now_ms())
-    _agree(region.name, ours, theirs, author, _writer(region.name, ours, author))
+    ours = core.with_start_times(offered_shares(region.name)[0], wanted, clock.now_ms())
+    _save_our_offer(region.name, ours, author)
     try:
-        message = _ask(region, ours)
+        message = _exchange_offers(region, ours)
     except cluster_transport.PeerError as error:
         why = error.message.rstrip(".")
-        return f"{region.name} could not be told: {why}. Save this again when it answers."
-    _take(region.name, message, author)
+        return f"{region.name} was not updated: {why}. Save this again when it answers."
+    _record_their_offer(region.name, message, author)
     return ""
 
 
@@ -74,23 +73,22 @@ class Sharing:
 
 
 def sharing_with(region: str) -> Sharing:
-    ours, theirs = wishes(region)
+    ours, theirs = offered_shares(region)
     return Sharing(sorted(ours), sorted(theirs), shared_settings.decided_of(region))
 
 
 def receive_offer(region: str, message: Mapping[str, object]) -> Mapping[str, object]:
     """Record a paired region's offer; return this region's."""
-    _take(region, message, f"region {region}")
-    return _offer_message(wishes(region)[0])
+    _record_their_offer(region, message, f"region {region}")
+    return _offer_message(offered_shares(region)[0])
 
 
 def leave(region: str, *, author: str) -> None:
     """Stop sharing with a region that is being removed; settings in effect here stay."""
-    _, theirs = wishes(region)
-    _agree(region, {}, theirs, author, _writer(region, {}, author))
+    _save_our_offer(region, {}, author)
 
 
-def put_pairing(region: str, keys: Keys, ours: Wish, author: str) -> None:
+def put_pairing(region: str, keys: Keys, ours: Shares, author: str) -> None:
     """Save the next pairing key and this region's offer."""
     sealed = secretbox.seal_for_cluster(keys.next.encode(), purpose=pairing_keys.PURPOSE)
     value: Mapping[str, object] = {
@@ -101,23 +99,24 @@ def put_pairing(region: str, keys: Keys, ours: Wish, author: str) -> None:
     put_register(scope=pairing_keys.PAIRING_SCOPE, name=region, value=value, author=author)
 
 
-def wishes(region: str) -> tuple[Wish, Wish]:
+def offered_shares(region: str) -> tuple[Shares, Shares]:
     """Return this region's offer and the other region's."""
     row = RegionPairing.objects.filter(region=region).first() or RegionPairing()
-    return core.wish_from(row.shares), core.wish_from(row.their_shares)
+    return core.parse_shares(row.shares), core.parse_shares(row.their_shares)
 
 
-def _writer(region: str, ours: Wish, author: str) -> Callable[[], None]:
-    return partial(put_pairing, region, pairing_keys.keys_of(region), ours, author)
+def _save_our_offer(region: str, ours: Shares, author: str) -> None:
+    with _changing_agreement(region, ours, offered_shares(region)[1], author):
+        put_pairing(region, pairing_keys.keys_of(region), ours, author)
 
 
-def _offer_message(ours: Wish) -> Mapping[str, object]:
+def _offer_message(ours: Shares) -> Mapping[str, object]:
     """Return an offer with this node's clock, so that the other region's next write is later."""
     stamp = ClockShard.objects.filter(shard=CONTROL_SHARD).values_list("hlc", flat=True).first()
     return {"shares": dict(ours), "hlc": stamp or 0}
 
 
-def _ask(region: ReplicationRegion, ours: Wish) -> Mapping[str, object]:
+def _exchange_offers(region: ReplicationRegion, ours: Shares) -> Mapping[str, object]:
     """Send this region's offer and return the other region's; raises `PeerError`."""
     client = transport.reachable_client(routing.destination_of(region))
     body = json.dumps(_offer_message(ours)).encode()
@@ -131,33 +130,32 @@ def _ask(region: ReplicationRegion, ours: Wish) -> Mapping[str, object]:
     return message
 
 
-def _take(region: str, message: Mapping[str, object], author: str) -> None:
+def _record_their_offer(region: str, message: Mapping[str, object], author: str) -> None:
     stamp = message.get("hlc")
     skew_ms = settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000
     if isinstance(stamp, int) and hlc.drift_ms(stamp, clock.now_ms()) <= skew_ms:
         commit.run(partial(rows.observe_clock, CONTROL_SHARD, max(0, stamp)))
-    ours, former = wishes(region)
-    theirs = core.wish_from(message.get("shares"))
+    ours, former = offered_shares(region)
+    theirs = core.parse_shares(message.get("shares"))
     if theirs != former:
         value = {"shares": dict(theirs)}
-        write = partial(
-            put_register, scope=pairing_keys.PARTNER_SCOPE, name=region, value=value, author=author
-        )
-        _agree(region, ours, theirs, author, write)
+        with _changing_agreement(region, ours, theirs, author):
+            put_register(scope=pairing_keys.PARTNER_SCOPE, name=region, value=value, author=author)
 
 
-def _agree(region: str, ours: Wish, theirs: Wish, author: str, write: Callable[[], None]) -> None:
-    """Save a changed offer, and start or stop sharing settings accordingly."""
+@contextmanager
+def _changing_agreement(region: str, ours: Shares, theirs: Shares, author: str) -> Iterator[None]:
+    """Start or stop sharing settings, around the write of a changed offer."""
     before, after = pairing_keys.agreed(region), core.agreed(ours, theirs)
     ended, begun = before.keys() - after.keys(), after.keys() - before.keys()
     # Adopt first, so that no setting is missing even for a moment.
     _adopt(region, ended, author)
-    write()
+    yield
     _withdraw(region, ended, author)
-    _offer(begun, author)
+    _publish_again(begun, author)
 
 
-def _offer(begun: Collection[Share], author: str) -> None:
+def _publish_again(begun: Collection[Share], author: str) -> None:
     """Write newly shared settings again, so that lanes send them."""
     scopes = [scope for scope, share in core.SCOPES.items() if share in begun]
     for row in list(Register.objects.filter(scope__in=scopes, is_deleted=False)):
@@ -181,8 +179,8 @@ def _adopt(home: str, ended: AbstractSet[Share], author: str) -> None:
     # Rules first: they would not act without the regions to which they lead.
     if Share.RULES in ended:
         for rule in list(BucketReplicationConfig.objects.filter(home=home)):
-            known = registers.read(scope, f"{core.RULE_SCOPE}/{rule.name}") or {}
-            _put_own_rule(rule.name, {**known, "selects_since_ms": rule.selects_since_ms}, author)
+            value = registers.read(scope, f"{core.RULE_SCOPE}/{rule.name}") or {}
+            _put_own_rule(rule.name, {**value, "selects_since_ms": rule.selects_since_ms}, author)
     if Share.REGIONS in ended:
         for region in list(ReplicationRegion.objects.filter(home=home)):
             value = registers.read(scope, f"{core.REGION_SCOPE}/{region.name}") or {}
@@ -194,7 +192,7 @@ def _adopt(home: str, ended: AbstractSet[Share], author: str) -> None:
 def _withdraw(home: str, ended: AbstractSet[Share], author: str) -> None:
     """Withdraw another region's shared settings; it sends them again if sharing resumes."""
     for share in ended & HOMED.keys():
-        found = Register.objects.filter(scope=f"{SHARED_SCOPE}:{home}", is_deleted=False)
-        for row in list(found.filter(name__startswith=f"{HOMED[share]}/")):
+        shared = Register.objects.filter(scope=f"{SHARED_SCOPE}:{home}", is_deleted=False)
+        for row in list(shared.filter(name__startswith=f"{HOMED[share]}/")):
             value = {"is_withdrawn": True}
             put_register(scope=row.scope, name=row.name, value=value, author=author)

@@ -8,37 +8,10 @@ from collections.abc import Collection, Sequence
 from django.conf import settings
 
 from replication.log import registers
-from replication.models import (
-    BucketReplicationConfig,
-    RegionKind,
-    Register,
-    ReplicationRegion,
-)
+from replication.models import BucketReplicationConfig, RegionKind, Register, ReplicationRegion
 from replication.regions import pairing_keys, region_rows
 from replication.regions.core import shared_settings as core
-from replication.regions.core.shared_settings import (
-    HOMED,
-    SHARED_SCOPE,
-    Decided,
-    Offer,
-    Share,
-    Standing,
-)
-
-
-def apply_shared(name: str, value: registers.Value) -> None:
-    _, kind, plain = name.split("/")
-    settle(**{f"{kind}s": {plain}})
-
-
-def apply_pairing(name: str, value: registers.Value) -> None:
-    pairing_keys.apply_pairing(name, value)
-    settle()
-
-
-def apply_partner(name: str, value: registers.Value) -> None:
-    pairing_keys.apply_partner(name, value)
-    settle()
+from replication.regions.core.shared_settings import HOMED, SHARED_SCOPE, Decided, Offer, Share
 
 
 def home_of(region: ReplicationRegion) -> str:
@@ -46,11 +19,11 @@ def home_of(region: ReplicationRegion) -> str:
     return (region.home or settings.RS3GW_REGION) if region.kind == RegionKind.S3 else ""
 
 
-def offers(share: Share) -> list[Offer]:
+def _offers(share: Share) -> list[Offer]:
     """Return the regions or rules that other regions share with this one."""
     partners = pairing_keys.partners(share)
     homes = {f"{SHARED_SCOPE}:{home}": home for home in partners}
-    found = Register.objects.filter(
+    rows = Register.objects.filter(
         scope__in=list(homes), name__startswith=f"{HOMED[share]}/", is_deleted=False
     )
     return [
@@ -61,27 +34,27 @@ def offers(share: Share) -> list[Offer]:
             value=value,
             since_ms=max(partners[homes[row.scope]], int(value.get("created_ms", 0))),
         )
-        for row in found
+        for row in rows
         if (value := row.value or {}) and not value.get("is_withdrawn")
     ]
 
 
-def decided_regions() -> list[Decided]:
+def _decided_regions() -> list[Decided]:
     """Return which of the regions that others share take effect here."""
     own = Register.objects.filter(scope=core.REGION_SCOPE, is_deleted=False)
     names = set(own.values_list("name", flat=True))
-    return core.decide_regions(offers(Share.REGIONS), own=settings.RS3GW_REGION, own_names=names)
+    return core.decide_regions(_offers(Share.REGIONS), own=settings.RS3GW_REGION, own_names=names)
 
 
-def decided_rules() -> list[Decided]:
+def _decided_rules() -> list[Decided]:
     """Return which of the rules that others share take effect here."""
-    found = offers(Share.RULES)
-    if not found:
+    offers = _offers(Share.RULES)
+    if not offers:
         return []
     rules = BucketReplicationConfig.objects.filter(home="").select_related("region")
     usable = ReplicationRegion.objects.exclude(sealed_pairing_key="", sealed_credentials="")
     return core.decide_rules(
-        found,
+        offers,
         own=settings.RS3GW_REGION,
         own_rules=[rule.to_rule() for rule in rules],
         regions={region.name: home_of(region) for region in usable},
@@ -90,7 +63,7 @@ def decided_rules() -> list[Decided]:
 
 def decided_of(home: str) -> Sequence[Decided]:
     """Return a paired region's shared regions and rules, and whether each applies here."""
-    decided = [*decided_regions(), *decided_rules()]
+    decided = [*_decided_regions(), *_decided_rules()]
     return [each for each in decided if each.offer.home == home]
 
 
@@ -101,7 +74,7 @@ def settle(*, regions: Collection[str] = (), rules: Collection[str] = ()) -> Non
 
 
 def _settle_regions(changed: Collection[str]) -> None:
-    in_effect = _in_effect(decided_regions())
+    in_effect = _in_effect(_decided_regions())
     homes = dict(ReplicationRegion.objects.values_list("name", "home"))
     for name, offer in in_effect.items():
         if name in changed or homes.get(name) != offer.home:
@@ -116,16 +89,15 @@ def _settle_rules(changed: Collection[str]) -> None:
     for name in changed:
         if registers.read(core.RULE_SCOPE, name) is None:
             BucketReplicationConfig.objects.filter(name=name, home="").delete()
-    in_effect = _in_effect(decided_rules())
+    in_effect = _in_effect(_decided_rules())
     homes = dict(BucketReplicationConfig.objects.values_list("name", "home"))
     for name, offer in in_effect.items():
         if name in changed or homes.get(name) != offer.home:
             region_rows.write_rule(name, offer.value, home=offer.home, since_ms=offer.since_ms)
-    for name, home in homes.items():
-        if home and name not in in_effect:
-            region_rows.drop_rule(name)
+    ended = [name for name, home in homes.items() if home and name not in in_effect]
+    BucketReplicationConfig.objects.filter(name__in=ended).delete()
 
 
 def _in_effect(decided: Collection[Decided]) -> dict[str, Offer]:
-    found = (each.offer for each in decided if each.standing is Standing.IN_EFFECT)
-    return {offer.name: offer for offer in found}
+    offers = (each.offer for each in decided if each.standing is core.Standing.IN_EFFECT)
+    return {offer.name: offer for offer in offers}

@@ -5,14 +5,16 @@ from typing import Any
 
 from django import forms
 from django.contrib import admin, messages
+from django.contrib.auth.decorators import permission_required
 from django.core.exceptions import PermissionDenied
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import redirect
 from django.urls import reverse
 from django.views.decorators.http import require_POST
 
 from replication.models import Addressing, RegionKind, ReplicationRegion
 from replication.regions import connecting, pairing, pauses
-from replication.regions.connecting import run_region_test
+from replication.regions.connecting import RegionDraft, run_region_test
 from replication.regions.core.pairing import TOKEN_CHARS_MAX
 from replication.regions.core.region_checks import Check, Verdict, worst
 from replication.regions.region_writes import S3Options
@@ -21,7 +23,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import page, respond
 from rs3gw.common.undo import Undo, show_success
 
-ADD = "replication.add_replicationregion"
+may_add = permission_required("replication.add_replicationregion", raise_exception=True)
 # Below the list of regions, so that the navigation highlights that entry.
 _PATH = "replication/replicationregion"
 VERDICTS = {
@@ -39,7 +41,7 @@ class SecretText(forms.Textarea):
 
 
 class ConnectForm(forms.Form):
-    """A region that is to be added; which fields count depends on its kind."""
+    """A new region; which fields apply depends on its kind."""
 
     kind = forms.ChoiceField(
         choices=RegionKind.choices, initial=RegionKind.RS3GW, widget=forms.RadioSelect
@@ -91,37 +93,31 @@ class ConnectForm(forms.Form):
         help_text="Needed if the key cannot create buckets. The test leaves nothing in it.",
     )
 
-    def secrets(self, tried: connecting.RegionDraft | None) -> connecting.RegionDraft:
-        """Return the secrets that were typed now, or else before."""
-        given, before = self.data, tried or connecting.RegionDraft()
-        secret_key = given.get("secret_key", "").strip() or before.options.secret_key
-        token = given.get("token", "").strip() or before.token
-        return connecting.RegionDraft(token=token, options=S3Options(secret_key=secret_key))
+    def secrets(self, tried: RegionDraft | None) -> RegionDraft:
+        """Return a draft with only the secrets: as typed now, or else as typed before."""
+        before = tried or RegionDraft()
+        secret_key = self.data.get("secret_key", "").strip() or before.options.secret_key
+        token = self.data.get("token", "").strip() or before.token
+        return RegionDraft(token=token, options=S3Options(secret_key=secret_key))
 
-    def draft(self, secrets: connecting.RegionDraft) -> connecting.RegionDraft:
-        given = self.cleaned_data
-        if given["kind"] != RegionKind.S3:
-            return connecting.RegionDraft(token=secrets.token)
-        return connecting.RegionDraft(
+    def draft(self, secrets: RegionDraft) -> RegionDraft:
+        data = self.cleaned_data
+        if data["kind"] != RegionKind.S3:
+            return RegionDraft(token=secrets.token)
+        filled = {name: value for name, value in data.items() if value != ""}
+        return RegionDraft(
             kind=RegionKind.S3.value,
-            name=given["name"],
-            endpoints=tuple(given["endpoints"].split()),
-            options=S3Options(
-                access_key=given["access_key"],
-                secret_key=secrets.options.secret_key,
-                signing_region=given["signing_region"] or "us-east-1",
-                addressing=given["addressing"] or Addressing.PATH.value,
-                creates_buckets=given["creates_buckets"],
-            ),
-            bucket=given["bucket"],
+            name=data["name"],
+            endpoints=tuple(data["endpoints"].split()),
+            options=S3Options.among(filled | {"secret_key": secrets.options.secret_key}),
+            bucket=data["bucket"],
         )
 
 
 @page(f"{_PATH}/connect/", "connect")
+@may_add
 def connect(request: HttpRequest) -> HttpResponse:
-    """Show the form, try a region out, or save one that was tried."""
-    if not request.user.has_perm(ADD):
-        raise PermissionDenied
+    """Show the form, test a region, or save one that was tested."""
     form = ConnectForm(request.POST or None)
     context: dict[str, Any] = {"title": "Connect a region", "form": form}
     # A secret that was typed stays in the page, encrypted, whatever else is wrong.
@@ -132,8 +128,8 @@ def connect(request: HttpRequest) -> HttpResponse:
     if form.is_valid():
         draft = form.draft(typed)
         try:
-            if "save" in request.POST and tried is not None and tried.found and draft == tried:
-                return _saved(request, tried)
+            if "save" in request.POST and tried is not None and tried.checks and draft == tried:
+                return _save(request, tried)
             context |= _outcome(draft, connecting.try_region(draft))
             context["has_changed"] = "save" in request.POST
         except Rs3gwError as error:
@@ -141,20 +137,19 @@ def connect(request: HttpRequest) -> HttpResponse:
     return respond(request, "replication/connect.html", context)
 
 
-def _saved(request: HttpRequest, draft: connecting.RegionDraft) -> HttpResponse:
+def _save(request: HttpRequest, draft: RegionDraft) -> HttpResponse:
     region = connecting.add_region(draft, author=request.user.get_username())
     if region.kind == RegionKind.RS3GW:
         # The pairing key can be tested only now that both regions have it.
         run_region_test(region, author=request.user.get_username())
     messages.success(request, f"Connected {region.name}. Rules can now copy there.")
-    url = reverse("admin:replication_replicationregion_change", args=[region.pk])
-    return HttpResponseRedirect(url)
+    return redirect("admin:replication_replicationregion_change", region.pk)
 
 
-def _outcome(draft: connecting.RegionDraft, checks: list[Check]) -> dict[str, Any]:
+def _outcome(draft: RegionDraft, checks: list[Check]) -> dict[str, Any]:
     verdict = worst(check.verdict for check in checks)
     return {
-        "tried": replace(draft, found=tuple(check.to_json() for check in checks)).seal(),
+        "tried": replace(draft, checks=tuple(check.to_json() for check in checks)).seal(),
         "has_token": bool(draft.token),
         "verdict": verdict.value,
         "limits": [check for check in checks if check.verdict != Verdict.OK],
@@ -164,10 +159,9 @@ def _outcome(draft: connecting.RegionDraft, checks: list[Check]) -> dict[str, An
 
 @page(f"{_PATH}/invite/", "invite")
 @require_POST
+@may_add
 def invite(request: HttpRequest) -> HttpResponse:
     """Create a pairing token for another region, and show it once."""
-    if not request.user.has_perm(ADD):
-        raise PermissionDenied
     token = pairing.invite_region(author=request.user.get_username())
     context = {
         "title": "Pairing token",
@@ -181,7 +175,7 @@ def invite(request: HttpRequest) -> HttpResponse:
 
 @page(f"{_PATH}/steer/<str:name>/<str:action>/", "region_steer")
 @require_POST
-def steer(request: HttpRequest, name: str, action: str) -> HttpResponse:
+def region_action(request: HttpRequest, name: str, action: str) -> HttpResponse:
     """Pause or resume replication to a region, or rotate its pairing key."""
     right = "change_replicationregion" if action == "rotate" else "change_lane"
     if not request.user.has_perm(f"replication.{right}"):
@@ -189,7 +183,7 @@ def steer(request: HttpRequest, name: str, action: str) -> HttpResponse:
     region = ReplicationRegion.objects.filter(name=name).first()
     if region is None or action not in ("pause", "resume", "rotate"):
         messages.error(request, "There is no such region any more.")
-        return HttpResponseRedirect(reverse("admin:replication_replicationregion_changelist"))
+        return redirect("admin:replication_replicationregion_changelist")
     author = request.user.get_username()
     try:
         if action == "pause":
@@ -204,5 +198,4 @@ def steer(request: HttpRequest, name: str, action: str) -> HttpResponse:
             show_success(request, f"Changed the key shared with {name}.")
     except Rs3gwError as error:
         messages.error(request, error.message)
-    url = reverse("admin:replication_replicationregion_change", args=[region.pk])
-    return HttpResponseRedirect(url)
+    return redirect("admin:replication_replicationregion_change", region.pk)

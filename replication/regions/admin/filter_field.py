@@ -26,9 +26,6 @@ from replication.regions.core.conditions import (
 )
 
 TEXT_CHARS_MAX = 100_000
-TEMPLATE = "replication/filter.html"
-LINES_TEMPLATE = "replication/_filter_lines.html"
-JSON_TEMPLATE = "replication/_filter_json.html"
 
 
 class FilterWidget(forms.Widget):
@@ -36,15 +33,17 @@ class FilterWidget(forms.Widget):
 
     def value_from_datadict(
         self, data: Mapping[str, Any], files: Any, name: str
-    ) -> dict[str, Any] | str | None:
+    ) -> Conditions | str | None:
         """Return the JSON text or the posted lines, whichever editor is selected."""
         if data.get(f"{name}-form") != "lines" or not isinstance(data, MultiValueDict):
             return data.get(name)
         columns = (data.getlist(f"{name}-{part}") for part in ("subject", "is", "text"))
-        return {
-            "is_any": data.get(f"{name}-join") == "any",
-            "lines": [line for line in zip(*columns, strict=False) if line[2].strip()],
-        }
+        lines = tuple(
+            Condition(subject, text, is_negated=sign == "not")
+            for subject, sign, text in zip(*columns, strict=False)
+            if text.strip()
+        )
+        return Conditions(lines, is_any=data.get(f"{name}-join") == "any")
 
     def value_omitted_from_data(self, data: Mapping[str, Any], files: Any, name: str) -> bool:
         return name not in data and f"{name}-form" not in data
@@ -57,66 +56,42 @@ class FilterWidget(forms.Widget):
         self, name: str, value: Any, attrs: dict[str, Any] | None = None, renderer: Any = None
     ) -> SafeString:
         """Return the field; what was posted and cannot be read is shown as it was written."""
-        context = {"name": name, "id": (attrs or {}).get("id", name), **shown(value)}
-        return SafeString(render_to_string(TEMPLATE, context))
+        context = {"name": name, "id": (attrs or {}).get("id", name), **editors_context(value)}
+        return SafeString(render_to_string("replication/filter.html", context))
 
 
-def shown(value: Any) -> dict[str, Any]:
+def editors_context(value: Any) -> dict[str, Any]:
     """Return the context of both editors for posted lines, posted text or a stored filter."""
-    if isinstance(value, dict) and "lines" in value:
-        lines = [_line(*line) for line in value["lines"]]
-        return _page(lines, is_any=value["is_any"], text=_as_text(value), is_listed=True)
-    text = value if isinstance(value, str) else json.dumps(value or {}, ensure_ascii=False)
-    try:
-        listed = conditions_of(ReplicationFilter.from_json(json.loads(text or "{}")))
-    except (ValueError, TypeError, AttributeError, RecursionError):
-        listed = None
-    if listed is None:
-        return _page([], is_any=False, text=text, is_listed=False) | {"is_readable": False}
-    lines = [
-        _line(item.subject, "not" if item.is_negated else "is", item.text) for item in listed.items
-    ]
-    return _page(lines, is_any=listed.is_any, text=text, is_listed=not isinstance(value, str))
-
-
-def _page(
-    lines: list[dict[str, Any]], *, is_any: bool, text: str, is_listed: bool
-) -> dict[str, Any]:
-    blank = _line(Subject.KEY, "is", "")
+    if isinstance(value, Conditions):
+        listed: Conditions | None = value
+        text = _as_text(value)
+    else:
+        text = value if isinstance(value, str) else json.dumps(value or {}, ensure_ascii=False)
+        listed = _as_list(text)
+    blank = Condition(Subject.KEY, "")
     return {
-        "lines": [*lines, blank],
+        "lines": [*(listed.items if listed else ()), blank],
         "blank": blank,
-        "is_any": is_any,
+        "is_any": listed is not None and listed.is_any,
         "text": text,
-        "is_listed": is_listed,
-        "is_readable": True,
-        "subjects": [(subject.value, label) for subject, label in SUBJECT_LABELS.items()],
+        "is_listed": listed is not None and not isinstance(value, str),
+        "is_readable": listed is not None,
+        "subjects": list(SUBJECT_LABELS.items()),
     }
 
 
-def _line(subject: str, sign: str, text: str) -> dict[str, Any]:
-    return {"subject": str(subject), "is_negated": sign == "not", "text": text}
-
-
-def _as_text(value: Mapping[str, Any]) -> str:
+def _as_list(text: str) -> Conditions | None:
     try:
-        return json.dumps(read_lines(value).to_json(), ensure_ascii=False)
+        return conditions_of(ReplicationFilter.from_json(json.loads(text or "{}")))
+    except (ValueError, TypeError, AttributeError, RecursionError):
+        return None
+
+
+def _as_text(lines: Conditions) -> str:
+    try:
+        return json.dumps(filter_of(lines).to_json(), ensure_ascii=False)
     except BadCondition:
         return "{}"
-
-
-def read_lines(value: Mapping[str, Any]) -> ReplicationFilter:
-    """Return the filter that posted lines mean.
-
-    Raises:
-        BadCondition: One of them cannot be read.
-    """
-    items = []
-    for subject, sign, text in value["lines"]:
-        if subject not in SUBJECT_LABELS:
-            raise BadCondition(f"There is no condition on {subject[:40]!r}.")
-        items.append(Condition(Subject(subject), text, is_negated=sign == "not"))
-    return filter_of(Conditions(tuple(items), is_any=value["is_any"]))
 
 
 class FilterField(forms.Field):
@@ -127,8 +102,8 @@ class FilterField(forms.Field):
     def clean(self, value: Any) -> dict[str, Any]:
         """Return the filter as JSON, an empty object for all objects."""
         try:
-            if isinstance(value, dict) and "lines" in value:
-                return read_lines(value).to_json()
+            if isinstance(value, Conditions):
+                return filter_of(value).to_json()
             if isinstance(value, str) and len(value) > TEXT_CHARS_MAX:
                 raise ValueError("it is too long")
             if isinstance(value, str) and "\\u0000" in value:

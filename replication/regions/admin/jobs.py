@@ -22,7 +22,7 @@ class CopyJobAdmin(JobAdmin):
         "progress",
         "time_left",
         "sent",
-        "found",
+        "differences",
         "problem",
         "started_at",
     ]
@@ -38,10 +38,10 @@ class CopyJobAdmin(JobAdmin):
         "rule",
         "is_dry_run",
         "progress",
-        "looked_at",
+        "compared",
         "time_left",
         "sent",
-        "found",
+        "differences",
         "why",
         "some_keys",
         "reason",
@@ -64,7 +64,7 @@ class CopyJobAdmin(JobAdmin):
         return super().status(job)
 
     @admin.display(description="Compared")
-    def looked_at(self, job: CopyJob) -> str:
+    def compared(self, job: CopyJob) -> str:
         return (
             f"{job.done_objects:,} of {job.total_objects:,} versions, "
             f"{format_bytes(job.done_bytes)} of {format_bytes(job.total_bytes)}"
@@ -75,7 +75,7 @@ class CopyJobAdmin(JobAdmin):
         return f"{job.sent_objects:,} ({format_bytes(job.sent_bytes)})" if job.sent_objects else "–"
 
     @admin.display(description="Differing keys")
-    def found(self, job: CopyJob) -> str:
+    def differences(self, job: CopyJob) -> str:
         return f"{job.differing:,}, {job.left:,} of them left" if job.differing else "–"
 
 

@@ -1,7 +1,6 @@
-"""The outage simulator: what would stop, and what would be missing, if a part were gone."""
+"""The outage simulator: what would stop or be missing without some nodes or regions."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
@@ -12,44 +11,34 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import page, respond
 from rs3gw.common.units import format_duration
 
-LASTS = (
+DURATIONS = (
     (600, "10 minutes"),
     (3600, "1 hour"),
     (28_800, "8 hours"),
     (86_400, "1 day"),
     (604_800, "7 days"),
 )
-LASTS_DEFAULT = 3600
+DEFAULT_SECONDS = 3600
 
 
-@dataclass(frozen=True, slots=True)
-class Verdict:
-    """The result of a simulation in one sentence."""
-
-    tone: str
-    headline: str
-
-
-def judge(found: Outage, regions: Sequence[RegionOutage]) -> Verdict:
-    """Return the worst that an outage would mean."""
-    if found.unreadable.bodies:
-        return Verdict("bad", f"{found.unreadable.bodies:,} bodies could not be read")
-    if found.refusing:
-        word = "bucket" if len(found.refusing) == 1 else "buckets"
-        return Verdict("bad", f"{len(found.refusing)} {word} would refuse writes")
-    if found.degrading:
-        return Verdict("warn", f"{', '.join(found.degrading[:5])} would refuse writes for a while")
-    if found.nodes and not found.has_majority:
-        return Verdict("warn", "No majority would be left to decide anything")
-    if found.single.bodies:
-        return Verdict(
-            "warn", f"Service continues, with one copy left of {found.single.bodies:,} bodies"
-        )
+def verdict_of(nodes: Outage, regions: Sequence[RegionOutage]) -> tuple[str, str]:
+    """Return the tone and the headline for the worst effect of an outage."""
+    if nodes.unreadable.bodies:
+        return "bad", f"{nodes.unreadable.bodies:,} objects could not be read"
+    if nodes.refusing:
+        noun = "bucket" if len(nodes.refusing) == 1 else "buckets"
+        return "bad", f"{len(nodes.refusing)} {noun} would refuse writes"
+    if nodes.degrading:
+        return "warn", f"{', '.join(nodes.degrading[:5])} would refuse writes for a while"
+    if nodes.nodes and not nodes.has_majority:
+        return "warn", "No majority would be left to decide anything"
+    if nodes.single.bodies:
+        return "warn", f"Service continues, with one copy left of {nodes.single.bodies:,} objects"
     if regions:
         worst = max(regions, key=lambda region: region.missing_seconds)
         seconds = format_duration(worst.missing_seconds)
-        return Verdict("warn", f"{worst.destination} would lack the last {seconds} of writes")
-    return Verdict("ok", "Nothing would stop, and nothing would be missing")
+        return "warn", f"{worst.destination} would lack the last {seconds} of writes"
+    return "ok", "Nothing would stop, and nothing would be missing"
 
 
 @page("outage/", "outage")
@@ -59,18 +48,19 @@ def simulator(request: HttpRequest) -> HttpResponse:
         raise PermissionDenied
     nodes, regions = request.GET.getlist("node"), request.GET.getlist("region")
     asked = request.GET.get("lasts", "")
-    lasts_seconds = int(asked) if asked in {str(seconds) for seconds, _ in LASTS} else LASTS_DEFAULT
+    lasts_seconds = next((one for one, _ in DURATIONS if str(one) == asked), DEFAULT_SECONDS)
     context = {
         "title": "Outage simulator",
         "parts": outage.parts(),
         "nodes": nodes,
         "regions": regions,
-        "lasts": LASTS,
+        "lasts": DURATIONS,
         "lasts_seconds": lasts_seconds,
     }
     try:
         found = outage.simulate(nodes=nodes, regions=regions, lasts_seconds=lasts_seconds)
-        context |= {"found": found, "verdict": judge(found.region, found.regions)}
+        tone, headline = verdict_of(found.region, found.regions)
+        context |= {"found": found, "tone": tone, "headline": headline}
     except Rs3gwError as error:
         context["problem"] = error.message
     return respond(request, "replication/outage.html", context)

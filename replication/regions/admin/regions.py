@@ -5,7 +5,8 @@ from typing import Any
 from django import forms
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import redirect
 from django.urls import URLPattern, path, reverse
 from django.utils.html import format_html
 from django.utils.http import urlencode
@@ -14,14 +15,8 @@ from django.views.decorators.http import require_POST
 
 from replication.core.region import is_node_address
 from replication.log.errors import ControlError
-from replication.models import (
-    BucketReplicationConfig,
-    RegionKind,
-    RegionTest,
-    ReplicationRegion,
-)
-from replication.regions import connecting, region_writes
-from replication.regions import share_agreements as sharing_service
+from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
+from replication.regions import connecting, region_writes, share_agreements
 from replication.regions.admin.connect import VERDICTS
 from replication.regions.connecting import run_region_test, verdict_of
 from replication.regions.core.region_checks import Verdict
@@ -34,50 +29,20 @@ from replication.regions.core.shared_settings import (
     check_shares,
 )
 from replication.regions.insight.rule_states import states
-from replication.regions.region_writes import (
-    PAIRING_KEY_BYTES,
-    new_pairing_key,
-)
-from rs3gw.common.admin import AdminMixin, ServiceModelAdmin, badge, long_text, secret_page, table
+from replication.regions.region_writes import PAIRING_KEY_BYTES, new_pairing_key
+from rs3gw.common.admin import ServiceModelAdmin, badge, long_text, secret_page, table
 from rs3gw.storage.models import EndpointCapabilities
 
+COMMON_FIELDS = ["name", "label", "kind", "endpoints", "priority", "is_enabled"]
+S3_FIELDS = ["access_key", "secret_key", "signing_region", "addressing", "creates_buckets"]
 STANDINGS = {
     Standing.IN_EFFECT: ("In effect", "ok"),
     Standing.NAME_TAKEN: ("Name taken", "warn"),
-    Standing.LEADS_HERE: ("Acts elsewhere", "off"),
+    Standing.LEADS_HERE: ("Applies elsewhere", "off"),
     Standing.NO_REGION: ("Region not known", "warn"),
     Standing.OTHER_REGION: ("Another region", "warn"),
     Standing.CANNOT_WORK: ("Cannot work here", "warn"),
 }
-
-
-class RemovedWithRules(AdminMixin):
-    """Shows on the page that confirms a removal what else it takes."""
-
-    delete_confirmation_template = "replication/remove_region.html"
-
-    def delete_view(
-        self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
-    ) -> HttpResponse:
-        """List the region's rules and their backlogs on the confirmation page."""
-        region_id = int(object_id) if object_id.isdecimal() else 0
-        found = BucketReplicationConfig.objects.filter(region_id=region_id)
-        rules = list(found.select_related("region"))
-        now = states(rules) if rules else {}
-        broken = [(rule, now[rule.pk]) for rule in rules]
-        return super().delete_view(request, object_id, {"broken": broken, **(extra_context or {})})
-
-
-def confirmed_rules(request: HttpRequest, region: ReplicationRegion) -> list[str]:
-    """Return the rules that the user has agreed to delete with a region.
-
-    Raises:
-        ControlError: The region's name was not typed as it is.
-    """
-    rules = request.POST.getlist("rules")
-    if rules and request.POST.get("name", "") != region.name:
-        raise ControlError(f"Type {region.name} to remove it with its rules. Nothing was removed.")
-    return rules
 
 
 class EndpointsField(forms.CharField):
@@ -138,21 +103,7 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
 
     class Meta:
         model = ReplicationRegion
-        fields = [
-            "name",
-            "label",
-            "kind",
-            "endpoints",
-            "pairing_key",
-            "access_key",
-            "secret_key",
-            "signing_region",
-            "addressing",
-            "creates_buckets",
-            "priority",
-            "is_enabled",
-            "shares",
-        ]
+        fields = [*COMMON_FIELDS, "pairing_key", *S3_FIELDS, "shares"]
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -160,7 +111,7 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
             if name in self.fields:
                 self.fields[name].required = False
         if "shares" in self.fields and self.instance.pk:
-            self.initial["shares"] = sharing_service.sharing_with(self.instance.name).shares
+            self.initial["shares"] = share_agreements.sharing_with(self.instance.name).shares
 
     def clean_shares(self) -> list[str]:
         """Check that the chosen settings include those that they depend on."""
@@ -184,55 +135,11 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
         return cleaned
 
 
-def shared_badge(row: ReplicationRegion | BucketReplicationConfig) -> SafeString:
-    """Return whether a region or rule is enabled, and which region has shared it."""
-    state = badge("Enabled", "ok") if row.is_enabled else badge("Off", "off")
-    return format_html("{} shared by {}", state, row.home) if row.home else state
-
-
-class HistoryInRegisters:
-    """History from the registers: who changed what on any node, not only in this admin."""
-
-    register_scope = ""
-
-    def history_view(
-        self, request: HttpRequest, object_id: str, extra_context: Any = None
-    ) -> HttpResponse:
-        """Redirect to the register's history, which has the changes of all nodes."""
-        row = self.get_object(request, object_id)  # type: ignore[attr-defined]
-        url = reverse("admin:replication_registerrevision_changelist")
-        scope = SHARED_SCOPE if getattr(row, "home", "") else self.register_scope
-        query = {"scope": scope, "q": str(row) if row else ""}
-        return HttpResponseRedirect(f"{url}?{urlencode(query)}")
-
-
-def _last_test(region: ReplicationRegion) -> RegionTest | None:
-    return getattr(region, "last_test", None)
-
-
 @admin.register(ReplicationRegion)
-class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelAdmin):
+class ReplicationRegionAdmin(ServiceModelAdmin):
     list_title = "regions"
-    register_scope = "region"
     form = RegionForm
-    fieldsets = [
-        (None, {"fields": ["name", "label", "kind", "endpoints", "priority", "is_enabled"]}),
-        ("Another rs3gw region", {"fields": ["pairing_key"]}),
-        (
-            "An S3 endpoint",
-            {
-                "fields": [
-                    "access_key",
-                    "secret_key",
-                    "signing_region",
-                    "addressing",
-                    "creates_buckets",
-                ]
-            },
-        ),
-        ("What both regions share", {"fields": ["shares", "their_shares", "received"]}),
-        ("Connection test from this node", {"fields": ["limits", "tested", "checks"]}),
-    ]
+    delete_confirmation_template = "replication/remove_region.html"
     list_display = ["name", "label", "kind", "status", "tested", "addresses", "priority"]
     list_filter = ["is_enabled", "kind"]
     list_select_related = ["last_test"]
@@ -245,7 +152,8 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
             return badge("Incomplete: no pairing key yet", "warn")
         if not region.is_enabled:
             return badge("Paused", "info")
-        return shared_badge(region)
+        enabled = badge("Enabled", "ok")
+        return format_html("{} shared by {}", enabled, region.home) if region.home else enabled
 
     @admin.display(description="Endpoints")
     def addresses(self, region: ReplicationRegion) -> SafeString | str:
@@ -253,19 +161,18 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
 
     @admin.display(description="Connection")
     def tested(self, region: ReplicationRegion) -> SafeString | str:
-        test = _last_test(region)
+        test = getattr(region, "last_test", None)
         if test is None:
             return "not tested from this node"
-        word, tone = VERDICTS[verdict_of(test)]
         moment = f"{test.tested_at:%Y-%m-%d %H:%M} UTC"
-        return format_html("{} {}", badge(word, tone), moment)
+        return format_html("{} {}", badge(*VERDICTS[verdict_of(test)]), moment)
 
     @admin.display(description="Limits of the endpoint")
     def limits(self, region: ReplicationRegion) -> SafeString:
-        known = EndpointCapabilities.objects.filter(endpoint__in=region.endpoints)
+        stored = EndpointCapabilities.objects.filter(endpoint__in=region.endpoints)
         rows = [
             (row.endpoint, sentence, f"{row.found_at:%Y-%m-%d %H:%M} UTC")
-            for row in known.order_by("endpoint")
+            for row in stored.order_by("endpoint")
             for sentence in row.capabilities().limits()
         ]
         nothing = "None known. The connection test finds out what the endpoint can do."
@@ -273,7 +180,7 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
 
     @admin.display(description="What was found")
     def checks(self, region: ReplicationRegion) -> SafeString:
-        test = _last_test(region)
+        test = getattr(region, "last_test", None)
         rows = [
             (
                 badge(*VERDICTS[Verdict(check["verdict"])]),
@@ -287,7 +194,7 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
 
     @admin.display(description="The other region shares")
     def their_shares(self, region: ReplicationRegion) -> str:
-        return ", ".join(sharing_service.sharing_with(region.name).their_shares) or "nothing yet"
+        return ", ".join(share_agreements.sharing_with(region.name).their_shares) or "nothing yet"
 
     @admin.display(description="Received from that region")
     def received(self, region: ReplicationRegion) -> SafeString:
@@ -298,7 +205,7 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
                 badge(*STANDINGS[each.standing]),
                 long_text(each.reason, 400),
             )
-            for each in sharing_service.sharing_with(region.name).received
+            for each in share_agreements.sharing_with(region.name).received
         ]
         return table(["What", "Name", "Here", "Why, and what to do"], rows, "Nothing.")
 
@@ -308,12 +215,16 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
         """Show only the fields for this kind of region."""
-        first, pairing, s3, sharing, test = self.fieldsets
+        common = (None, {"fields": [*COMMON_FIELDS, "home"] if obj and obj.home else COMMON_FIELDS})
+        pairing = ("Another rs3gw region", {"fields": ["pairing_key"]})
+        s3 = ("An S3 endpoint", {"fields": S3_FIELDS})
+        test_title = "Connection test from this node"
         if obj is None:
-            return [first, pairing, s3]
-        if obj.kind != RegionKind.S3:
-            return [first, pairing, sharing, (test[0], {"fields": ["tested", "checks"]})]
-        return [(None, {"fields": [*first[1]["fields"], "home"]}) if obj.home else first, s3, test]
+            return [common, pairing, s3]
+        if obj.kind == RegionKind.S3:
+            return [common, s3, (test_title, {"fields": ["limits", "tested", "checks"]})]
+        sharing = ("What both regions share", {"fields": ["shares", "their_shares", "received"]})
+        return [common, pairing, sharing, (test_title, {"fields": ["tested", "checks"]})]
 
     def get_urls(self) -> list[URLPattern]:
         view = self.admin_site.admin_view(require_POST(self.test_view))
@@ -326,11 +237,18 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
         if region is None or not self.has_change_permission(request, region):
             raise PermissionDenied
         verdict = verdict_of(run_region_test(region, author=request.user.get_username()))
-        tell = messages.success if verdict is Verdict.OK else messages.warning
-        tell(request, f"The connection to {region.name} was tested; see the end of this page.")
-        return HttpResponseRedirect(
-            reverse("admin:replication_replicationregion_change", args=[region_id])
-        )
+        notify = messages.success if verdict is Verdict.OK else messages.warning
+        notify(request, f"The connection to {region.name} was tested; see the end of this page.")
+        return redirect("admin:replication_replicationregion_change", region_id)
+
+    def history_view(
+        self, request: HttpRequest, object_id: str, extra_context: Any = None
+    ) -> HttpResponse:
+        """Redirect to the register's history, which has the changes of all nodes."""
+        region = self.get_object(request, object_id)
+        url = reverse("admin:replication_registerrevision_changelist")
+        query = {"scope": SHARED_SCOPE if region and region.home else "region", "q": region or ""}
+        return redirect(f"{url}?{urlencode(query)}")
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         values = form.cleaned_data | forms.model_to_dict(obj)
@@ -340,10 +258,8 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
         saved = region_writes.save_region_form(values, author=author)
         self.adopt(obj, saved)
         if not is_s3 and "shares" in form.changed_data:
-            problem = sharing_service.share_with_region(
-                saved, form.cleaned_data["shares"], author=author
-            )
-            if problem:
+            shares = form.cleaned_data["shares"]
+            if problem := share_agreements.share_with_region(saved, shares, author=author):
                 messages.warning(request, problem)
 
     def response_add(
@@ -369,8 +285,19 @@ class ReplicationRegionAdmin(RemovedWithRules, HistoryInRegisters, ServiceModelA
         }
         return secret_page(request, self.admin_site, context)
 
+    def delete_view(
+        self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        """List the region's rules and their backlogs on the confirmation page."""
+        region_id = int(object_id) if object_id.isdecimal() else 0
+        rules = BucketReplicationConfig.objects.filter(region_id=region_id).select_related("region")
+        by_id = states(rules) if rules else {}
+        rows = [(rule, by_id[rule.pk]) for rule in rules]
+        return super().delete_view(request, object_id, {"rules": rows, **(extra_context or {})})
+
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
-        connecting.remove_region(
-            obj, rules=confirmed_rules(request, obj), author=request.user.get_username()
-        )
+        rules = request.POST.getlist("rules")
+        if rules and request.POST.get("name", "") != obj.name:
+            raise ControlError(f"Type {obj.name} to remove it with its rules. Nothing was removed.")
+        connecting.remove_region(obj, rules=rules, author=request.user.get_username())
         self.log_deleted(request, obj)

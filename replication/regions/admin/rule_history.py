@@ -1,12 +1,13 @@
 """The revisions of a rule in the admin, and conflicts between concurrent edits."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from django.contrib import messages
 from django.core.exceptions import PermissionDenied
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
-from django.urls import URLPattern, path, reverse
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import redirect
+from django.urls import URLPattern, path
 from django.views.decorators.http import require_POST
 
 from replication.core.rules import Left
@@ -14,7 +15,7 @@ from replication.log.errors import ObjectsLeave
 from replication.models import BucketReplicationConfig
 from replication.regions import rule_history
 from replication.regions.admin.rule_preview import label_of
-from replication.regions.core.rule_wording import SINCE, changes, content_of_rule, shown_option
+from replication.regions.core.rule_wording import SINCE, Change, changes, format_option
 from rs3gw.common.admin import AdminMixin
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import respond
@@ -22,16 +23,12 @@ from rs3gw.common.pages import respond
 _NAME = "replication_bucketreplicationconfig"
 
 
-class RevisedRules(AdminMixin):
+class RuleHistoryMixin(AdminMixin):
     """Adds the history of a rule, and the comparison of both sides when two people edit it."""
 
     def get_urls(self) -> list[URLPattern]:
-        view: Callable[..., HttpResponse] = require_POST(self.restore_view)
-        wrapped = self.admin_site.admin_view(view)
-        return [
-            path("<int:rule_id>/restore/", wrapped, name=f"{_NAME}_restore"),
-            *super().get_urls(),
-        ]
+        view = self.admin_site.admin_view(require_POST(self.restore_view))
+        return [path("<int:rule_id>/restore/", view, name=f"{_NAME}_restore"), *super().get_urls()]
 
     def history_view(
         self, request: HttpRequest, object_id: str, extra_context: Any = None
@@ -39,11 +36,12 @@ class RevisedRules(AdminMixin):
         """Show what each change of the rule was, the newest first."""
         rule = self.get_object(request, object_id)
         if rule is None:
-            return HttpResponseRedirect(reverse(f"admin:{_NAME}_changelist"))
+            return redirect(f"admin:{_NAME}_changelist")
         if not self.has_view_permission(request, rule):
             raise PermissionDenied
         revisions = [
-            (revision, _rows(revision.changes)) for revision in rule_history.rule_revisions(rule)
+            (revision, [_row(change) for change in revision.changes])
+            for revision in rule_history.rule_revisions(rule)
         ]
         context = {
             "title": f"History of {rule.name}",
@@ -71,59 +69,49 @@ class RevisedRules(AdminMixin):
             return respond(request, "replication/rule_restore.html", context)
         except Rs3gwError as error:
             messages.error(request, error.message)
-        return HttpResponseRedirect(reverse(f"admin:{_NAME}_history", args=[rule_id]))
+        return redirect(f"admin:{_NAME}_history", rule_id)
 
     def refuse_stale(self, request: HttpRequest, row: BucketReplicationConfig) -> None:
-        """Refuse to save over what somebody else saved since the form was opened.
-
-        Raises:
-            StaleRule: The form is shown again then, with both sides.
-        """
+        """Raise `StaleRule` if somebody else saved the rule; the form then shows both sides."""
         try:
             rule_history.refuse_stale(row.name, request.POST.get("seen", ""))
         except rule_history.StaleRule as error:
-            request.both_sides = _both_sides(error, content_of_rule(row.to_rule()))  # type: ignore[attr-defined]
+            request.both_sides = _both_sides(error, rule_history.content_of_row(row))  # type: ignore[attr-defined]
             raise
 
     def render_change_form(
         self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any
     ) -> HttpResponse:
-        """Put the hash of the revision that the user sees into the form."""
+        """Put the ETag of the revision that the user sees into the form."""
         both_sides = getattr(request, "both_sides", None)
         row = context.get("original")
         seen = "" if both_sides else request.POST.get("seen", "")
         if row is not None and not seen:
             stored = BucketReplicationConfig.objects.select_related("region").get(pk=row.pk)
-            seen = rule_history.mark_of_rule(stored)
+            seen = rule_history.etag_of_rule(stored)
         context.update(seen=seen, both_sides=both_sides)
         return super().render_change_form(request, context, *args, **kwargs)
 
 
-def _rows(found: Any) -> list[dict[str, str]]:
-    return [
-        {
-            "label": label_of(change.name),
-            "before": shown_option(change.name, change.before),
-            "after": shown_option(change.name, change.after),
-        }
-        for change in found
-    ]
+def _row(change: Change) -> dict[str, str]:
+    return {
+        "label": label_of(change.name),
+        "before": format_option(change.name, change.before),
+        "after": format_option(change.name, change.after),
+    }
 
 
 def _both_sides(error: rule_history.StaleRule, yours: Mapping[str, Any]) -> dict[str, Any]:
     seen = error.seen or {}
-    return {
-        "author": error.author,
-        "changed_at": error.changed_at,
-        "rows": [
-            {
-                "label": label_of(change.name),
-                "seen": shown_option(change.name, seen[change.name]) if seen else "not known",
-                "stored": shown_option(change.name, change.before),
-                "yours": shown_option(change.name, change.after),
-            }
-            for change in changes(error.stored, yours)
-            # The moment itself is set when the rule is saved.
-            if change.name != SINCE or bool(change.before) != bool(change.after)
-        ],
-    }
+    rows = [
+        {
+            "label": label_of(change.name),
+            "seen": format_option(change.name, seen[change.name]) if seen else "not known",
+            "stored": format_option(change.name, change.before),
+            "yours": format_option(change.name, change.after),
+        }
+        for change in changes(error.stored, yours)
+        # The moment itself is set when the rule is saved.
+        if change.name != SINCE or bool(change.before) != bool(change.after)
+    ]
+    return {"last": error.last, "rows": rows}

@@ -1,7 +1,6 @@
 """Bucket rules, which lead to remote regions, in the admin."""
 
 import math
-from collections.abc import Callable
 from functools import partial
 from typing import Any
 
@@ -26,8 +25,8 @@ from replication.log.admin.schedule_field import ScheduleField
 from replication.models import BucketReplicationConfig, CopyKind
 from replication.regions import region_writes
 from replication.regions.admin.filter_field import FilterField
-from replication.regions.admin.rule_history import RevisedRules
-from replication.regions.admin.rule_preview import PreviewedRules
+from replication.regions.admin.rule_history import RuleHistoryMixin
+from replication.regions.admin.rule_preview import RulePreviewMixin
 from replication.regions.core.rule_wording import words_of
 from replication.regions.insight import preview
 from replication.regions.insight.rule_states import states
@@ -40,11 +39,12 @@ from rs3gw.common.units import format_duration
 from rs3gw.storage import selectors
 
 _NAME = "replication_bucketreplicationconfig"
-LIST = ["name", "way", "objects", "status", "steer", "lag", "problem"]
+COLUMNS = ["name", "route", "objects", "status", "pause_button", "lag", "problem"]
+BANDWIDTH_FIELDS = ["priority_class", "bandwidth_bytes_per_second", "schedule"]
 Rules = QuerySet[BucketReplicationConfig]
 
 
-class ListedRules(AdminMixin):
+class RuleListMixin(AdminMixin):
     """Shows the state of each rule in the list."""
 
     list_title = "Rules"
@@ -53,90 +53,87 @@ class ListedRules(AdminMixin):
         css = {"all": ["console/rules.css"]}
 
     def get_urls(self) -> list[URLPattern]:
-        view: Callable[..., HttpResponse] = require_POST(self.steer_view)
-        wrapped = self.admin_site.admin_view(view)
-        return [
-            path("<int:rule_id>/<str:action>-now/", wrapped, name=f"{_NAME}_steer"),
-            *super().get_urls(),
-        ]
+        view = self.admin_site.admin_view(require_POST(self.pause_view))
+        route = "<int:rule_id>/<str:action>-now/"
+        return [path(route, view, name=f"{_NAME}_steer"), *super().get_urls()]
 
     def get_changelist_instance(self, request: HttpRequest) -> Any:
         """Load the states of all rules on the page at once."""
         page = super().get_changelist_instance(request)
-        found = states(page.result_list)
+        by_id = states(page.result_list)
         for rule in page.result_list:
-            rule.now = found[rule.pk]
+            rule.state = by_id[rule.pk]
         return page
 
     def get_list_display(self, request: HttpRequest) -> Any:
         """Hide the buttons from read-only users."""
         may_change = self.has_change_permission(request)
-        return [name for name in LIST if name != "steer" or may_change]
+        return [name for name in COLUMNS if name != "pause_button" or may_change]
 
     @admin.display(description="Objects")
     def objects(self, rule: BucketReplicationConfig) -> SafeString | str:
-        words = words_of(ReplicationFilter.from_json(rule.filter))
-        return long_text(words[:1].upper() + words[1:] if words else "All")
+        text = words_of(ReplicationFilter.from_json(rule.filter))
+        return long_text(text[:1].upper() + text[1:] if text else "All")
 
     @admin.display(description="From and to", ordering="bucket")
-    def way(self, rule: BucketReplicationConfig) -> str:
+    def route(self, rule: BucketReplicationConfig) -> str:
         is_renamed = rule.destination_bucket not in ("", rule.bucket)
         there = f"/{rule.destination_bucket}" if is_renamed else ""
         return f"{rule.bucket} → {rule.region.name}{there}"
 
     @admin.display(description="State", ordering="is_enabled")
     def status(self, rule: Any) -> SafeString:
-        state = self._state(rule)
+        state = self._badge(rule)
         return format_html("{} shared by {}", state, rule.home) if rule.home else state
 
-    def _state(self, rule: Any) -> SafeString:
+    def _badge(self, rule: Any) -> SafeString:
         if not rule.is_enabled:
             return badge("Off", "off")
         if not rule.region.is_enabled:
             return badge("Region is paused", "warn")
         if rule.is_paused:
-            return badge(f"Paused, {rule.now.waiting:,} wait", "warn")
-        if rule.now.parked:
-            return badge(f"{rule.now.parked:,} need you", "bad")
-        if rule.now.problem:
+            return badge(f"Paused, {rule.state.waiting:,} wait", "warn")
+        if rule.state.parked:
+            return badge(f"{rule.state.parked:,} need you", "bad")
+        if rule.state.problem:
             return badge("Failing", "bad")
-        return badge(
-            f"Copying, {rule.now.waiting:,} wait" if rule.now.waiting else "Up to date", "ok"
-        )
+        if rule.state.waiting:
+            return badge(f"Copying, {rule.state.waiting:,} wait", "ok")
+        return badge("Up to date", "ok")
 
     @admin.display(description="Lag")
     def lag(self, rule: Any) -> str:
-        return format_duration(rule.now.lag_seconds) if rule.now.lag_seconds else "–"
+        return format_duration(rule.state.lag_seconds) if rule.state.lag_seconds else "–"
 
     @admin.display(description="Last failure")
     def problem(self, rule: Any) -> SafeString | str:
-        return long_text(rule.now.problem)
+        return long_text(rule.state.problem)
 
     @admin.display(description="Pause")
-    def steer(self, rule: BucketReplicationConfig) -> SafeString | str:
+    def pause_button(self, rule: BucketReplicationConfig) -> SafeString | str:
         if not rule.is_enabled:
             return "–"
-        action, word = ("resume", "Resume") if rule.is_paused else ("pause", "Pause")
-        return format_html(
-            '<button class="small" formaction="{}" aria-label="{} {}">{}</button>',
-            reverse(f"admin:{_NAME}_steer", args=[rule.pk, action]),
-            word,
-            rule.name,
-            word,
-        )
+        action = "resume" if rule.is_paused else "pause"
+        url = reverse(f"admin:{_NAME}_steer", args=[rule.pk, action])
+        button = '<button class="small" formaction="{0}" aria-label="{1} {2}">{1}</button>'
+        return format_html(button, url, action.capitalize(), rule.name)
 
-    def steer_view(self, request: HttpRequest, rule_id: int, action: str) -> HttpResponse:
+    def pause_view(self, request: HttpRequest, rule_id: int, action: str) -> HttpResponse:
         """Pause or resume a rule, and return to the list."""
         rule = self.get_object(request, str(rule_id))
-        steer = {"pause": region_writes.pause_rule, "resume": region_writes.resume_rule}.get(action)
-        if rule is None or steer is None or not self.has_change_permission(request, rule):
+        is_known = action in ("pause", "resume")
+        if rule is None or not is_known or not self.has_change_permission(request, rule):
             raise PermissionDenied
+        author = request.user.get_username()
         try:
-            steer(rule, author=request.user.get_username())
-            done = "Paused {}; its changes wait." if action == "pause" else "Resumed {}."
-            reverse_action = "resume" if action == "pause" else "pause"
-            url = reverse(f"admin:{_NAME}_steer", args=[rule_id, reverse_action])
-            show_success(request, done.format(rule.name), Undo(url, "rule", rule.name))
+            if action == "pause":
+                region_writes.pause_rule(rule, author=author)
+                message, opposite = f"Paused {rule.name}; its changes wait.", "resume"
+            else:
+                region_writes.resume_rule(rule, author=author)
+                message, opposite = f"Resumed {rule.name}.", "pause"
+            url = reverse(f"admin:{_NAME}_steer", args=[rule_id, opposite])
+            show_success(request, message, Undo(url, "rule", rule.name))
         except Rs3gwError as error:
             messages.error(request, error.message)
         return back(request, f"admin:{_NAME}_changelist")
@@ -214,10 +211,10 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
         """Ask what to do with copies that the edited rule no longer matches, if there are any."""
         options = {name: cleaned[name] for name in ("bucket", "region", *OPTION_NAMES)}
         wanted = BucketReplicationConfig(name=self.instance.name, **options).to_rule()
-        found = preview.leaving(wanted)
-        if found.is_any:
-            such = f", such as {found.sample[0]}" if found.sample else ""
-            why = f"{found} would no longer match{such}. Choose what happens to the copies."
+        unmatched = preview.leaving(wanted)
+        if unmatched.is_any:
+            example = f", such as {unmatched.sample[0]}" if unmatched.sample else ""
+            why = f"{unmatched} would no longer match{example}. Choose what happens to the copies."
             self.add_error("left", why)
 
 
@@ -229,7 +226,9 @@ def _verify(rule: BucketReplicationConfig, *, is_dry_run: bool, author: str) -> 
 
 
 @admin.register(BucketReplicationConfig)
-class BucketReplicationConfigAdmin(PreviewedRules, RevisedRules, ListedRules, ServiceModelAdmin):
+class BucketReplicationConfigAdmin(
+    RulePreviewMixin, RuleHistoryMixin, RuleListMixin, ServiceModelAdmin
+):
     form = RuleForm
     fieldsets = [
         (None, {"fields": ["name", "bucket", "region", "destination_bucket", "is_enabled"]}),
@@ -238,25 +237,16 @@ class BucketReplicationConfigAdmin(PreviewedRules, RevisedRules, ListedRules, Se
             {"fields": ["copies_existing", "filter", "left", "priority", "on_exit", "forwards"]},
         ),
         ("Which changes", {"fields": ["delete_markers", "version_deletes", "replica_changes"]}),
-        ("Changed on the way", {"fields": ["storage_class", "transforms"]}),
-        ("On the wire", {"fields": ["compression", "compression_level", "encryption"]}),
+        ("Transforms", {"fields": ["storage_class", "transforms"]}),
         (
-            "How fast",
-            {
-                "fields": [
-                    "is_paused",
-                    "priority_class",
-                    "bandwidth_bytes_per_second",
-                    "schedule",
-                    "rpo_seconds",
-                    "read_through",
-                ]
-            },
+            "Compression and encryption",
+            {"fields": ["compression", "compression_level", "encryption"]},
         ),
+        ("How fast", {"fields": ["is_paused", *BANDWIDTH_FIELDS, "rpo_seconds", "read_through"]}),
     ]
     list_filter = ["is_enabled", "is_paused", "region"]
     list_select_related = ["region"]
-    actions = ["pause", "resume", "compare", "mend", "lift_limit"]
+    actions = ["pause", "resume", "compare", "repair", "lift_limit"]
     search_fields = ["name", "bucket"]
     search_help_text = "Search by name or bucket"
 
@@ -264,7 +254,7 @@ class BucketReplicationConfigAdmin(PreviewedRules, RevisedRules, ListedRules, Se
         return request.user.has_perm("replication.change_bucketreplicationconfig")
 
     @admin.action(description="Lift the bandwidth limit for an hour", permissions=["operate"])
-    def lift_limit(self, request: HttpRequest, queryset: QuerySet[BucketReplicationConfig]) -> None:
+    def lift_limit(self, request: HttpRequest, queryset: Rules) -> None:
         for rule in queryset:
             bandwidth.lift_limit(
                 scope="rule",
@@ -272,7 +262,7 @@ class BucketReplicationConfigAdmin(PreviewedRules, RevisedRules, ListedRules, Se
                 seconds=bandwidth.LIFT_SECONDS_DEFAULT,
                 author=request.user.get_username(),
             )
-        messages.success(request, f"{len(queryset)} without a limit of their own for an hour.")
+        messages.success(request, f"Rules whose limit is lifted for an hour: {len(queryset)}.")
 
     def formfield_for_dbfield(self, db_field: Any, request: Any, **kwargs: Any) -> Any:
         # No "add" popup: it could not show the new region's pairing key.
@@ -294,7 +284,6 @@ class BucketReplicationConfigAdmin(PreviewedRules, RevisedRules, ListedRules, Se
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         self.refuse_stale(request, obj)
-        rule: Any = {name: getattr(obj, name) for name in OPTION_NAMES}
         saved = region_writes.save_rule(
             name=obj.name,
             bucket=obj.bucket,
@@ -302,7 +291,7 @@ class BucketReplicationConfigAdmin(PreviewedRules, RevisedRules, ListedRules, Se
             copies_existing=form.cleaned_data["copies_existing"],
             left=Left(form.cleaned_data["left"]) if form.cleaned_data["left"] else None,
             author=request.user.get_username(),
-            **{**rule, "filter": ReplicationFilter.from_json(obj.filter)},
+            **obj.to_rule().options(),
         )
         self.adopt(obj, saved)
 
@@ -319,7 +308,7 @@ class BucketReplicationConfigAdmin(PreviewedRules, RevisedRules, ListedRules, Se
         change_all(request, queryset, partial(_verify, is_dry_run=True), "being compared")
 
     @admin.action(description="Compare and repair the copy", permissions=["operate"])
-    def mend(self, request: HttpRequest, queryset: Rules) -> None:
+    def repair(self, request: HttpRequest, queryset: Rules) -> None:
         change_all(request, queryset, partial(_verify, is_dry_run=False), "being repaired")
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:

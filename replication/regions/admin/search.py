@@ -11,8 +11,8 @@ from rs3gw.common.search import HITS_MAX, Hit, finder
 
 @finder("Regions", icon="region", right="replication.view_replicationregion", rank=40)
 def regions(text: str) -> Iterator[Hit]:
-    found = ReplicationRegion.objects.filter(Q(name__icontains=text) | Q(label__icontains=text))
-    for region in found[:HITS_MAX]:
+    matches = ReplicationRegion.objects.filter(Q(name__icontains=text) | Q(label__icontains=text))
+    for region in matches[:HITS_MAX]:
         url = reverse("admin:replication_replicationregion_change", args=[region.pk])
         yield Hit(title=region.name, url=url, note=region.label)
 
@@ -20,7 +20,7 @@ def regions(text: str) -> Iterator[Hit]:
 @finder("Rules", icon="rule", right="replication.view_bucketreplicationconfig", rank=50)
 def rules(text: str) -> Iterator[Hit]:
     matching = Q(name__icontains=text) | Q(bucket__icontains=text)
-    found = BucketReplicationConfig.objects.filter(matching).select_related("region")
-    for rule in found[:HITS_MAX]:
+    matches = BucketReplicationConfig.objects.filter(matching).select_related("region")
+    for rule in matches[:HITS_MAX]:
         url = reverse("admin:replication_bucketreplicationconfig_change", args=[rule.pk])
         yield Hit(title=rule.name, url=url, note=f"{rule.bucket} → {rule.region.name}")

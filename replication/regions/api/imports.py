@@ -15,8 +15,6 @@ from replication.regions.core.imports import Options, Phase
 from replication.regions.importing import imports
 from rs3gw.common.api_operations import Data, Serializer, operation
 
-_OPTIONS = ("source", "has_versions", "reads_through", "bytes_per_second")
-
 
 class ImportOptionsSerializer(Serializer):
     """How a bucket is imported."""
@@ -71,13 +69,10 @@ class ImportViewSet(mixins.CreateModelMixin, JobViewSet):
     @operation(body=ImportOrderSerializer, answer=ImportSerializer, status=201)
     def create(self, request: Request, data: Data) -> CopyJob:
         """Start to import a bucket."""
-        wanted = {"source": data["bucket"], **data}
-        return imports.start(
-            bucket=wanted["bucket"],
-            region=wanted["region"],
-            options=Options(**{name: wanted[name] for name in _OPTIONS}),
-            author=request.user.get_username(),
-        )
+        bucket, region = data.pop("bucket"), data.pop("region")
+        options = Options(**{"source": bucket, **data})
+        author = request.user.get_username()
+        return imports.start(bucket=bucket, region=region, options=options, author=author)
 
     @extend_schema(request=None)
     @action(detail=True, methods=["post"])

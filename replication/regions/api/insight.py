@@ -6,7 +6,6 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from replication.core.filters import ReplicationFilter
 from replication.log.core.body_placement import Load
 from replication.regions.api.rules import RuleSerializer
 from replication.regions.core.canaries import Evidence
@@ -17,7 +16,7 @@ from replication.regions.insight import canaries, outage, topology
 from replication.regions.insight.draft import Calls, S3Call, look_at
 from replication.regions.insight.outage import Answer
 from replication.regions.insight.preview import Preview, Trial
-from replication.regions.region_writes import rule_of
+from replication.regions.region_writes import checked_rule
 from rs3gw.common import clock, hlc
 from rs3gw.common.api_operations import Data, Serializer, operation, serializer_of
 
@@ -76,14 +75,13 @@ class RulePreviewView(APIView):
         """Count what the rule would send, and show samples with the reason; nothing is saved."""
         key, tags = data.pop("try_key", ""), data.pop("try_tags", {})
         data.pop("left", None)
-        has_existing = data.pop("copies_existing", None)
-        wanted = ReplicationFilter.from_json(data.pop("filter", {}))
-        rule = rule_of(**{"name": "", **data, "filter": wanted})
-        if has_existing is False:
+        copies_existing = data.pop("copies_existing", None)
+        rule, _ = checked_rule(**{"name": "", **data})
+        if copies_existing is False:
             rule = replace(rule, since_hlc=hlc.pack(clock.now_ms()))
-        found = look_at(rule, key=key, tags=tags)
-        values = {name: getattr(found, name) for name in ("words", "notes", "tried", "calls")}
-        return {**asdict(found.preview), **values}
+        draft = look_at(rule, key=key, tags=tags)
+        values = {name: getattr(draft, name) for name in ("words", "notes", "tried", "calls")}
+        return {**asdict(draft.preview), **values}
 
 
 NodeLoadSerializer = serializer_of(Load, "NodeLoad")

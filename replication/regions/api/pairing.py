@@ -2,7 +2,7 @@
 
 from django.shortcuts import get_object_or_404
 from drf_spectacular.utils import extend_schema_field
-from rest_framework import serializers, status
+from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
@@ -32,10 +32,9 @@ class PairingTokenSerializer(Serializer):
 
 class InviteView(APIView):
     @operation("regions_invite", body=InviteSerializer, answer=PairingTokenSerializer, status=201)
-    def post(self, request: Request, data: Data) -> Response:
-        """Make a one-time token; enter it in the other region."""
-        token = pairing.invite_region(author=request.user.get_username(), **data)
-        return Response({"token": token}, status=status.HTTP_201_CREATED)
+    def post(self, request: Request, data: Data) -> object:
+        """Make a single-use token; enter it in the other region."""
+        return {"token": pairing.invite_region(author=request.user.get_username(), **data)}
 
 
 class PairView(APIView):
@@ -85,7 +84,7 @@ class SharingSerializer(SharesSerializer):
     )
     received = ReceivedSerializer(many=True, help_text="Its regions and rules, and their state.")
     problem = serializers.CharField(
-        default="", help_text="Why the other region has not heard of the change."
+        default="", help_text="Why the other region did not receive the change."
     )
 
 
@@ -100,9 +99,7 @@ class SharesView(APIView):
     def put(self, request: Request, data: Data, name: str) -> Response:
         """Choose settings to share. Sharing starts when the other region chooses them too."""
         region = get_object_or_404(ReplicationRegion, name=name)
-        shares = data["shares"]
-        problem = share_agreements.share_with_region(
-            region, shares, author=request.user.get_username()
-        )
-        found = SharingSerializer(share_agreements.sharing_with(region.name)).data
-        return Response({**found, "problem": problem})
+        author = request.user.get_username()
+        problem = share_agreements.share_with_region(region, data["shares"], author=author)
+        sharing = SharingSerializer(share_agreements.sharing_with(name)).data
+        return Response({**sharing, "problem": problem})

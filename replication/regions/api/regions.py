@@ -4,7 +4,7 @@ from typing import Any
 
 from django.forms import model_to_dict
 from django.shortcuts import get_object_or_404
-from drf_spectacular.utils import extend_schema, extend_schema_field, extend_schema_view
+from drf_spectacular.utils import extend_schema, extend_schema_field
 from rest_framework import serializers, status
 from rest_framework.decorators import action
 from rest_framework.request import Request
@@ -20,17 +20,9 @@ from replication.regions.connecting import run_region_test, verdict_of
 from replication.regions.core.pairing import TOKEN_CHARS_MAX
 from replication.regions.core.region_checks import Check, Verdict, worst
 from replication.regions.core.shared_settings import ENDPOINTS_MAX
-from replication.regions.region_writes import (
-    PAIRING_KEY_BYTES,
-    S3Options,
-    new_pairing_key,
-)
+from replication.regions.region_writes import PAIRING_KEY_BYTES, S3Options, new_pairing_key
 from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation, serializer_of
 from rs3gw.storage.models import EndpointCapabilities
-
-S3_FIELDS = ("signing_region", "addressing", "creates_buckets")
-KEY_FIELDS = ("access_key", "secret_key")
-
 
 CheckSerializer = serializer_of(
     Check, meaning="What it means for replication.", advice="What to do."
@@ -102,7 +94,7 @@ class RegionSerializer(ModelSerializer):
         required=False,
         min_length=PAIRING_KEY_BYTES,
         max_length=512,
-        help_text="The secret both regions hold. A new region gets one made when it is left out.",
+        help_text="The secret both regions hold. If omitted, a new region gets a random one.",
     )
     access_key = serializers.CharField(
         write_only=True, required=False, max_length=128, help_text="For an S3 endpoint."
@@ -127,8 +119,11 @@ class RegionSerializer(ModelSerializer):
             "pause",
             "pairing_key",
             "has_pairing_key",
-            *S3_FIELDS,
-            *KEY_FIELDS,
+            "signing_region",
+            "addressing",
+            "creates_buckets",
+            "access_key",
+            "secret_key",
             "has_credentials",
             "home",
             "last_test",
@@ -147,8 +142,8 @@ class RegionSerializer(ModelSerializer):
     @extend_schema_field(CapabilitiesSerializer(many=True))
     def get_capabilities(self, region: ReplicationRegion) -> Any:
         """Return what this node has found out about the endpoints of an S3 region."""
-        known = EndpointCapabilities.objects.filter(endpoint__in=region.endpoints)
-        return CapabilitiesSerializer(known.order_by("endpoint"), many=True).data
+        rows = EndpointCapabilities.objects.filter(endpoint__in=region.endpoints)
+        return CapabilitiesSerializer(rows.order_by("endpoint"), many=True).data
 
     def validate_endpoints(self, endpoints: list[str]) -> list[str]:
         """Check that a region of nodes has addresses of nodes; the service checks URLs of S3."""
@@ -167,9 +162,6 @@ class CreatedRegionSerializer(RegionSerializer):
     pairing_key = serializers.CharField(read_only=True)
 
 
-@extend_schema_view(
-    create=extend_schema(responses={201: CreatedRegionSerializer}),
-)
 class RegionViewSet(NamedViewSet):
     """Remote regions that buckets can be replicated to."""
 
@@ -177,6 +169,7 @@ class RegionViewSet(NamedViewSet):
     serializer_class = RegionSerializer
     filterset_fields = ["is_enabled", "kind"]
 
+    @extend_schema(responses={201: CreatedRegionSerializer})
     def create(self, request: Request, *args: Any, **kwargs: Any) -> Response:
         """Add a region; the answer holds its pairing key, which is not shown again."""
         form = self.get_serializer(data=request.data)
@@ -226,19 +219,6 @@ class TriedRegionSerializer(Serializer):
         default="", allow_blank=True, max_length=63, help_text="A bucket there to try it with."
     )
 
-    def draft(self) -> connecting.RegionDraft:
-        given = dict(self.validated_data)
-        if "token" in given:
-            return connecting.RegionDraft(token=given["token"])
-        options = {name: given[name] for name in S3Options.__slots__ if name in given}
-        return connecting.RegionDraft(
-            kind=RegionKind.S3.value,
-            name=given.get("name", ""),
-            endpoints=tuple(given.get("endpoints", ())),
-            options=S3Options(**options),
-            bucket=given["bucket"],
-        )
-
 
 class TrySerializer(Serializer):
     """What a test of a region found."""
@@ -248,16 +228,21 @@ class TrySerializer(Serializer):
 
 
 class TryRegionView(APIView):
-    @extend_schema(
-        operation_id="regions_try", request=TriedRegionSerializer, responses=TrySerializer
-    )
-    def post(self, request: Request) -> Response:
-        """Try a region out as replication would use it; nothing is saved."""
-        form = TriedRegionSerializer(data=request.data)
-        form.is_valid(raise_exception=True)
-        checks = connecting.try_region(form.draft())
-        verdict: Verdict = worst(check.verdict for check in checks)
-        return Response(TrySerializer({"verdict": verdict.value, "checks": checks}).data)
+    @operation("regions_try", body=TriedRegionSerializer, answer=TrySerializer)
+    def post(self, request: Request, data: Data) -> object:
+        """Test a region as replication would use it; nothing is saved."""
+        if "token" in data:
+            draft = connecting.RegionDraft(token=data["token"])
+        else:
+            draft = connecting.RegionDraft(
+                kind=RegionKind.S3.value,
+                name=data.get("name", ""),
+                endpoints=tuple(data.get("endpoints", ())),
+                options=S3Options.among(data),
+                bucket=data["bucket"],
+            )
+        checks = connecting.try_region(draft)
+        return {"verdict": worst(check.verdict for check in checks), "checks": checks}
 
 
 class PauseSerializer(Serializer):
@@ -267,20 +252,13 @@ class PauseSerializer(Serializer):
     reason = serializers.CharField(default="", allow_blank=True, max_length=REASON_CHARS_MAX)
 
 
-def _pause(request: Request, regions: list[ReplicationRegion]) -> None:
-    form = PauseSerializer(data=request.data)
-    form.is_valid(raise_exception=True)
-    pauses.pause(regions, **form.validated_data, author=request.user.get_username())
-
-
 class PauseRegionView(APIView):
-    @extend_schema(
-        operation_id="regions_pause", request=PauseSerializer, responses=RegionSerializer
-    )
-    def post(self, request: Request, name: str) -> Response:
+    @operation("regions_pause", body=PauseSerializer, answer=RegionSerializer)
+    def post(self, request: Request, data: Data, name: str) -> object:
         """Pause replication to a region on all nodes; changes wait in the log."""
-        _pause(request, [get_object_or_404(ReplicationRegion, name=name)])
-        return Response(RegionSerializer(ReplicationRegion.objects.get(name=name)).data)
+        region = get_object_or_404(ReplicationRegion, name=name)
+        pauses.pause([region], **data, author=request.user.get_username())
+        return ReplicationRegion.objects.get(name=name)
 
 
 class ResumeRegionView(APIView):
@@ -296,7 +274,10 @@ class PauseAllView(APIView):
     @extend_schema(request=PauseSerializer, responses=RegionSerializer(many=True))
     def post(self, request: Request) -> Response:
         """Pause replication to all regions; one that is paused already keeps its own pause."""
-        _pause(request, list(ReplicationRegion.objects.filter(is_enabled=True)))
+        form = PauseSerializer(data=request.data)
+        form.is_valid(raise_exception=True)
+        running = list(ReplicationRegion.objects.filter(is_enabled=True))
+        pauses.pause(running, **form.validated_data, author=request.user.get_username())
         return Response(RegionSerializer(ReplicationRegion.objects.all(), many=True).data)
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from django.shortcuts import get_object_or_404
 from drf_spectacular.utils import OpenApiParameter, extend_schema
-from rest_framework import serializers
+from rest_framework import serializers, status
 from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -14,11 +14,8 @@ from rest_framework.views import APIView
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, Left
 from replication.core.schedule import BadLimit, parse_schedule
-from replication.log.api.viewsets import ModelViewSet, NamedViewSet
-from replication.models import (
-    BucketReplicationConfig,
-    ReplicationRegion,
-)
+from replication.log.api.viewsets import NamedViewSet
+from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions import region_writes, rule_history
 from replication.regions.core.rule_wording import Change
 from replication.regions.insight.rule_states import RuleState, states
@@ -89,52 +86,13 @@ class RuleSerializer(ModelSerializer):
             raise serializers.ValidationError(str(error)) from None
         return value
 
-    def validate_filter(self, value: Any) -> Any:
+    def validate_filter(self, value: Any) -> ReplicationFilter:
         try:
-            return ReplicationFilter.from_json(value).to_json()
+            return ReplicationFilter.from_json(value)
         except (ValueError, TypeError, AttributeError):
             raise serializers.ValidationError(
                 "A filter is an object with prefix, tags, or and (a list of filters)."
             ) from None
-
-
-_IF_MATCH = OpenApiParameter(
-    "If-Match",
-    str,
-    OpenApiParameter.HEADER,
-    description="The ETag of the rule as it was read; 409 when it was changed since.",
-)
-
-
-class MarkedRules(ModelViewSet):
-    """Gives each rule an ETag, and checks If-Match on changes."""
-
-    def retrieve(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        """Return a rule, with an ETag of its content."""
-        rule = self.get_object()
-        mark = rule_history.mark_of_rule(rule)
-        return Response(self.get_serializer(rule).data, headers={"ETag": f'"{mark}"'})
-
-    @extend_schema(parameters=[_IF_MATCH])
-    def update(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        """Change a rule; with If-Match, only if its ETag still matches."""
-        self._refuse_stale(request)
-        return super().update(request, *args, **kwargs)
-
-    @extend_schema(parameters=[_IF_MATCH])
-    def partial_update(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        """Change a part of a rule; with If-Match, only if its ETag still matches."""
-        return super().partial_update(request, *args, **kwargs)
-
-    @extend_schema(parameters=[_IF_MATCH])
-    def destroy(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        """Remove a rule; what it has copied stays where it is."""
-        self._refuse_stale(request)
-        return super().destroy(request, *args, **kwargs)
-
-    def _refuse_stale(self, request: Request) -> None:
-        mark = request.headers.get("If-Match", "").strip().removeprefix("W/").strip('"')
-        rule_history.refuse_stale(self.kwargs["name"], "" if mark == "*" else mark)
 
 
 RuleChangeSerializer = serializer_of(Change, "RuleChange")
@@ -154,7 +112,7 @@ class RestoreSerializer(Serializer):
     def validate_left(self, text: str) -> Left:
         """Return what happens to copies that the restored rule does not match."""
         if text not in set(Left):
-            raise serializers.ValidationError("Say keep or remove.")
+            raise serializers.ValidationError("Choose keep or remove.")
         return Left(text)
 
 
@@ -164,8 +122,8 @@ class RuleRevisionsView(APIView):
     @extend_schema(operation_id="rules_revisions", responses=RuleRevisionSerializer(many=True))
     def get(self, request: Request, name: str) -> Response:
         """List the revisions of a rule with their changes, the newest first."""
-        found = rule_history.rule_revisions(get_object_or_404(self.queryset, name=name))
-        return Response(RuleRevisionSerializer(found, many=True).data)
+        revisions = rule_history.rule_revisions(get_object_or_404(self.queryset, name=name))
+        return Response(RuleRevisionSerializer(revisions, many=True).data)
 
 
 class RuleRestoreView(APIView):
@@ -182,47 +140,70 @@ class RuleRestoreView(APIView):
         )
 
 
-class RuleViewSet(MarkedRules, NamedViewSet):
+_IF_MATCH = OpenApiParameter(
+    "If-Match",
+    str,
+    OpenApiParameter.HEADER,
+    description="The ETag of the rule as it was read; 409 when it was changed since.",
+)
+
+
+class RuleViewSet(NamedViewSet):
     """Rules: which bucket's objects go to which region."""
 
     queryset = BucketReplicationConfig.objects.select_related("region")
     serializer_class = RuleSerializer
     filterset_fields = ["bucket", "region__name", "is_enabled"]
 
+    def retrieve(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+        """Return a rule, with an ETag of its content."""
+        rule = self.get_object()
+        etag = rule_history.etag_of_rule(rule)
+        return Response(self.get_serializer(rule).data, headers={"ETag": f'"{etag}"'})
+
+    @extend_schema(parameters=[_IF_MATCH])
+    def update(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+        """Change a rule; with If-Match, only if its ETag still matches."""
+        self._check_if_match(request)
+        return super().update(request, *args, **kwargs)
+
+    @extend_schema(parameters=[_IF_MATCH])
+    def partial_update(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+        """Change a part of a rule; with If-Match, only if its ETag still matches."""
+        return super().partial_update(request, *args, **kwargs)
+
+    @extend_schema(parameters=[_IF_MATCH])
+    def destroy(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+        """Remove a rule; its copies stay."""
+        self._check_if_match(request)
+        region_writes.delete_rule(rule=self.get_object(), author=self.author())
+        return Response(status=status.HTTP_204_NO_CONTENT)
+
+    def _check_if_match(self, request: Request) -> None:
+        etag = request.headers.get("If-Match", "").strip().removeprefix("W/").strip('"')
+        rule_history.refuse_stale(self.kwargs["name"], "" if etag == "*" else etag)
+
     def perform_create(self, serializer: Any) -> None:
-        """Add a rule; what the bucket holds today is copied as well."""
-        self._save(serializer, {}, serializer.validated_data)
+        values = serializer.validated_data
+        serializer.instance = region_writes.save_rule(**values, author=self.author())
 
     def perform_update(self, serializer: Any) -> None:
         rule = serializer.instance
-        new = serializer.validated_data
-        self.refuse_other_name(rule.name, new.get("name", rule.name))
-        fields = ("name", "bucket", "region", *OPTION_NAMES)
-        self._save(serializer, {field: getattr(rule, field) for field in fields}, new)
+        stored = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
+        values = stored | rule.to_rule().options() | serializer.validated_data
+        self.refuse_other_name(rule.name, values["name"])
+        serializer.instance = region_writes.save_rule(**values, author=self.author())
 
-    def _save(self, serializer: Any, old: dict[str, Any], new: dict[str, Any]) -> None:
-        values = {**old, **new}
-        wanted = ReplicationFilter.from_json(values.pop("filter", None) or {})
-        left = Left(values.pop("left")) if "left" in values else None
-        serializer.instance = region_writes.save_rule(
-            **values, filter=wanted, left=left, author=self.author()
-        )
-
-    @extend_schema(request=None)
+    @operation(answer=RuleSerializer)
     @action(detail=True, methods=["post"])
-    def pause(self, request: Request, name: str) -> Response:
+    def pause(self, request: Request, name: str) -> Any:
         """Pause a rule. Its changes wait; the region's other rules continue."""
-        return self._steered(region_writes.pause_rule)
+        region_writes.pause_rule(self.get_object(), author=self.author())
+        return self.get_object()
 
-    @extend_schema(request=None)
+    @operation(answer=RuleSerializer)
     @action(detail=True, methods=["post"])
-    def resume(self, request: Request, name: str) -> Response:
+    def resume(self, request: Request, name: str) -> Any:
         """Resume, and send the changes that waited."""
-        return self._steered(region_writes.resume_rule)
-
-    def _steered(self, steer: Any) -> Response:
-        steer(self.get_object(), author=self.author())
-        return Response(self.get_serializer(self.get_object()).data)
-
-    def perform_destroy(self, instance: BucketReplicationConfig) -> None:
-        region_writes.delete_rule(rule=instance, author=self.author())
+        region_writes.resume_rule(self.get_object(), author=self.author())
+        return self.get_object()

@@ -3,7 +3,7 @@
 `filter_of` and `conditions_of` are inverses. More deeply nested filters are edited as JSON.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
@@ -39,47 +39,48 @@ class BadCondition(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """One condition in the rule form.
+    """One line of the rule form, as it was typed; `subject` should be a `Subject`.
 
-    Attributes:
-        subject: What is looked at.
-        text: What it must be: a prefix, `name=value`, media types with commas between, or a size.
-        is_negated: Whether it must not be so.
+    `text` is a prefix, `name=value`, media types separated by commas, or a size.
     """
 
-    subject: Subject
+    subject: str
     text: str
     is_negated: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Conditions:
-    """A list, of which all conditions must hold, or any."""
+    """Conditions of which all must hold, or any."""
 
     items: tuple[Condition, ...] = ()
     is_any: bool = False
 
 
-def filter_of(wanted: Conditions) -> ReplicationFilter:
-    """Return the filter that a list means; an empty one matches everything.
-
-    Raises:
-        BadCondition: One of them cannot be read, or there are too many.
-    """
-    if len(wanted.items) > PARTS_MAX:
+def filter_of(conditions: Conditions) -> ReplicationFilter:
+    """Return the filter for a list; an empty one matches everything. Raises `BadCondition`."""
+    if len(conditions.items) > PARTS_MAX:
         raise BadCondition(f"A list has at most {PARTS_MAX} conditions.")
-    read = [(_read(item), item.is_negated) for item in wanted.items]
-    if wanted.is_any and len(read) > 1:
+    parsed = [(_parse(item), item.is_negated) for item in conditions.items]
+    if conditions.is_any and len(parsed) > 1:
         return ReplicationFilter.or_(
-            [ReplicationFilter.not_(one) if is_negated else one for one, is_negated in read]
+            [ReplicationFilter.not_(one) if is_negated else one for one, is_negated in parsed]
         )
-    whole, apart = _joined(one for one, is_negated in read if not is_negated)
-    excluded = tuple(one for one, is_negated in read if is_negated)
-    return replace(whole, parts=apart, none_of=excluded)
+    merged, rest, excluded = _ALL, [], []
+    for one, is_negated in parsed:
+        if is_negated:
+            excluded.append(one)
+        elif (both := _merge(merged, one)) is not None:
+            merged = both
+        else:
+            rest.append(one)
+    return replace(merged, parts=tuple(rest), none_of=tuple(excluded))
 
 
-def _read(item: Condition) -> ReplicationFilter:
+def _parse(item: Condition) -> ReplicationFilter:
     text = item.text
+    if item.subject not in SUBJECT_LABELS:
+        raise BadCondition(f"There is no condition on {item.subject[:40]!r}.")
     if item.subject == Subject.KEY:
         return ReplicationFilter.prefix(text)
     if item.subject == Subject.TAG:
@@ -109,21 +110,7 @@ def _pair(text: str, what: str, example: str) -> tuple[str, str]:
     return name.strip(), value.strip()
 
 
-def _joined(
-    filters: Iterable[ReplicationFilter],
-) -> tuple[ReplicationFilter, tuple[ReplicationFilter, ...]]:
-    """Merge as many filters as possible into one; return it and the rest."""
-    whole, apart = _ALL, []
-    for one in filters:
-        both = _both(whole, one)
-        if both is None:
-            apart.append(one)
-        else:
-            whole = both
-    return whole, tuple(apart)
-
-
-def _both(whole: ReplicationFilter, one: ReplicationFilter) -> ReplicationFilter | None:
+def _merge(whole: ReplicationFilter, one: ReplicationFilter) -> ReplicationFilter | None:
     """Merge two filters; return None if both set the same field."""
     tags = dict(whole.required_tags + one.required_tags)
     metadata = dict(whole.required_metadata + one.required_metadata)
@@ -147,14 +134,16 @@ def _both(whole: ReplicationFilter, one: ReplicationFilter) -> ReplicationFilter
     )
 
 
-def conditions_of(chosen: ReplicationFilter) -> Conditions | None:
+def conditions_of(objects: ReplicationFilter) -> Conditions | None:
     """Return a filter as a list, None if a list cannot express it."""
     try:
-        if chosen.any_of:
-            if replace(chosen, any_of=()) != _ALL:
+        if objects.any_of:
+            if replace(objects, any_of=()) != _ALL:
                 return None
-            return Conditions(tuple(_only(part) for part in chosen.any_of), is_any=True)
-        return Conditions(tuple(_all_of(chosen)))
+            return Conditions(
+                tuple(_single_condition(part) for part in objects.any_of), is_any=True
+            )
+        return Conditions(tuple(_all_of(objects)))
     except _NoList:
         return None
 
@@ -163,63 +152,59 @@ class _NoList(Exception):
     """A filter is nested, or has a value that the form cannot show."""
 
 
-def _all_of(chosen: ReplicationFilter) -> Iterator[Condition]:
-    """Yield the conditions that must all hold.
-
-    Raises:
-        _NoList: One of them is more than a condition.
-    """
-    if chosen.any_of:
+def _all_of(objects: ReplicationFilter) -> Iterator[Condition]:
+    """Yield the conditions that must all hold, or raise `_NoList`."""
+    if objects.any_of:
         raise _NoList
-    yield from _own(replace(chosen, parts=(), none_of=()))
-    for part in chosen.parts:
+    yield from _direct_conditions(replace(objects, parts=(), none_of=()))
+    for part in objects.parts:
         yield from _all_of(part)
-    for part in chosen.none_of:
-        one = _only(part)
+    for part in objects.none_of:
+        one = _single_condition(part)
         yield replace(one, is_negated=not one.is_negated)
 
 
-def _own(chosen: ReplicationFilter) -> tuple[Condition, ...]:
+def _direct_conditions(objects: ReplicationFilter) -> tuple[Condition, ...]:
     """Return a filter that holds no others as conditions.
 
     Raises:
         _NoList: Lines of text would read back as something else, such as a tag with a `=` in its
             name, or cannot hold it, such as a line break.
     """
-    found = tuple(leaves(chosen))
+    items = tuple(leaves(objects))
     try:
-        comes_back = filter_of(Conditions(found)) == chosen
+        is_lossless = filter_of(Conditions(items)) == objects
     except BadCondition:
-        comes_back = False
-    if not comes_back or not all(item.text.isprintable() for item in found):
+        is_lossless = False
+    if not is_lossless or not all(item.text.isprintable() for item in items):
         raise _NoList
-    return found
+    return items
 
 
-def _only(chosen: ReplicationFilter) -> Condition:
-    found = tuple(_all_of(chosen))
-    if len(found) != 1:
+def _single_condition(objects: ReplicationFilter) -> Condition:
+    items = tuple(_all_of(objects))
+    if len(items) != 1:
         raise _NoList
-    return found[0]
+    return items[0]
 
 
-def leaves(chosen: ReplicationFilter) -> Iterator[Condition]:
-    """Yield what a filter itself asks for, without the filters inside it."""
-    if chosen.key_prefix:
-        yield Condition(Subject.KEY, chosen.key_prefix)
-    for name, value in chosen.required_tags:
+def leaves(objects: ReplicationFilter) -> Iterator[Condition]:
+    """Yield a filter's own conditions, without those of nested filters."""
+    if objects.key_prefix:
+        yield Condition(Subject.KEY, objects.key_prefix)
+    for name, value in objects.required_tags:
         yield Condition(Subject.TAG, f"{name}={value}")
-    for name, value in chosen.required_metadata:
+    for name, value in objects.required_metadata:
         yield Condition(Subject.METADATA, f"{name}={value}")
-    if chosen.content_types:
-        yield Condition(Subject.TYPE, ", ".join(chosen.content_types))
-    if chosen.size_min_bytes:
-        yield Condition(Subject.SIZE_MIN, exact_size(chosen.size_min_bytes))
-    if chosen.size_max_bytes is not None:
-        yield Condition(Subject.SIZE_MAX, exact_size(chosen.size_max_bytes))
+    if objects.content_types:
+        yield Condition(Subject.TYPE, ", ".join(objects.content_types))
+    if objects.size_min_bytes:
+        yield Condition(Subject.SIZE_MIN, exact_size(objects.size_min_bytes))
+    if objects.size_max_bytes is not None:
+        yield Condition(Subject.SIZE_MAX, exact_size(objects.size_max_bytes))
 
 
-def simplest(chosen: ReplicationFilter) -> ReplicationFilter:
+def simplest(objects: ReplicationFilter) -> ReplicationFilter:
     """Return the plainest filter that means the same, so that two can be compared."""
-    listed = conditions_of(chosen)
-    return chosen if listed is None else filter_of(listed)
+    listed = conditions_of(objects)
+    return objects if listed is None else filter_of(listed)

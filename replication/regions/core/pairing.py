@@ -35,11 +35,7 @@ class PairingToken:
 
     @classmethod
     def from_text(cls, text: str) -> "PairingToken":
-        """Return the token that `to_text` wrote; spaces around it do not matter.
-
-        Raises:
-            BadToken: It is another text, or a part of one.
-        """
+        """Parse what `to_text` wrote, ignoring spaces around it; raises `BadToken`."""
         packed = text.strip().removeprefix(PREFIX)
         try:
             if not text.strip().startswith(PREFIX) or len(packed) > TOKEN_CHARS_MAX:
@@ -53,12 +49,9 @@ class PairingToken:
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """The keys that a pair of regions shares.
+    """The keys that a pair of regions shares; "" for one that does not exist.
 
-    Attributes:
-        current: Signs until the next one does; "" before there is any.
-        next: The one after it; "" when no rotation is under way.
-        next_from_ms: When the next one begins to sign, in milliseconds since 1970.
+    `current` signs until `next_from_ms` (since 1970), then `next`, which a rotation sets.
     """
 
     current: str

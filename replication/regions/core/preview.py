@@ -20,17 +20,13 @@ class Sample:
 
 @dataclass(slots=True)
 class Tally:
-    """Counts of the objects checked so far against a rule.
+    """Counts of the objects checked so far against an unsaved rule.
 
     Attributes:
-        rule: The rule, as it would be.
         others: Other rules from the same bucket to the same region.
-        objects: Objects that match.
-        size_bytes: Their bytes.
-        left_out: Objects that do not match.
-        overlaps: Objects that match and that another rule decides about, by its name.
-        matched: Some that match.
-        unmatched: Some that do not, with different reasons where possible.
+        objects: Objects that match; `left_out` counts the others.
+        overlaps: Objects that match but that another rule sends, by its name.
+        unmatched: Examples, with different reasons where possible.
     """
 
     rule: Rule

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass
 from enum import StrEnum
+from functools import partial
 
 SKEW_WARN_SECONDS = 5.0
 # S3 refuses signatures that are further off than 15 minutes.
@@ -17,14 +18,11 @@ class Verdict(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Check:
-    """One check of a connection test.
+    """One check of a connection test. `name` is for programs, the other texts are for people.
 
     Attributes:
-        name: Short and stable, for programs.
-        title: What was tried, for people.
-        found: What was seen.
-        meaning: What that means for replication; "" when all is well.
-        advice: What to do; "" when nothing.
+        found: What the check observed.
+        meaning: What that means for replication; "" if all is well.
     """
 
     name: str
@@ -46,24 +44,19 @@ def worst(verdicts: Iterable[str]) -> Verdict:
 
 def clock_check(ahead_seconds: float | None, where: str) -> Check:
     """Judge how far another clock is ahead (negative: behind; None: unknown)."""
-    title = f"Clock of {where}"
+    result = partial(Check, name="clock", title=f"Clock of {where}")
     if ahead_seconds is None:
-        return Check(
-            name="clock",
-            title=title,
+        return result(
             verdict=Verdict.WARNING,
             found="it does not report its time",
             meaning="A wrong clock there would not be noticed.",
         )
-    word = "ahead of" if ahead_seconds > 0 else "behind"
-    found = f"{abs(ahead_seconds):.0f} s {word} this node"
-    size = abs(ahead_seconds)
-    if size < SKEW_WARN_SECONDS:
-        return Check(name="clock", title=title, verdict=Verdict.OK, found=found)
-    return Check(
-        name="clock",
-        title=title,
-        verdict=Verdict.FAILED if size >= SKEW_FAIL_SECONDS else Verdict.WARNING,
+    skew_seconds = abs(ahead_seconds)
+    found = f"{skew_seconds:.0f} s {'ahead of' if ahead_seconds > 0 else 'behind'} this node"
+    if skew_seconds < SKEW_WARN_SECONDS:
+        return result(verdict=Verdict.OK, found=found)
+    return result(
+        verdict=Verdict.FAILED if skew_seconds >= SKEW_FAIL_SECONDS else Verdict.WARNING,
         found=found,
         meaning="Signatures with a time that is too far off are refused.",
         advice="Synchronize the clocks of both machines with NTP.",

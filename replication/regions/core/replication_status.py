@@ -29,7 +29,7 @@ class Progress:
         through: Every change up to this number was sent, or is in one of the ranges.
         waiting: Inclusive ranges of those that are sent again later.
         failed: Those that were given up, or that wait for a person.
-        rules_at_ms: By which rules: those that were changed until then, in ms since 1970.
+        rules_at_ms: The lanes follow all rule changes up to this time, in ms since 1970.
     """
 
     through: int = 0
@@ -39,10 +39,10 @@ class Progress:
 
     def status_of(self, seq: int, *, rule_since_ms: int) -> ArrivalStatus:
         """Return the status of a change whose rule has selected it since `rule_since_ms`."""
-        if _holds(self.failed, seq):
+        if _contains(self.failed, seq):
             return ArrivalStatus.FAILED
         is_sent = seq <= self.through and rule_since_ms <= self.rules_at_ms
-        is_there = is_sent and not _holds(self.waiting, seq)
+        is_there = is_sent and not _contains(self.waiting, seq)
         return ArrivalStatus.COMPLETED if is_there else ArrivalStatus.PENDING
 
     def to_json(self) -> list[Any]:
@@ -50,11 +50,7 @@ class Progress:
 
     @classmethod
     def from_json(cls, value: Sequence[Any]) -> "Progress":
-        """Return what `to_json` wrote.
-
-        Raises:
-            ValueError, TypeError: It is something else.
-        """
+        """Parse what `to_json` wrote; raises `ValueError` or `TypeError`."""
         through, rules_at_ms, waiting, failed = value
         return cls(int(through), _ranges(waiting), _ranges(failed), int(rules_at_ms))
 
@@ -63,7 +59,7 @@ def _ranges(value: Iterable[Sequence[Any]]) -> tuple[Range, ...]:
     return tuple((int(low), int(high)) for low, high in value)
 
 
-def _holds(ranges: Iterable[Range], seq: int) -> bool:
+def _contains(ranges: Iterable[Range], seq: int) -> bool:
     return any(low <= seq <= high for low, high in ranges)
 
 
@@ -72,9 +68,9 @@ def overall(statuses: Iterable[ArrivalStatus]) -> ArrivalStatus | None:
 
     As with S3: failed as soon as one of them is, completed only when all of them are.
     """
-    found = set(statuses)
+    present = set(statuses)
     for status in (ArrivalStatus.FAILED, ArrivalStatus.PENDING, ArrivalStatus.COMPLETED):
-        if status in found:
+        if status in present:
             return status
     return None
 
@@ -103,14 +99,12 @@ def report_to_json(report: Mapping[str, Mapping[int, Progress]]) -> dict[str, di
 
 
 def report_from_json(value: object) -> dict[str, dict[int, Progress]]:
-    """Return what `report_to_json` wrote.
-
-    Raises:
-        ValueError, TypeError, AttributeError: It is something else.
-    """
+    """Parse what `report_to_json` wrote; raises `ValueError`, `TypeError` or `AttributeError`."""
     if not isinstance(value, dict):
         raise TypeError("not an object")
     return {
-        str(region): {int(actor): Progress.from_json(word) for actor, word in writers.items()}
+        str(region): {
+            int(actor): Progress.from_json(progress) for actor, progress in writers.items()
+        }
         for region, writers in value.items()
     }

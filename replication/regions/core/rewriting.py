@@ -7,7 +7,7 @@ XOR, so a reverse rule finds the original bucket.
 
 import hashlib
 import json
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from typing import Any
@@ -78,16 +78,14 @@ def check_rule(rule: Rule, others: Iterable[Rule]) -> None:
         raise ValueError(f"priority must be a number from 0 to {PRIORITY_MAX}")
     if not 1 <= rule.compression_level <= COMPRESSION_LEVEL_MAX:
         raise ValueError(f"compression_level must be a number from 1 to {COMPRESSION_LEVEL_MAX}")
-    problem = check_bucket_name(rule.target_bucket)
-    if problem:
-        raise ValueError(
-            f"{rule.target_bucket!r} is not a valid bucket name: {problem.rstrip('.')}"
-        )
+    target = rule.target_bucket
+    if problem := check_bucket_name(target):
+        raise ValueError(f"{target!r} is not a valid bucket name: {problem.rstrip('.')}")
     check_steps(rule.transforms, rule.filter)
     if rule.read_through and body_steps(rule):
         raise ValueError("read-through cannot be combined with transforms that change the bytes")
     for other in others:
-        if other.target_bucket != rule.target_bucket:
+        if other.target_bucket != target:
             # A dot identifies a change, so a region can store that change in only one bucket.
             raise ValueError(
                 f"the rule {other.name} already copies this bucket to {other.target_bucket} "
@@ -101,8 +99,7 @@ def check_steps(steps: Sequence[Step], objects: ReplicationFilter) -> None:
     if len(steps) > STEPS_MAX:
         raise BadTransform(f"a rule has at most {STEPS_MAX} transforms")
     for number, step in enumerate(steps, start=1):
-        problem = _problem_of(step, objects)
-        if problem:
+        if problem := _problem_of(step, objects):
             raise BadTransform(f"transform {number}: {problem}")
     if sum(step["kind"] == "prefix" for step in steps) > 1:
         raise BadTransform("a rule replaces one prefix at most")
@@ -115,7 +112,12 @@ def _problem_of(step: Step, objects: ReplicationFilter) -> str:
     unknown = set(step) - _MEMBERS[kind] - {"kind"}
     if unknown:
         return f"{kind} has no option {', '.join(sorted(unknown))}"
-    return _PROBLEMS[kind](step, objects)
+    if kind == "prefix":
+        return _problem_of_prefix(step, objects)
+    if kind == "recompress":
+        is_known = step.get("encoding") in ENCODINGS
+        return "" if is_known else f"encoding must be one of {', '.join(ENCODINGS)}"
+    return _problem_of_custom(step) if kind == "custom" else _problem_of_names(step)
 
 
 def _problem_of_prefix(step: Step, objects: ReplicationFilter) -> str:
@@ -128,7 +130,7 @@ def _problem_of_prefix(step: Step, objects: ReplicationFilter) -> str:
     return ""
 
 
-def _problem_of_names(step: Step, objects: ReplicationFilter) -> str:
+def _problem_of_names(step: Step) -> str:
     wanted, removed = step.get("set", {}), step.get("remove", [])
     is_map = isinstance(wanted, Mapping) and all(isinstance(text, str) for text in wanted.values())
     if not is_map or not isinstance(removed, list) or not all(isinstance(n, str) for n in removed):
@@ -138,25 +140,10 @@ def _problem_of_names(step: Step, objects: ReplicationFilter) -> str:
     return "" if wanted or removed else 'the transform needs "set" or "remove"'
 
 
-def _problem_of_recompress(step: Step, objects: ReplicationFilter) -> str:
-    is_known = step.get("encoding") in ENCODINGS
-    return "" if is_known else f"encoding must be one of {', '.join(ENCODINGS)}"
-
-
-def _problem_of_custom(step: Step, objects: ReplicationFilter) -> str:
+def _problem_of_custom(step: Step) -> str:
     if not isinstance(step.get("name"), str) or not step["name"]:
         return '"name" must be the name of a registered transform'
     return "" if isinstance(step.get("params", {}), Mapping) else '"params" must be an object'
-
-
-_PROBLEMS: dict[str, Callable[[Step, ReplicationFilter], str]] = {
-    "prefix": _problem_of_prefix,
-    "headers": _problem_of_names,
-    "metadata": _problem_of_names,
-    "tags": _problem_of_names,
-    "recompress": _problem_of_recompress,
-    "custom": _problem_of_custom,
-}
 
 
 def body_steps(rule: Rule) -> tuple[Step, ...]:
@@ -179,7 +166,6 @@ def taken_away(
     wrote itself are kept.
 
     Args:
-        event: The event that reports the version.
         decided_hlc: When it was decided; 0 for a version that has not been sent.
         hides_older: Whether older versions of the key stay, and are not to show in its place.
     """
@@ -207,16 +193,16 @@ def brought_back(event: ReplicationEvent, decided_hlc: int) -> ReplicationEvent:
 
 
 def place_of(rule: Rule, key: str) -> tuple[str, str]:
-    """Return the bucket and the key that an object has there."""
+    """Return an object's bucket and key at the destination."""
     return rule.target_bucket, new_key(key, rule)
 
 
 def may_leave(former: Rule, rule: Rule) -> bool:
     """Return whether an edited rule may select fewer objects, or put them elsewhere."""
-    return _reach(former) != _reach(rule)
+    return _placement(former) != _placement(rule)
 
 
-def _reach(rule: Rule) -> tuple[object, ...]:
+def _placement(rule: Rule) -> tuple[object, ...]:
     return rule.bucket, rule.region, rule.target_bucket, rule.filter, rule.renames
 
 
@@ -237,22 +223,19 @@ def choose_former(
 
 def reshape(event: ReplicationEvent, rule: Rule, *, own_region: str) -> ReplicationEvent:
     """Return an event with a rule's transforms applied, except those of its body."""
-    if (
-        not rule.transforms
-        and not rule.storage_class
-        and event.bucket == rule.bucket == rule.target_bucket
-    ):
+    keeps_name = event.bucket == rule.bucket == rule.target_bucket
+    if keeps_name and not rule.transforms and not rule.storage_class:
         return event
     passage = passage_of(rule, own_region)
     payload = dict(event.payload)
     if event.kind == EventKind.DELETE_BUCKET and isinstance(payload.get("incarnations"), list):
-        payload["incarnations"] = [passage.incarnation(life) for life in payload["incarnations"]]
+        payload["incarnations"] = [passage.incarnation(one) for one in payload["incarnations"]]
     if event.kind == EventKind.PUT_OBJECT:
         payload = _reshape_object(payload, rule)
     elif event.kind == EventKind.PUT_OBJECT_TAGGING:
         for step in rule.transforms:
             if step["kind"] == "tags":
-                payload["value"] = _changed(payload["value"], step)
+                payload["value"] = _after_step(payload["value"], step)
     return replace(
         event,
         bucket=passage.other_bucket,
@@ -263,7 +246,7 @@ def reshape(event: ReplicationEvent, rule: Rule, *, own_region: str) -> Replicat
 
 
 def new_key(key: str, rule: Rule) -> str:
-    """Return the key of an object there."""
+    """Return an object's key at the destination."""
     for step in rule.transforms:
         old = step.get("from", "")
         if step["kind"] == "prefix" and key and key.startswith(old):
@@ -272,7 +255,7 @@ def new_key(key: str, rule: Rule) -> str:
 
 
 def old_key(key: str, rule: Rule) -> str:
-    """Return the key here of an object that has this key there; "" if a rule sends none."""
+    """Return the source key for a key at the destination; "" if the rule maps none to it."""
     for step in rule.renames:
         new = step.get("to", "")
         return str(step.get("from", "")) + key[len(new) :] if key.startswith(new) else ""
@@ -286,16 +269,16 @@ def _reshape_object(payload: dict[str, Any], rule: Rule) -> dict[str, Any]:
     for step in rule.transforms:
         if step["kind"] == "headers":
             # An event stores the media type separately from its other headers.
-            known = {**headers, "content_type": payload.get("content_type", "")}
-            texts = _changed({n: t for n, t in known.items() if n in TEXT_HEADERS}, step)
+            all_headers = {**headers, "content_type": payload.get("content_type", "")}
+            texts = _after_step({n: t for n, t in all_headers.items() if n in TEXT_HEADERS}, step)
             headers = {n: t for n, t in headers.items() if n not in TEXT_HEADERS} | texts
             payload["content_type"] = headers.pop("content_type", "") or "binary/octet-stream"
         elif step["kind"] in ("metadata", "tags"):
-            payload[step["kind"]] = _changed(payload.get(step["kind"], {}), step)
+            payload[step["kind"]] = _after_step(payload.get(step["kind"], {}), step)
     return {**payload, "headers": headers}
 
 
-def _changed(current: Mapping[str, Any], step: Step) -> dict[str, Any]:
+def _after_step(current: Mapping[str, Any], step: Step) -> dict[str, Any]:
     patterns = step.get("remove", [])
     kept = {
         name: text

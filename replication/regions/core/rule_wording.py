@@ -1,4 +1,4 @@
-"""Rules in words: their conditions, and what differs between two states of one."""
+"""Describes rules for people: their conditions, and what differs between two revisions."""
 
 import hashlib
 import json
@@ -15,7 +15,7 @@ from replication.regions.core.conditions import Condition, Subject, leaves
 from rs3gw.common.units import format_duration, format_rate
 
 # The wording of each condition, and of its negation.
-_PHRASES = {
+_PHRASES: Mapping[str, tuple[str, str]] = {
     Subject.KEY: ("the key starts with “{}”", "the key does not start with “{}”"),
     Subject.TAG: ("the tag {0} is “{1}”", "the tag {0} is not “{1}”"),
     Subject.METADATA: ("the metadata {0} is “{1}”", "the metadata {0} is not “{1}”"),
@@ -23,43 +23,42 @@ _PHRASES = {
     Subject.SIZE_MIN: ("the size is at least {}", "the size is less than {}"),
     Subject.SIZE_MAX: ("the size is at most {}", "the size is more than {}"),
 }
-_PLACE = ("bucket", "region")
 # Lanes use this time. People set it indirectly, by choosing whether to copy existing objects.
 SINCE = "since_hlc"
 
 
-def words_of(chosen: ReplicationFilter) -> str:
+def words_of(objects: ReplicationFilter) -> str:
     """Return what a filter asks for, such as `the key starts with “a/”`; "" for all objects."""
-    return " and ".join(_needs(chosen))
+    return " and ".join(_requirements(objects))
 
 
-def _needs(chosen: ReplicationFilter) -> Iterator[str]:
+def _requirements(objects: ReplicationFilter) -> Iterator[str]:
     """Yield everything that must hold."""
-    for item in leaves(chosen):
+    for item in leaves(objects):
         yield _phrase(item, is_negated=False)
-    for part in chosen.parts:
-        yield from _needs(part)
-    if chosen.any_of:
-        alternatives = " or ".join(_grouped(part) for part in chosen.any_of)
-        is_alone = chosen == ReplicationFilter(any_of=chosen.any_of)
-        yield alternatives if is_alone or len(chosen.any_of) == 1 else f"({alternatives})"
-    for part in chosen.none_of:
+    for part in objects.parts:
+        yield from _requirements(part)
+    if objects.any_of:
+        alternatives = " or ".join(_grouped(part) for part in objects.any_of)
+        is_alone = objects == ReplicationFilter(any_of=objects.any_of)
+        yield alternatives if is_alone or len(objects.any_of) == 1 else f"({alternatives})"
+    for part in objects.none_of:
         yield _excluded(part)
 
 
-def _grouped(chosen: ReplicationFilter) -> str:
-    needs = list(_needs(chosen))
-    if not needs:
+def _grouped(objects: ReplicationFilter) -> str:
+    requirements = list(_requirements(objects))
+    if not requirements:
         return "any object"
-    return needs[0] if len(needs) == 1 else f"({' and '.join(needs)})"
+    return requirements[0] if len(requirements) == 1 else f"({' and '.join(requirements)})"
 
 
-def _excluded(chosen: ReplicationFilter) -> str:
-    items = list(leaves(chosen))
-    inner = (*chosen.parts, *chosen.any_of, *chosen.none_of)
+def _excluded(objects: ReplicationFilter) -> str:
+    items = list(leaves(objects))
+    inner = (*objects.parts, *objects.any_of, *objects.none_of)
     if len(items) == 1 and not inner:
         return _phrase(items[0], is_negated=True)
-    return f"not ({words_of(chosen) or 'any object'})"
+    return f"not ({words_of(objects) or 'any object'})"
 
 
 def _phrase(item: Condition, *, is_negated: bool) -> str:
@@ -74,7 +73,8 @@ def _phrase(item: Condition, *, is_negated: bool) -> str:
 
 def notes_of(rule: Rule) -> list[str]:
     """Return what else a rule does, a sentence each; what rules do by default is left out."""
-    found = {
+    transforms = ", ".join(str(step.get("kind", "?")) for step in rule.transforms)
+    notes = {
         "Nothing is sent while it is off.": not rule.is_enabled,
         "The rule is paused: changes wait until it is resumed.": rule.is_enabled and rule.is_paused,
         "It copies only objects written after it was created.": bool(rule.since_hlc),
@@ -83,17 +83,13 @@ def notes_of(rule: Rule) -> list[str]:
         "Clients there can read objects before they have arrived.": rule.read_through,
         "An object that no longer matches is removed there.": rule.on_exit == OnExit.REMOVE,
         f"Copies get the storage class {rule.storage_class}.": bool(rule.storage_class),
-        f"Changed on the way: {_steps(rule)}.": bool(rule.transforms),
+        f"It transforms the copies: {transforms}.": bool(rule.transforms),
     }
-    return [sentence for sentence, is_so in found.items() if is_so]
+    return [sentence for sentence, applies in notes.items() if applies]
 
 
-def _steps(rule: Rule) -> str:
-    return ", ".join(str(step.get("kind", "?")) for step in rule.transforms)
-
-
-def shown_option(name: str, value: Any) -> str:
-    """Return the value of a rule's option, as its register has it, for people."""
+def format_option(name: str, value: Any) -> str:
+    """Format an option's value from a rule's register for people."""
     if name == "filter":
         return words_of(ReplicationFilter.from_json(value)) or "all objects"
     if name == "bandwidth_bytes_per_second":
@@ -112,7 +108,7 @@ def shown_option(name: str, value: Any) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One option that differs; each side as JSON has it."""
+    """An option that differs between two revisions, with both JSON values."""
 
     name: str
     before: Any
@@ -121,15 +117,15 @@ class Change:
 
 def content_of(value: Mapping[str, Any]) -> dict[str, Any]:
     """Return a rule's options from its register, with defaults for missing ones."""
-    plain = Rule(name="", bucket="", region="").to_json() | {"bucket": "", "region": "", SINCE: 0}
-    return plain | {name: value[name] for name in plain if name in value}
+    defaults = Rule(name="", bucket="", region="").to_json() | {
+        "bucket": "",
+        "region": "",
+        SINCE: 0,
+    }
+    return defaults | {name: value[name] for name in defaults if name in value}
 
 
-def content_of_rule(rule: Rule) -> dict[str, Any]:
-    return {**rule.to_json(), "bucket": rule.bucket, "region": rule.region, SINCE: rule.since_hlc}
-
-
-def mark_of(content: Mapping[str, Any]) -> str:
+def etag_of(content: Mapping[str, Any]) -> str:
     """Return a short hash of a rule's options, to detect concurrent edits."""
     text = json.dumps(content, sort_keys=True, separators=(",", ":"))
     return hashlib.sha256(text.encode()).hexdigest()[:32]
@@ -137,7 +133,7 @@ def mark_of(content: Mapping[str, Any]) -> str:
 
 def changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> tuple[Change, ...]:
     """Return which options differ between two contents, in the order of the form."""
-    names = (*_PLACE, SINCE, *OPTION_NAMES)
+    names = ("bucket", "region", SINCE, *OPTION_NAMES)
     return tuple(
         Change(name, before.get(name), after.get(name))
         for name in names

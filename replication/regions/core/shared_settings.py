@@ -36,8 +36,8 @@ SHARED_SCOPE = "shared"
 REGION_SCOPE = "region"
 RULE_SCOPE = "rule"
 _NAME = re.compile(r"[^/\x00-\x1f]{1,63}")
-# What a region wants to share, and since when, in milliseconds since 1970.
-Wish = Mapping[str, int]
+# The kinds of settings that a region offers to share, each with its start in ms since 1970.
+Shares = Mapping[str, int]
 
 
 def _is_text(value: object, chars_max: int = 63) -> bool:
@@ -54,7 +54,7 @@ def _are_endpoints(value: object) -> bool:
     return all(_is_text(each, 255) and ENDPOINT.fullmatch(each) for each in value)
 
 
-_REGION: Mapping[str, Callable[[Any], bool]] = {
+_REGION_CHECKS: Mapping[str, Callable[[Any], bool]] = {
     "endpoints": _are_endpoints,
     "credentials": lambda value: _is_text(value, 4096),
     "signing_region": lambda value: _is_text(value) and bool(SIGNING_REGION.fullmatch(value)),
@@ -67,13 +67,13 @@ _REGION: Mapping[str, Callable[[Any], bool]] = {
 }
 
 
-def region_problem(value: Mapping[str, Any]) -> str:
+def _region_problem(value: Mapping[str, Any]) -> str:
     """Return what is wrong with a remote region that is an S3 endpoint, for people; "" if fine."""
-    wrong = [name for name, is_good in _REGION.items() if not is_good(value.get(name))]
+    wrong = [name for name, is_good in _REGION_CHECKS.items() if not is_good(value.get(name))]
     return f"{', '.join(wrong)} of the region cannot be read" if wrong else ""
 
 
-def rule_problem(value: Mapping[str, Any]) -> str:
+def _rule_problem(value: Mapping[str, Any]) -> str:
     """Return what is wrong with the register of a rule, for people; "" for nothing."""
     try:
         Rule.from_json("", value)
@@ -135,44 +135,43 @@ def check_shares(shares: Iterable[str]) -> frozenset[Share]:
     return frozenset(map(Share, named))
 
 
-def wish_from(value: object) -> Wish:
+def parse_shares(value: object) -> Shares:
     """Parse a region's offer, ignoring unknown kinds."""
     if isinstance(value, list):
         value = dict.fromkeys(filter(lambda name: isinstance(name, str), value), 0)
     if not isinstance(value, Mapping):
         return {}
-    known = {name: since for name, since in value.items() if name in set(Share)}
     return {
         str(name): since
-        for name, since in known.items()
-        if isinstance(since, int) and 0 <= since < 2**63
+        for name, since in value.items()
+        if name in set(Share) and isinstance(since, int) and 0 <= since < 2**63
     }
 
 
-def renewed(former: Wish, shares: Iterable[Share], now_ms: int) -> Wish:
+def with_start_times(former: Shares, shares: Iterable[Share], now_ms: int) -> Shares:
     """Return a changed offer; kinds that it had before keep their start time."""
     return {share.value: former.get(share, now_ms) for share in sorted(shares)}
 
 
-def agreed(ours: Wish, theirs: Wish) -> Mapping[Share, int]:
+def agreed(ours: Shares, theirs: Shares) -> Mapping[Share, int]:
     """Return what both regions agree to share, and since when. Both compute the same result."""
     return {Share(name): max(ours[name], theirs[name]) for name in ours if name in theirs}
 
 
-def place_of(share: Share, name: str, home: str) -> tuple[str, str]:
+def register_of(share: Share, name: str, home: str) -> tuple[str, str]:
     """Return scope and name of a region's or rule's register; `home` is "" for this region."""
     kind = HOMED[share]
     return (f"{SHARED_SCOPE}:{home}", f"{kind}/{name}") if home else (kind, name)
 
 
-def outside(scope: str, name: str, *, own: str) -> tuple[str, str]:
-    """Return scope and name of a register of this region as other regions have them."""
+def exported_name(scope: str, name: str, *, own: str) -> tuple[str, str]:
+    """Return scope and name under which other regions store a register of region `own`."""
     is_homed = scope in HOMED.values()
     return (f"{SHARED_SCOPE}:{own}", f"{scope}/{name}") if is_homed else (scope, name)
 
 
-def inside(scope: str, name: str, *, own: str) -> tuple[str, str]:
-    """Reverse `outside` for registers whose home is `own`; leave others unchanged."""
+def local_name(scope: str, name: str, *, own: str) -> tuple[str, str]:
+    """Reverse `exported_name` for registers whose home is `own`; leave others unchanged."""
     kind, _, plain = name.partition("/")
     return (kind, plain) if scope == f"{SHARED_SCOPE}:{own}" else (scope, name)
 
@@ -204,20 +203,20 @@ def share_from(scope: str, name: str, *, own: str, sender: str) -> Share | None:
 
 
 def refusal(
-    scope: str, name: str, value: Mapping[str, Any] | None, known: Mapping[str, Any] | None
+    scope: str, name: str, value: Mapping[str, Any] | None, stored: Mapping[str, Any] | None
 ) -> str:
-    """Return why another region may not replace `known` by `value`; "" if it may."""
+    """Return why another region may not replace `stored` by `value`; "" if it may."""
     kind = kind_of(scope, name)
-    known = None if known is None or known.get("is_withdrawn") else known
+    stored = None if stored is None or stored.get("is_withdrawn") else stored
     if kind == REGION_SCOPE:
-        if any(each is not None and each.get("kind") != S3_KIND for each in (value, known)):
+        if any(each is not None and each.get("kind") != S3_KIND for each in (value, stored)):
             return "only regions that are S3 endpoints can be shared"
-        return "" if value is None else region_problem(value)
+        return "" if value is None else _region_problem(value)
     if kind != RULE_SCOPE or value is None:
         return ""
-    if scope == RULE_SCOPE and (known is None or value.get("region") != known.get("region")):
+    if scope == RULE_SCOPE and (stored is None or value.get("region") != stored.get("region")):
         return "only the region that made a rule may change its destination"
-    return rule_problem(value)
+    return _rule_problem(value)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -251,12 +250,12 @@ class Decided:
     reason: str = ""
 
 
-def in_turn(offers: Iterable[Offer]) -> list[Offer]:
+def _oldest_first(offers: Iterable[Offer]) -> list[Offer]:
     """Sort offers by when they were shared, so that a later one never displaces an earlier one."""
     return sorted(offers, key=lambda offer: (offer.since_ms, offer.home, offer.name))
 
 
-def _taken(offer: Offer, own: str, by: str) -> Decided:
+def _name_taken(offer: Offer, own: str, by: str) -> Decided:
     kind = HOMED[offer.share]
     if by == own:
         why = (
@@ -274,41 +273,38 @@ def decide_regions(
     """Decide which shared regions take effect in region `own`, which has `own_names` itself."""
     taken = {own: own, **dict.fromkeys(own_names, own)}
     decided = []
-    for offer in in_turn(offers):
+    for offer in _oldest_first(offers):
         by = taken.setdefault(offer.name, offer.home)
-        decided.append(Decided(offer) if by == offer.home else _taken(offer, own, by))
+        decided.append(Decided(offer) if by == offer.home else _name_taken(offer, own, by))
     return decided
 
 
 def decide_rules(
     offers: Iterable[Offer], *, own: str, own_rules: Sequence[Rule], regions: Mapping[str, str]
 ) -> list[Decided]:
-    """Return which rules that others share take effect in this region.
+    """Decide which shared rules take effect in region `own`, which has `own_rules` itself.
 
     Args:
-        offers: All that is shared with this region.
-        own: This region.
-        own_rules: The rules that were made here.
         regions: The remote regions that can be used here, each with the home of an S3 endpoint;
             "" for a region of nodes, whose name is the same everywhere.
     """
     taken = {rule.name: own for rule in own_rules}
-    working = list(own_rules)
+    in_effect = list(own_rules)
     decided = []
-    for offer in in_turn(offers):
+    for offer in _oldest_first(offers):
         if offer.name in taken:
-            decided.append(_taken(offer, own, taken[offer.name]))
+            decided.append(_name_taken(offer, own, taken[offer.name]))
             continue
-        found = _decide_rule(offer, own, working, regions)
-        if found.standing is Standing.IN_EFFECT:
+        decision = _decide_rule(offer, own, in_effect, regions)
+        if decision.standing is Standing.IN_EFFECT:
             taken[offer.name] = offer.home
-            working.append(Rule.from_json(offer.name, offer.value))
-        decided.append(found)
+            in_effect.append(Rule.from_json(offer.name, offer.value))
+        decided.append(decision)
     return decided
 
 
 def _decide_rule(
-    offer: Offer, own: str, working: Sequence[Rule], regions: Mapping[str, str]
+    offer: Offer, own: str, in_effect: Sequence[Rule], regions: Mapping[str, str]
 ) -> Decided:
     target = str(offer.value.get("region", ""))
     if target == own:
@@ -323,8 +319,8 @@ def _decide_rule(
         return Decided(offer, Standing.OTHER_REGION, why)
     try:
         rule = Rule.from_json(offer.name, offer.value)
-        beside = [r for r in working if (r.bucket, r.region) == (rule.bucket, rule.region)]
-        check_rule(rule, beside)
+        siblings = [r for r in in_effect if (r.bucket, r.region) == (rule.bucket, rule.region)]
+        check_rule(rule, siblings)
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         return Decided(offer, Standing.CANNOT_WORK, f"It cannot work here: {error}.")
     return Decided(offer)

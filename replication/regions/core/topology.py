@@ -6,6 +6,7 @@ unless it forwards. So rings end by themselves, and a chain needs a forwarding r
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from itertools import product
 from typing import Any
 
 
@@ -51,16 +52,16 @@ class Edge:
 
 def shared_with(region: str, edges: Iterable[Edge]) -> list[Edge]:
     """Return the edges that a region may know: those about buckets that lead to it or from it."""
-    known = list(edges)
-    ends = {(edge.source, edge.target) for edge in known}
+    edges = list(edges)
+    ends = {(edge.source, edge.target) for edge in edges}
     common = {place for end in ends for place in end if region in (end[0].region, end[1].region)}
-    return [edge for edge in known if edge.source in common or edge.target in common]
+    return [edge for edge in edges if edge.source in common or edge.target in common]
 
 
 def warnings(edges: Iterable[Edge]) -> list[str]:
     """Return what an operator should know about these rules together, as sentences."""
-    known = sorted(set(edges), key=lambda edge: (edge.source, edge.target))
-    return [*_lossy_rings(known), *_one_way(known), *_unreached(known)]
+    ordered = sorted(set(edges), key=lambda edge: (edge.source, edge.target))
+    return [*_lossy_rings(ordered), *_one_way(ordered), *_unreached(ordered)]
 
 
 def lossy_ring(edge: Edge, others: Iterable[Edge]) -> str:
@@ -78,8 +79,8 @@ def lossy_ring(edge: Edge, others: Iterable[Edge]) -> str:
 
 
 def _lossy_rings(edges: list[Edge]) -> list[str]:
-    found = {lossy_ring(edge, edges): edge for edge in edges if edge.changes_bodies}
-    return sorted(f"{text}." for text in found if text)
+    problems = {lossy_ring(edge, edges) for edge in edges if edge.changes_bodies}
+    return sorted(f"{problem}." for problem in problems if problem)
 
 
 def _one_way(edges: list[Edge]) -> list[str]:
@@ -94,16 +95,13 @@ def _one_way(edges: list[Edge]) -> list[str]:
 
 def _unreached(edges: list[Edge]) -> list[str]:
     """Return the ends of chains whose middle does not forward."""
-    found = []
-    for first in edges:
-        for second in edges:
-            is_chain = first.target == second.source and first.source != second.target
-            is_direct = any(
-                (edge.source, edge.target) == (first.source, second.target) for edge in edges
+    direct = {(edge.source, edge.target) for edge in edges}
+    problems = set()
+    for first, second in product(edges, edges):
+        is_chain = first.target == second.source and first.source != second.target
+        if is_chain and not second.forwards and (first.source, second.target) not in direct:
+            problems.add(
+                f"What is written to {first.source} does not reach {second.target}: let the "
+                f"rule from {second.source} forward, or add one from {first.source}."
             )
-            if is_chain and not is_direct and not second.forwards:
-                found.append(
-                    f"What is written to {first.source} does not reach {second.target}: let the "
-                    f"rule from {second.source} forward, or add one from {first.source}."
-                )
-    return sorted(set(found))
+    return sorted(problems)

@@ -97,7 +97,7 @@ def test_what_stands_beside_its_lane_has_not_arrived(region, photos):
 def test_more_failures_than_are_listed_leave_nothing_uncertain_completed(
     region, photos, monkeypatch
 ):
-    monkeypatch.setattr(replication_status, "ASIDE_MAX", 1)
+    monkeypatch.setattr(replication_status, "UNDELIVERED_MAX", 1)
     add_rule("eu-west-1")
     entries = [region.put(photos, f"k{i}") for i in range(4)]
     pass_all("eu-west-1")

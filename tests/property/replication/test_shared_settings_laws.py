@@ -20,20 +20,22 @@ from replication.regions.core.shared_settings import (
     check_shares,
     decide_regions,
     decide_rules,
-    inside,
-    outside,
-    place_of,
+    exported_name,
+    local_name,
     refusal,
-    renewed,
+    register_of,
     share_from,
     share_to,
+    with_start_times,
 )
 
 OWN, OTHER = "us-east-1", "eu-west-1"
 names = st.sampled_from(["archive", "logs", "x", OWN, OTHER])
 homes = st.sampled_from([OTHER, "ap-south-1", "sa-east-1"])
 kinds = st.sampled_from(sorted(HOMED))
-wishes = st.sets(st.sampled_from(Share)).map(lambda shares: renewed({}, shares, len(shares)))
+wishes = st.sets(st.sampled_from(Share)).map(
+    lambda shares: with_start_times({}, shares, len(shares))
+)
 
 
 def value_of(name, region):
@@ -60,10 +62,10 @@ offered = st.lists(offers, max_size=6, unique_by=lambda offer: (offer.home, offe
 
 @given(kinds, names)
 def test_a_register_comes_back_as_the_one_that_it_was(share, name):
-    at_home = place_of(share, name, "")
-    abroad = outside(*at_home, own=OWN)
-    assert abroad == place_of(share, name, OWN) == inside(*abroad, own=OTHER)
-    assert inside(*outside(*abroad, own=OTHER), own=OWN) == at_home
+    at_home = register_of(share, name, "")
+    abroad = exported_name(*at_home, own=OWN)
+    assert abroad == register_of(share, name, OWN) == local_name(*abroad, own=OTHER)
+    assert local_name(*exported_name(*abroad, own=OTHER), own=OWN) == at_home
     assert share_from(*abroad, own=OTHER, sender=OWN) is share
     assert share_from(*abroad, own=OWN, sender=OTHER) is share
     # What is at home there stays between the two.
