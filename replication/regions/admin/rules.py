@@ -193,6 +193,12 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
             choices = [("", "Choose a bucket"), *((name, name) for name in names)]
             self.fields["bucket"].choices = choices  # type: ignore[attr-defined]
 
+    def clean_transforms(self) -> list[object]:
+        transforms = self.cleaned_data["transforms"] or []
+        if not isinstance(transforms, list):
+            raise forms.ValidationError("Write a list of transforms; [] for none.")
+        return transforms
+
     def clean_rpo_seconds(self) -> int:
         return math.ceil(self.cleaned_data["rpo_seconds"] or 0)
 

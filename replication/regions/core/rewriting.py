@@ -96,6 +96,8 @@ def check_rule(rule: Rule, others: Iterable[Rule]) -> None:
 
 def check_steps(steps: Sequence[Step], objects: ReplicationFilter) -> None:
     """Raise `BadTransform` if a step is unknown, incomplete, or would give two keys one name."""
+    if not isinstance(steps, Sequence):
+        raise BadTransform("transforms must be a list")
     if len(steps) > STEPS_MAX:
         raise BadTransform(f"a rule has at most {STEPS_MAX} transforms")
     for number, step in enumerate(steps, start=1):

@@ -185,3 +185,25 @@ def test_the_calls_that_are_shown_make_the_same_rule(console, rule):
     assert set(made) == {"out", "new"}
     assert made["new"].filter.tags == tuple(tags.items())
     assert (made["new"].priority, made["new"].time.minutes) == (3, 15)
+
+
+def test_transforms_that_are_not_a_list_are_refused(console, rule):
+    answer = console.patch("/api/rules/out/", {"transforms": 5}, content_type="application/json")
+    assert answer.status_code == 400
+    assert "transforms must be a list" in answer.content.decode()
+    for url in (url_of("change", rule.pk), f"{url_of('preview')}?rule={rule.pk}"):
+        page = console.post(url, form_of(rule, transforms="5"))
+        assert "Write a list" in page.content.decode()
+
+
+def test_conditions_are_shown_again_as_they_were_typed(console, rule):
+    typed = {**LINES, "filter-subject": ["colour", "tag", "key"]}
+    page = console.post(url_of("change", rule.pk), form_of(rule, **typed)).content.decode()
+    assert "There is no condition on &#x27;colour&#x27;." in page
+    assert '<option value="tag" selected>' in page
+    assert '<option value="not" selected>' in page
+    assert 'value="tier=bulk"' in page
+    as_json = form_of(rule, filter='{"prefix": "b/"}')
+    url = f"{url_of('preview')}?rule={rule.pk}"
+    lines = console.post(url, as_json, headers={"HX-Request": "true"}).content.decode()
+    assert 'name="filter-text" value="b/"' in lines
