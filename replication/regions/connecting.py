@@ -1,4 +1,4 @@
-"""Tests the connection to a region, adds the region, or removes it with its rules."""
+"""Tests the connection to a region, and adds a region that was tested."""
 
 import contextlib
 import json
@@ -14,21 +14,13 @@ from django.conf import settings
 from cluster import transport as cluster_transport
 from replication.core.rules import by_rank
 from replication.log import links, transport
-from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, RegionKind, RegionTest, ReplicationRegion
 from replication.regions import pairing, pairing_keys
 from replication.regions.core.pairing import PairingToken
 from replication.regions.core.region_checks import Check, Verdict, clock_check, worst
 from replication.regions.pairing import INVITE_SCOPE
 from replication.regions.region_rows import CREDENTIALS
-from replication.regions.region_writes import (
-    S3Options,
-    check_new_s3_region,
-    delete_region,
-    delete_rule,
-    refuse_if_storing,
-    save_s3_region,
-)
+from replication.regions.region_writes import S3Options, check_new_s3_region, save_s3_region
 from rs3gw.common import clock, secretbox
 from rs3gw.common.errors import SealError
 
@@ -246,19 +238,3 @@ def add_region(draft: RegionDraft, *, author: str) -> ReplicationRegion:
     if draft.checks:
         _save_test(region, draft.checks, author=author)
     return region
-
-
-def remove_region(region: ReplicationRegion, *, rules: Sequence[str] = (), author: str) -> None:
-    """Remove a region and the named rules to it; their copies stay.
-
-    Raises:
-        ControlError: Another rule leads there.
-    """
-    refuse_if_storing(region)
-    known = BucketReplicationConfig.objects.filter(region=region)
-    others = known.exclude(name__in=rules).values_list("name", flat=True)[:5]
-    if others:
-        raise ControlError(f"Rules still lead to {region.name}: {', '.join(others)}.")
-    for rule in list(known):
-        delete_rule(rule=rule, author=author)
-    delete_region(region=region, author=author)

@@ -97,28 +97,29 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
     return ReplicationRegion.objects.get(name=name)
 
 
-def refuse_if_storing(region: ReplicationRegion) -> None:
+def delete_region(
+    *, region: ReplicationRegion, rules: Sequence[str] = (), author: str = ""
+) -> None:
+    """Remove a remote region and the named rules to it; their copies stay.
+
+    A shared S3 region is also removed in the paired region.
+
+    Raises:
+        ControlError: Another rule, an import or a storage class uses it; nothing was removed.
+    """
     if tier := StorageClass.objects.filter(endpoint=region.name).first():
         raise ControlError(
             f"The storage class {tier} keeps its objects at {region}. Remove that class first."
         )
-
-
-def delete_region(*, region: ReplicationRegion, author: str = "") -> None:
-    """Remove a remote region; a shared S3 region is also removed in the paired region.
-
-    Raises:
-        ControlError: A rule, an import or a storage class still uses it.
-    """
-    refuse_if_storing(region)
-    coming = selectors.importing_buckets(region.name)
-    if coming:
+    if buckets := selectors.importing_buckets(region.name):
         raise ControlError(
-            f"{', '.join(sorted(coming))} is being imported from {region.name}. Finish that first."
+            f"{', '.join(sorted(buckets))} is being imported from {region}. Finish that first."
         )
-    rules = list(region.bucketreplicationconfig_set.values_list("name", flat=True)[:5])
-    if rules:
-        raise ControlError(f"Rules still lead to {region.name}: {', '.join(rules)}.")
+    rows = BucketReplicationConfig.objects.filter(region=region)
+    if others := rows.exclude(name__in=rules).values_list("name", flat=True)[:5]:
+        raise ControlError(f"Rules still lead to {region}: {', '.join(others)}.")
+    for rule in rows:
+        delete_rule(rule=rule, author=author)
     if region.kind == RegionKind.RS3GW:
         share_agreements.leave(region.name, author=author)
     scope, name = register_of(Share.REGIONS, region.name, region.home)

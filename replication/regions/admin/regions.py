@@ -16,7 +16,7 @@ from django.views.decorators.http import require_POST
 from replication.core.region import is_node_address
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
-from replication.regions import connecting, region_writes, share_agreements
+from replication.regions import region_writes, share_agreements
 from replication.regions.admin.connect import VERDICTS
 from replication.regions.connecting import run_region_test, verdict_of
 from replication.regions.core.region_checks import Verdict
@@ -299,5 +299,5 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         rules = request.POST.getlist("rules")
         if rules and request.POST.get("name", "") != obj.name:
             raise ControlError(f"Type {obj.name} to remove it with its rules. Nothing was removed.")
-        connecting.remove_region(obj, rules=rules, author=request.user.get_username())
+        region_writes.delete_region(region=obj, rules=rules, author=request.user.get_username())
         self.log_deleted(request, obj)

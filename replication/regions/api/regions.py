@@ -306,4 +306,4 @@ class RemoveRegionView(APIView):
     def post(self, request: Request, data: Data, name: str) -> None:
         """Remove a region and its rules. The request must name all of these rules."""
         region = get_object_or_404(ReplicationRegion, name=name)
-        connecting.remove_region(region, **data, author=request.user.get_username())
+        region_writes.delete_region(region=region, **data, author=request.user.get_username())

@@ -7,7 +7,7 @@ import pytest
 from django.urls import reverse
 
 from replication.log import registers
-from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion
 from replication.regions import region_writes
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.s3_endpoints import checks
@@ -97,3 +97,13 @@ def test_a_region_goes_with_the_rules_that_its_reader_saw(console, region, bucke
     assert BucketReplicationConfig.objects.count() == 2
     console.post(url, {**named, "rules": ["out", "later"]})
     assert not ReplicationRegion.objects.exists()
+
+
+def test_a_region_that_cannot_be_removed_keeps_its_rules(console, region, bucket):
+    region_writes.save_rule(name="out", bucket="photos", region=region)
+    CopyJob.objects.update(kind="import", state="running", bucket="videos")
+    answer = console.post(
+        f"/api/regions/{region.name}/remove/", {"rules": ["out"]}, content_type="application/json"
+    )
+    assert "videos is being imported" in answer.content.decode()
+    assert BucketReplicationConfig.objects.get().name == "out"

@@ -14,7 +14,6 @@ from replication.log.core.envelope import Batch
 from replication.log.transport import bucket_records
 from replication.models import ReplicationEventRecord, ReplicationRegion
 from replication.regions import region_writes
-from replication.regions.connecting import remove_region
 from rs3gw.storage.core.siblings import in_conflict
 from rs3gw.storage.models import Bucket, InlineBody, ObjectState, ObjectVersion
 from rs3gw.storage.rows import read_siblings
@@ -188,7 +187,7 @@ def test_a_bucket_with_object_lock_keeps_its_versions_whatever_comes_later(regio
 
 
 def test_a_region_that_is_removed_with_its_rules_keeps_the_copies(regions, west, photos):
-    remove_region(west, rules=["photos"], author="olga")
+    region_writes.delete_region(region=west, rules=["photos"], author="olga")
     delete_bucket()
     with regions.at(WEST):
         assert texts("photos") == {"a": "old a", "b": "old b"}

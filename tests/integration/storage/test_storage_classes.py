@@ -14,9 +14,8 @@ from replication.log.doorbell import Doorbell
 from replication.log.errors import ControlError
 from replication.log.publishing import delete_register
 from replication.models import HealingItem, ReplicationRegion, StorageClass
-from replication.regions import connecting
 from replication.regions.core.shared_settings import REGION_SCOPE
-from replication.regions.region_writes import S3Options, save_s3_region
+from replication.regions.region_writes import S3Options, delete_region, save_s3_region
 from replication.repair.healing import worker
 from rs3gw.alerts import measuring
 from rs3gw.backup import services as backup
@@ -352,7 +351,7 @@ def test_class_and_endpoint_stay_until_the_objects_are_back(tier, minio):
     put("old/a")
     run()
     with pytest.raises(ControlError, match="keeps its objects"):
-        connecting.remove_region(region, author="")
+        delete_region(region=region)
     classes.change(tier, brings_back=True, author="")
     run(3)
     with pytest.raises(ControlError, match="still holds"):
@@ -360,7 +359,7 @@ def test_class_and_endpoint_stay_until_the_objects_are_back(tier, minio):
     heal()
     run(2)
     classes.remove(tier, author="")
-    connecting.remove_region(region, author="")
+    delete_region(region=region)
     assert read("old/a") == DATA
     document = setting_documents.read(photos(), "lifecycle")
     setting_documents.write(photos(), "lifecycle", document, author="")
