@@ -9,6 +9,4 @@ class StorageConfig(AppConfig):
     verbose_name = "Storage"
 
     def ready(self) -> None:
-        from rs3gw.storage import checks
-
-        assert checks.check_body_endpoint
+        from rs3gw.storage import checks  # noqa: F401  (registers the system check)

@@ -37,7 +37,7 @@ class VersionDot:
 
 
 def read(version: VersionDot, *, with_tier: bool = False) -> list[Attribute]:
-    """Return the attributes that were set after a version was written; `TIER` is for members."""
+    """Return the attributes that were set after a version was written; `TIER` only on request."""
     return [
         Attribute(name, json.loads(value), Stamp(actor, seq, hlc))
         for name, value, actor, seq, hlc in database.fetch_all(_READ, (version.actor, version.seq))
@@ -61,10 +61,10 @@ def write(version: VersionDot, attribute: Attribute) -> bool:
     """Merge an attribute into a version, in the caller's transaction.
 
     Returns:
-        Whether it is the value that counts now.
+        Whether it has replaced the current value.
     """
-    known = {one.name: one for one in read(version, with_tier=True)}.get(attribute.name)
-    if known is not None and not supersedes(attribute, known):
+    current = {one.name: one for one in read(version, with_tier=True)}.get(attribute.name)
+    if current is not None and not supersedes(attribute, current):
         return False
     stamp = attribute.stamp
     database.execute(
@@ -79,10 +79,10 @@ def write(version: VersionDot, attribute: Attribute) -> bool:
             stamp.hlc,
         ),
     )
-    found = database.fetch_one(_FIND, (version.actor, version.seq))
-    if found is not None:
-        [entry] = rows.read_entries([found[0]])
-        rows.change_labels(found[0], applied(entry.headers, [attribute]))
+    row = database.fetch_one(_FIND, (version.actor, version.seq))
+    if row is not None:
+        [entry] = rows.read_entries([row[0]])
+        rows.change_labels(row[0], applied(entry.headers, [attribute]))
     return True
 
 

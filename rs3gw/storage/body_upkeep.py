@@ -2,15 +2,17 @@
 
 import hashlib
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from django.conf import settings
 
 from rs3gw.common import database
 from rs3gw.common.private_file import sync_directory
-from rs3gw.storage import blobs, file_sums, rows, s3_bodies
+from rs3gw.storage import blobs, collector, file_sums, rows, s3_bodies
 from rs3gw.storage.models import InlineBody
 
 AT_ENDPOINT = -1
@@ -67,22 +69,12 @@ def _drop_file(sha256: str, *, older_than: float) -> bool:
     except FileNotFoundError:
         return False
     if not is_old or is_in_upload(sha256):
-        _put_back(sha256)
+        with suppress(FileNotFoundError):
+            collector.put_back(trash)
         return False
     # The collector may have put it back in between: then it is simply still there.
     trash.unlink(missing_ok=True)
     return not blobs.file_path(sha256).exists()
-
-
-def _put_back(sha256: str) -> None:
-    home, trash = blobs.file_path(sha256), blobs.trash_path(sha256)
-    try:
-        if home.exists():
-            trash.unlink()
-        else:
-            trash.replace(home)
-    except FileNotFoundError:
-        return
 
 
 def read_file(sha256: str) -> Reading | None:
@@ -90,43 +82,32 @@ def read_file(sha256: str) -> Reading | None:
     try:
         file = blobs.file_path(sha256).open("rb", buffering=0)
     except FileNotFoundError:
-        return _read_at_endpoint(sha256)
+        chunks = s3_bodies.read_whole(sha256)
+        return None if chunks is None else _verify(chunks, sha256, AT_ENDPOINT)
     except OSError as error:
         problem = f"it cannot be opened: {error.strerror}"
         return Reading(0, problem, _inode(sha256), is_certain=False)
-    digest, size_bytes = hashlib.sha256(), 0
     with file:
         inode = os.fstat(file.fileno()).st_ino
-        try:
-            while chunk := file.read(file_sums.READ_BYTES):
-                digest.update(chunk)
-                size_bytes += len(chunk)
-        except OSError as error:
-            problem = f"it cannot be read: {error.strerror}"
-            return Reading(size_bytes, problem, inode, is_certain=False)
-    is_right = digest.hexdigest() == sha256
-    return Reading(size_bytes, "" if is_right else "its bytes have another hash", inode)
-
-
-def _read_at_endpoint(sha256: str) -> Reading | None:
-    chunks = s3_bodies.read_whole(sha256)
-    if chunks is None:
-        return None
-    digest, size_bytes = hashlib.sha256(), 0
-    for chunk in chunks:
-        digest.update(chunk)
-        size_bytes += len(chunk)
-    is_right = digest.hexdigest() == sha256
-    return Reading(size_bytes, "" if is_right else "its bytes have another hash", AT_ENDPOINT)
+        return _verify(iter(partial(file.read, file_sums.READ_BYTES), b""), sha256, inode)
 
 
 def read_inline(sha256: str) -> Reading | None:
     """Check a small body against its hash; None if the database does not have it."""
     data = rows.read_inline_unchecked(sha256)
-    if data is None:
-        return None
-    is_right = hashlib.sha256(data).hexdigest() == sha256
-    return Reading(len(data), "" if is_right else "its bytes have another hash")
+    return None if data is None else _verify([data], sha256, inode=0)
+
+
+def _verify(chunks: Iterable[bytes], sha256: str, inode: int) -> Reading:
+    digest, size_bytes = hashlib.sha256(), 0
+    try:
+        for chunk in chunks:
+            digest.update(chunk)
+            size_bytes += len(chunk)
+    except OSError as error:
+        return Reading(size_bytes, f"it cannot be read: {error.strerror}", inode, is_certain=False)
+    is_intact = digest.hexdigest() == sha256
+    return Reading(size_bytes, "" if is_intact else "its bytes have another hash", inode)
 
 
 def _inode(sha256: str) -> int:
@@ -142,16 +123,15 @@ def aside_directory() -> Path:
 
 
 def set_file_aside(sha256: str, *, inode: int, now_ms: int) -> Path | None:
-    """Move a damaged body to the quarantine; return its new place.
+    """Move a damaged body to the quarantine; return its new path.
 
     Returns:
         None if the file was deleted or replaced since it was checked.
     """
+    target = _quarantine_path(sha256, now_ms)
     if inode == AT_ENDPOINT:
-        target = _new_place(sha256, now_ms)
         return target if s3_bodies.set_aside(sha256, target) else None
     source = blobs.file_path(sha256)
-    target = _new_place(sha256, now_ms)
     try:
         source.replace(target)
     except FileNotFoundError:
@@ -168,7 +148,7 @@ def keep_inline_aside(sha256: str, *, now_ms: int) -> Path | None:
     data = rows.read_inline_unchecked(sha256)
     if data is None:
         return None
-    target = _new_place(sha256, now_ms)
+    target = _quarantine_path(sha256, now_ms)
     target.write_bytes(data)
     return target
 
@@ -178,7 +158,7 @@ def delete_inline(sha256: str) -> None:
     InlineBody.objects.filter(sha256=sha256).delete()
 
 
-def _new_place(sha256: str, now_ms: int) -> Path:
+def _quarantine_path(sha256: str, now_ms: int) -> Path:
     directory = aside_directory()
     directory.mkdir(parents=True, exist_ok=True)
     return directory / f"{sha256}.{now_ms}"
@@ -191,10 +171,10 @@ def files_after(name: str) -> Iterator[str]:
         if directory < name[:2]:
             continue
         try:
-            found = sorted(path.name for path in (root / directory).iterdir())
+            names = sorted(path.name for path in (root / directory).iterdir())
         except FileNotFoundError:
             continue
-        yield from (entry for entry in found if entry > name)
+        yield from (entry for entry in names if entry > name)
 
 
 def count_files() -> tuple[int, int]:
@@ -202,24 +182,15 @@ def count_files() -> tuple[int, int]:
     bodies = size_bytes = 0
     root = Path(settings.RS3GW_DATA_DIR) / "blobs"
     for directory in DIRECTORIES:
-        try:
-            with os.scandir(root / directory) as found:
-                for entry in found:
-                    bodies += 1
-                    size_bytes += _size(entry)
-        except FileNotFoundError:
-            continue
+        with suppress(FileNotFoundError), os.scandir(root / directory) as files:
+            for file in files:
+                bodies += 1
+                with suppress(FileNotFoundError):
+                    size_bytes += file.stat().st_size
     return bodies, size_bytes
-
-
-def _size(entry: "os.DirEntry[str]") -> int:
-    try:
-        return entry.stat().st_size
-    except FileNotFoundError:
-        return 0
 
 
 def inline_after(name: str, limit: int) -> list[str]:
     """Return the names of the next small bodies in the database, in order."""
-    found = InlineBody.objects.filter(sha256__gt=name).order_by("sha256")
-    return list(found.values_list("sha256", flat=True)[:limit])
+    bodies = InlineBody.objects.filter(sha256__gt=name).order_by("sha256")
+    return list(bodies.values_list("sha256", flat=True)[:limit])

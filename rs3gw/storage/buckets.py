@@ -9,9 +9,7 @@ from django.db.models import Q
 from rs3gw.common import clock, hlc
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import conflicts, rows
-from rs3gw.storage.core.siblings import (
-    Stamp,
-)
+from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import (
     Bucket,
     BucketState,
@@ -50,8 +48,8 @@ def insert_bucket(
 
 def bucket_histories(bucket: Bucket) -> Iterator[VectorClock]:
     """Yield the history of each value in a bucket, tombstones too: its context and its dot."""
-    found = ObjectVersion.objects.filter(bucket=bucket).values_list("actor", "seq", "context")
-    for actor, seq, context in found.iterator():
+    versions = ObjectVersion.objects.filter(bucket=bucket).values_list("actor", "seq", "context")
+    for actor, seq, context in versions.iterator():
         yield VectorClock.from_json(context).with_dot(actor, seq)
 
 
@@ -70,7 +68,7 @@ def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
         ConflictRecord.objects.filter(bucket=source).update(bucket=target)
         return
     # Merging the values finds the unsettled conflicts again.
-    conflicts.drop_of(source, is_standing=True)
+    conflicts.drop_of(source, only_standing=True)
     ConflictRecord.objects.filter(bucket=source).update(bucket=target)
     while True:
         ids = list(moving.order_by("pk").values_list("pk", flat=True)[:MOVE_ROWS])
@@ -98,8 +96,8 @@ def _covered(seen: VectorClock) -> Q:
 def purge_versions(bucket: Bucket, seen: VectorClock) -> None:
     """Remove the versions that the deletes of a bucket had seen."""
     covered = ObjectVersion.objects.filter(_covered(seen), bucket=bucket)
-    going: dict[str, set[int]] = {}
+    ids_by_key: dict[str, set[int]] = {}
     for row_id, key in covered.values_list("pk", "key"):
-        going.setdefault(key, set()).add(row_id)
-    for key, row_ids in going.items():
+        ids_by_key.setdefault(key, set()).add(row_id)
+    for key, row_ids in ids_by_key.items():
         take_out(bucket.pk, key, row_ids)

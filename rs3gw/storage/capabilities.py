@@ -1,4 +1,4 @@
-"""Stores which features the S3 endpoints support that this node uses."""
+"""Stores which features each S3 endpoint supports."""
 
 from dataclasses import replace
 from typing import Any
@@ -26,13 +26,13 @@ def note_opaque_tags(endpoint: str, bucket: str) -> Capabilities:
     return learn(endpoint, opaque_tag_buckets=buckets[-OPAQUE_BUCKETS_MAX:])
 
 
-def learn(endpoint: str, **found: Any) -> Capabilities:
+def learn(endpoint: str, **changes: Any) -> Capabilities:
     """Record some capabilities of an endpoint, and return all of them."""
     now = clock.utcnow()
     with transaction.atomic():
         rows = EndpointCapabilities.objects.select_for_update()
         row, _ = rows.get_or_create(endpoint=endpoint, defaults={"found_at": now})
-        known = replace(row.capabilities(), **found)
+        known = replace(row.capabilities(), **changes)
         row.found, row.found_at = known.to_json(), now
         row.save()
     return known

@@ -12,19 +12,19 @@ from rs3gw.storage.errors import BodyStoreDown
 @register("storage")
 def check_body_endpoint(app_configs: Any, **_: Any) -> list[CheckMessage]:
     """Try the endpoint, but only in `rs3gw check`: other commands must not wait for it."""
-    place = settings.RS3GW_BODY_ENDPOINT
-    if place is None or sys.argv[1:2] != ["check"]:
+    store = settings.RS3GW_BODY_ENDPOINT
+    if store is None or sys.argv[1:2] != ["check"]:
         return []
     from rs3gw.storage.s3_endpoint import S3Endpoint
 
-    endpoint = S3Endpoint(place, "")
+    endpoint = S3Endpoint(store, "")
     try:
         next(endpoint.names(), None)
         keeps_versions = endpoint.keeps_versions()
     except BodyStoreDown as error:
         return [
             Error(
-                f"The bucket {place.bucket} of RS3GW_BODY_STORE_URL cannot be used: {error.reason}",
+                f"The bucket {store.bucket} of RS3GW_BODY_STORE_URL cannot be used: {error.reason}",
                 hint="Check the address and credentials in the settings RS3GW_BODY_STORE_*.",
                 id="storage.E001",
             )
@@ -33,7 +33,7 @@ def check_body_endpoint(app_configs: Any, **_: Any) -> list[CheckMessage]:
         return []
     return [
         Warning(
-            f"The bucket {place.bucket} keeps versions, so deleted bodies still take space.",
+            f"The bucket {store.bucket} keeps versions, so deleted bodies still take space.",
             hint="Use a bucket without versions: bodies never change.",
             id="storage.W001",
         )

@@ -21,7 +21,7 @@ from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import InlineBody
 
 BATCH_ROWS = 500
-# On a full disk, a body goes after twice this time: twice as long as a write waits for its commit.
+# As long as a write waits for its commit. On a full disk, a body is deleted after twice this time.
 FULL_DISK_GRACE_SECONDS = 60.0
 FULL_DISK_RESERVES = 4
 LOCK_NAME = "collector.lock"
@@ -52,9 +52,22 @@ def is_named(sha256: str) -> bool:
 
 
 def collect(*, now: float, grace_seconds: float) -> int:
-    """Run one sweep and return the number of deleted bodies; none while they are `held`."""
-    with unless_held() as is_ours:
-        return _collect(now=now, grace_seconds=grace_seconds) if is_ours else 0
+    """Run one sweep and return the number of deleted bodies; 0 while a caller of `held` works."""
+    with unless_held() as has_lock:
+        if not has_lock:
+            return 0
+        cutoff = now - grace_seconds
+        deleted = _collect_files(cutoff)
+        for path in _files(blobs.incoming_directory().parent / "incoming"):
+            if _is_older(path, cutoff):
+                path.unlink(missing_ok=True)
+        deleted += _collect_inline(now=now, grace_seconds=grace_seconds)
+        # If the endpoint is down, that is logged, and the next sweep tries again.
+        with suppress(BodyStoreDown):
+            deleted += s3_bodies.sweep(
+                now=now, grace_seconds=grace_seconds, is_needed=_is_needed_at_endpoint
+            )
+        return deleted
 
 
 def make_room(*, now: float) -> int:
@@ -62,18 +75,16 @@ def make_room(*, now: float) -> int:
     if disk_reserve.has_room(FULL_DISK_RESERVES):
         return 0
     grace_seconds = min(FULL_DISK_GRACE_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
-    with unless_held() as is_ours:
-        if not is_ours:
+    with unless_held() as has_lock:
+        if not has_lock:
             return 0
         deleted = _collect_files(now - grace_seconds)
         return deleted + _collect_inline(now=now, grace_seconds=2 * grace_seconds)
 
 
-@contextmanager
-def held() -> Iterator[None]:
+def held() -> AbstractContextManager[bool]:
     """Keep the collector from deleting any body meanwhile."""
-    with _locked(fcntl.LOCK_SH):
-        yield
+    return _locked(fcntl.LOCK_SH)
 
 
 def unless_held() -> AbstractContextManager[bool]:
@@ -82,12 +93,12 @@ def unless_held() -> AbstractContextManager[bool]:
 
 
 @contextmanager
-def _locked(how: int) -> Iterator[bool]:
+def _locked(flags: int) -> Iterator[bool]:
     """Take the lock that keeps sweeps and users of `held` apart."""
     path = Path(settings.RS3GW_DATA_DIR) / LOCK_NAME
     with path.open("w") as file:
         try:
-            fcntl.flock(file, how)
+            fcntl.flock(file, flags)
         except BlockingIOError:
             yield False
         else:
@@ -99,21 +110,6 @@ def _collect_files(cutoff: float) -> int:
     for path in _files(Path(settings.RS3GW_DATA_DIR) / "blobs"):
         if _is_older(path, cutoff) and not is_named(path.name):
             _move_to_trash(path, cutoff)
-    return deleted
-
-
-def _collect(*, now: float, grace_seconds: float) -> int:
-    cutoff = now - grace_seconds
-    deleted = _collect_files(cutoff)
-    for path in _files(blobs.incoming_directory().parent / "incoming"):
-        if _is_older(path, cutoff):
-            path.unlink(missing_ok=True)
-    deleted += _collect_inline(now=now, grace_seconds=grace_seconds)
-    # If the endpoint is down, that is logged, and the next sweep tries again.
-    with suppress(BodyStoreDown):
-        deleted += s3_bodies.sweep(
-            now=now, grace_seconds=grace_seconds, is_needed=_is_needed_at_endpoint
-        )
     return deleted
 
 
@@ -137,22 +133,23 @@ def _move_to_trash(path: Path, cutoff: float) -> None:
         return
     # The same bytes may have arrived again between the check and the move.
     if not _is_older(target, cutoff) or is_named(target.name):
-        _put_back(target)
+        put_back(target)
 
 
-def _put_back(target: Path) -> None:
-    home = blobs.file_path(target.name)
-    if home.exists():
-        target.unlink(missing_ok=True)
+def put_back(trashed: Path) -> None:
+    """Restore a body from the trash, unless a new copy has arrived."""
+    path = blobs.file_path(trashed.name)
+    if path.exists():
+        trashed.unlink(missing_ok=True)
     else:
-        target.replace(home)
+        trashed.replace(path)
 
 
 def _empty_trash(cutoff: float) -> int:
     deleted = 0
     for path in _files(Path(settings.RS3GW_DATA_DIR) / "trash"):
         if is_named(path.name):
-            _put_back(path)
+            put_back(path)
         elif path.stat().st_ctime < cutoff:
             path.unlink(missing_ok=True)
             deleted += 1

@@ -39,7 +39,7 @@ class Move:
 
     Attributes:
         before: The values that were in conflict; () for none.
-        after: Those that are now.
+        after: The values that are in conflict now.
         gone: Entries that left the index.
         write: What was written; None when values were forgotten.
     """
@@ -54,15 +54,17 @@ class Move:
 
 def follow(move: Move) -> None:
     """Update the conflict records of a key after its values have changed."""
-    stamps = [[s.stamp for s in values] for values in (move.before, move.after)]
-    names = [identity_of(move.key, found) if found else "" for found in stamps]
+    old_identity, new_identity = (
+        identity_of(move.key, [s.stamp for s in values]) if values else ""
+        for values in (move.before, move.after)
+    )
     if move.write is not None and move.write.settles is not None:
         settle(move.write, move.write.settles, move.gone)
-    if names[0] == names[1]:
+    if old_identity == new_identity:
         return
-    former = ConflictRecord.objects.filter(identity=names[0], is_standing=True).first()
+    former = ConflictRecord.objects.filter(identity=old_identity, is_standing=True).first()
     if move.after:
-        _open(names[1], move, former)
+        _open(new_identity, move, former)
     if former is None:
         return
     if move.after or move.write is not None:
@@ -76,10 +78,11 @@ def _open(identity: str, move: Move, former: ConflictRecord | None) -> None:
     if ConflictRecord.objects.filter(identity=identity).exists():
         return
     record = ConflictRecord(identity=identity, bucket_id=move.bucket_id, key=move.key)
-    record.detected_at = _time_of(s.stamp for s in move.after)
-    _judge(record, resolution.strategy_text(move.bucket_id), move.after)
+    stamps = [s.stamp for s in move.after]
+    record.detected_at = _time_of(stamps)
+    _apply_strategy(record, resolution.strategy_text(move.bucket_id), move.after)
     record.save()
-    _add_values(record, [s.stamp for s in move.after], _entries(move.after))
+    _add_values(record, stamps, _entries(move.after))
     # A conflict that gains a value is not counted again.
     was_waiting = former is None or former.state == ConflictState.OPEN
     _count(
@@ -90,17 +93,17 @@ def _open(identity: str, move: Move, former: ConflictRecord | None) -> None:
     )
 
 
-def _judge(record: ConflictRecord, rule: str, siblings: Sequence[Sibling]) -> None:
+def _apply_strategy(record: ConflictRecord, rule: str, siblings: Sequence[Sibling]) -> None:
     """Record which value the bucket's strategy chooses."""
     decision = resolution.decision(rule, siblings)
     stamp = decision.winner.stamp
-    record.rule, record.strategy = rule, _label(rule)
+    record.rule, record.strategy = rule, _strategy_kind(rule)
     record.winner_actor, record.winner_seq = stamp.actor, stamp.seq
     record.error = decision.error
     record.state = ConflictState.OPEN if decision.is_open else ConflictState.AUTO
 
 
-def _label(rule: str) -> str:
+def _strategy_kind(rule: str) -> str:
     try:
         return str(parse_strategy(rule).kind)
     except Rs3gwError:
@@ -145,10 +148,10 @@ def settle(write: Entry, settlement: Settlement, gone: Sequence[Entry] = ()) -> 
     identity = identity_of(write.key, settlement.writes)
     written_at = clock.from_ms(hlc.physical_ms(write.hlc))
     record = ConflictRecord.objects.filter(identity=identity).first()
-    if record is None and written_at < _oldest_kept():
+    if record is None and written_at < _retention_cutoff():
         return
     if record is None:
-        record = _settled_before_seen(identity, write, settlement.writes, gone)
+        record = _create_settled(identity, write, settlement.writes, gone)
     order = [write.hlc, write.actor, write.seq]
     if record.settled_order and record.settled_order > order:
         return
@@ -156,7 +159,7 @@ def settle(write: Entry, settlement: Settlement, gone: Sequence[Entry] = ()) -> 
     _close(record, written_at, is_by_person=bool(settlement.by))
 
 
-def _settled_before_seen(
+def _create_settled(
     identity: str, write: Entry, stamps: Sequence[Stamp], gone: Sequence[Entry]
 ) -> ConflictRecord:
     rule = resolution.strategy_text(write.bucket_id)
@@ -166,15 +169,15 @@ def _settled_before_seen(
         key=write.key,
         state=ConflictState.AUTO,
         rule=rule,
-        strategy=_label(rule),
+        strategy=_strategy_kind(rule),
         detected_at=_time_of(stamps),
     )
-    _add_values(record, stamps, [*_known_of(stamps), *gone])
+    _add_values(record, stamps, [*_entries_of_other_records(stamps), *gone])
     _count(record.strategy, detected=True, resolved=True)
     return record
 
 
-def _known_of(stamps: Iterable[Stamp]) -> Iterable[Entry]:
+def _entries_of_other_records(stamps: Iterable[Stamp]) -> Iterable[Entry]:
     """Yield the entries of these writes that other conflict records have."""
     for stamp in stamps:
         values = ConflictValue.objects.filter(actor=stamp.actor, seq=stamp.seq)
@@ -211,19 +214,19 @@ def read_entry(value: ConflictValue) -> Entry | None:
 def judge_again(record: ConflictRecord, rule: str, siblings: Sequence[Sibling]) -> None:
     """Decide a standing conflict by another strategy."""
     was_open = record.state == ConflictState.OPEN
-    _judge(record, rule, siblings)
+    _apply_strategy(record, rule, siblings)
     record.save()
     is_settled = was_open and record.state == ConflictState.AUTO
     _count(record.strategy, resolved=is_settled, error=bool(record.error))
 
 
-def _oldest_kept() -> datetime:
+def _retention_cutoff() -> datetime:
     return clock.utcnow() - timedelta(seconds=settings.RS3GW_CONFLICT_RETENTION_SECONDS)
 
 
 def expire() -> int:
     """Delete old settled conflicts and their losing values; return how many."""
-    old = ConflictRecord.objects.filter(is_standing=False, settled_at__lt=_oldest_kept())
+    old = ConflictRecord.objects.filter(is_standing=False, settled_at__lt=_retention_cutoff())
     return drop(list(old.order_by("settled_at")[:BATCH_ROWS]))
 
 
@@ -234,13 +237,13 @@ def drop(records: Sequence[ConflictRecord]) -> int:
     return len(records)
 
 
-def drop_of(bucket: Bucket, *, is_standing: bool | None = None) -> None:
-    """Delete the records of a bucket: all, the standing ones, or the settled ones."""
+def drop_of(bucket: Bucket, *, only_standing: bool = False) -> None:
+    """Delete the conflict records of a bucket."""
     records = ConflictRecord.objects.filter(bucket=bucket)
-    if is_standing is not None:
-        records = records.filter(is_standing=is_standing)
-    while found := list(records[:BATCH_ROWS]):
-        drop(found)
+    if only_standing:
+        records = records.filter(is_standing=True)
+    while batch := list(records[:BATCH_ROWS]):
+        drop(batch)
 
 
 def _time_of(stamps: Iterable[Stamp]) -> datetime:

@@ -30,9 +30,9 @@ class _Buffer(threading.local):
 
 
 _buffer = _Buffer()
-_compared: dict[tuple[object, ...], float] = {}
+_checked_at: dict[tuple[object, ...], float] = {}
 # For file systems without extended attributes.
-_kept: dict[tuple[object, ...], BlockSums] = {}
+_sums_in_memory: dict[tuple[object, ...], BlockSums] = {}
 
 
 def keep_sums(file: IO[bytes], sums: BlockSums) -> None:
@@ -50,20 +50,20 @@ def check(file: IO[bytes], sha256: str, start: int, length: int) -> None:
     state = _state_of(file, sha256)
     sums = _sums_of(file, state)
     if sums is not None:
-        wanted = sums.blocks(start, length)
-        compared_at = _compared.get((*state, wanted))
-        if compared_at is not None and clock.monotonic() - compared_at < FRESH_SECONDS:
+        blocks = sums.blocks(start, length)
+        checked_at = _checked_at.get((*state, blocks))
+        if checked_at is not None and clock.monotonic() - checked_at < FRESH_SECONDS:
             return
-        if _are_same(file, sums, wanted):
-            _remember(_compared, (*state, wanted), clock.monotonic())
+        if _blocks_match(file, sums, blocks):
+            _remember(_checked_at, (*state, blocks), clock.monotonic())
             return
     # The checksums are missing, or may be damaged themselves.
-    sums = _sum_up(file, sha256)
+    sums = _verify_whole(file, sha256)
     keep_sums(file, sums)
     # Writing the attribute changes the file's state.
     state = _state_of(file, sha256)
-    _remember(_kept, state, sums)
-    _remember(_compared, (*state, sums.blocks(start, length)), clock.monotonic())
+    _remember(_sums_in_memory, state, sums)
+    _remember(_checked_at, (*state, sums.blocks(start, length)), clock.monotonic())
 
 
 def read_range(file: IO[bytes], sha256: str, start: int, length: int) -> Iterator[bytes]:
@@ -105,7 +105,7 @@ def _sums_of(file: IO[bytes], state: _State) -> BlockSums | None:
     try:
         data = os.getxattr(file.fileno(), ATTRIBUTE)
     except OSError:
-        return _kept.get(state)
+        return _sums_in_memory.get(state)
     return unpack(data, state.size_bytes)
 
 
@@ -120,18 +120,18 @@ def _pieces(file: IO[bytes], start: int, end: int) -> Iterator[memoryview]:
         yield view[:size_bytes]
 
 
-def _are_same(file: IO[bytes], sums: BlockSums, blocks: range) -> bool:
+def _blocks_match(file: IO[bytes], sums: BlockSums, blocks: range) -> bool:
     for number in blocks:
-        found = 0
+        block_crc = 0
         start = number * sums.block_bytes
         for piece in _pieces(file, start, start + sums.block_bytes):
-            found = crc(piece, found)
-        if found != sums.sums[number]:
+            block_crc = crc(piece, block_crc)
+        if block_crc != sums.sums[number]:
             return False
     return True
 
 
-def _sum_up(file: IO[bytes], sha256: str) -> BlockSums:
+def _verify_whole(file: IO[bytes], sha256: str) -> BlockSums:
     """Check a file against its SHA-256, and return its block checksums.
 
     Raises:

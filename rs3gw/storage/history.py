@@ -21,14 +21,14 @@ def last_hlc(moment: datetime) -> int:
 def entry_at(bucket: Bucket, key: str, moment: datetime) -> Entry | None:
     """Return the object that readers saw at a time; None if there was none."""
     until = last_hlc(moment)
-    # A version that was deleted for good is gone from all times.
+    # A permanently deleted version is hidden at earlier times too.
     values = [
         s for s in rows.read_siblings(bucket.pk, key) if s.stamp.hlc <= until or s.is_tombstone
     ]
-    best = latest(values, resolution.picker(bucket.pk))
-    if best is None or best.is_delete():
+    winner = latest(values, resolution.picker(bucket.pk))
+    if winner is None or winner.is_delete():
         return None
-    return next(iter(rows.read_entries([best.row_id])), None)
+    return next(iter(rows.read_entries([winner.row_id])), None)
 
 
 def oldest_kept(bucket: Bucket) -> datetime:
@@ -38,9 +38,9 @@ def oldest_kept(bucket: Bucket) -> datetime:
 
 
 def complete_since(bucket: Bucket) -> datetime | None:
-    """Return from when on no version is missing; None if history is off."""
-    kept = History.from_text(bucket.history)
-    return max(clock.from_ms(kept.since_ms), oldest_kept(bucket)) if kept.days else None
+    """Return the time since which no version is missing; None if history is off."""
+    history = History.from_text(bucket.history)
+    return max(clock.from_ms(history.since_ms), oldest_kept(bucket)) if history.days else None
 
 
 def check_moment(bucket: Bucket, moment: datetime) -> None:

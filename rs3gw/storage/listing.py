@@ -1,7 +1,7 @@
 """Pages of a bucket in key order, read by walking the index.
 
-A page costs as many rows as it has items and groups, whatever the bucket's size: a group under a
-common prefix is left by seeking past it.
+A page costs as many rows as it has items and groups, whatever the bucket's size: one seek skips all
+keys under a common prefix.
 """
 
 import threading
@@ -13,14 +13,11 @@ from functools import partial
 from typing import Generic, NamedTuple, TypeVar, cast
 
 from rs3gw.common import database
-from rs3gw.common.database import own_connection
 from rs3gw.storage import history, resolution, rows
-from rs3gw.storage.core import listing
+from rs3gw.storage.core.listing import Page, common_prefix, successor
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.core.row_sums import dump
-from rs3gw.storage.models import (
-    Bucket,
-)
+from rs3gw.storage.models import Bucket
 
 # The largest page that S3 asks for, and the row that tells whether there is more.
 BATCH_ROWS = 1001
@@ -57,7 +54,6 @@ _POSITION = (
 # SQLite's driver gives up Python's global lock for each value that it reads. Threads that read
 # pages at the same time would switch thousands of times a page, so they take turns.
 _sqlite_turn = threading.Lock()
-ListPage = listing.Page[Entry]
 
 
 class Listed(NamedTuple):
@@ -98,7 +94,7 @@ E = TypeVar("E", Entry, Listed)
 
 
 @dataclass(slots=True)
-class VersionPage(listing.Page[Entry]):
+class VersionPage(Page[Entry]):
     """A page of versions: by key, and the newest first within a key."""
 
     @property
@@ -114,27 +110,24 @@ class VersionPage(listing.Page[Entry]):
 
 
 @dataclass(frozen=True, slots=True)
-class _Range(Generic[E]):
-    """A range of keys from `position` to before `end`, and how to convert its rows."""
+class _Scan(Generic[E]):
+    """Reads the keys below a prefix in batches, and converts their rows."""
 
     bucket_id: int
-    columns: str
-    make: Callable[[int, list[database.Row]], list[E]]
-    position: str
-    is_inclusive: bool
-    end: str | None
-    template: str = _KEYS
+    prefix: str
+    template: str
+    convert: Callable[[list[database.Row]], list[E]]
+    columns: str = rows.ENTRY_COLUMNS
 
-    def read(self, limit: int) -> list[E]:
-        upper = "" if self.end is None else "AND key < %s"
-        op = ">=" if self.is_inclusive else ">"
+    def read(self, position: str, limit: int, *, is_inclusive: bool) -> list[E]:
+        end = successor(self.prefix)
+        upper = "" if end is None else "AND key < %s"
+        bounds = [position] if end is None else [position, end]
+        op = ">=" if is_inclusive else ">"
         statement = self.template.format(columns=self.columns, op=op, upper=upper)
-        bounds: tuple[str, ...] = (
-            (self.position,) if self.end is None else (self.position, self.end)
-        )
-        with _sqlite_turn if own_connection().vendor == "sqlite" else nullcontext():
-            found = database.fetch_all(statement, (self.bucket_id, *bounds, limit))
-        return self.make(self.bucket_id, found)
+        with _sqlite_turn if database.own_connection().vendor == "sqlite" else nullcontext():
+            batch = database.fetch_all(statement, (self.bucket_id, *bounds, limit))
+        return self.convert(batch)
 
     def shows(self, entry: E) -> bool:
         """Return whether a row belongs on the page."""
@@ -145,10 +138,8 @@ class _Range(Generic[E]):
         return []
 
 
-class _VersionRange(_Range[Entry]):
-    """The same with all versions of each key."""
-
-    __slots__ = ()
+class _VersionScan(_Scan[Entry]):
+    """Reads all versions of each key."""
 
     def shows(self, entry: Entry) -> bool:
         return _is_shown(entry)
@@ -157,10 +148,8 @@ class _VersionRange(_Range[Entry]):
         return _older_than(self.bucket_id, last.key, (last.hlc, last.actor, last.seq), limit)
 
 
-class _PastRange(_Range[Entry]):
-    """The same with the version that each key had at a time."""
-
-    __slots__ = ()
+class _HistoryScan(_Scan[Entry]):
+    """Reads the version that each key had at an earlier time."""
 
     def shows(self, entry: Entry) -> bool:
         return not entry.is_delete_marker
@@ -174,17 +163,17 @@ def list_keys(
     start_after: str = "",
     max_keys: int = 1000,
     as_of: datetime | None = None,
-) -> ListPage:
+) -> Page[Entry]:
     """Return one page of the objects in key order, as in ListObjects: now, or at a past time."""
-    if as_of is not None:
-        return _list_past(bucket, as_of, prefix, delimiter, start_after, max_keys)
-    make = (rows.ENTRY_COLUMNS, _entries)
-    return _list(bucket, make, prefix, delimiter, start_after, max_keys)
+    if as_of is None:
+        return _list(_Scan(bucket.pk, prefix, _KEYS, _entries), delimiter, start_after, max_keys)
+    page: Page[Entry] = Page(keys_max=max_keys)
+    if max_keys:
+        _fill(page, _history_scan(bucket, prefix, as_of), delimiter, start_after)
+    return page
 
 
-def _list_past(
-    bucket: Bucket, as_of: datetime, prefix: str, delimiter: str, start_after: str, max_keys: int
-) -> ListPage:
+def _history_scan(bucket: Bucket, prefix: str, as_of: datetime) -> _HistoryScan:
     def winner(newest: Entry) -> Entry:
         # The newest version may have lost against a concurrent write.
         if newest.is_latest or not (bucket.resolution or newest.version_id == NULL_VERSION):
@@ -192,55 +181,39 @@ def _list_past(
         return history.entry_at(bucket, newest.key, as_of) or replace(newest, is_delete_marker=True)
 
     state = "state <> 'tombstone'" if bucket.resolution else "state = 'live'"
-    walked = _PastRange(
-        bucket.pk,
-        rows.ENTRY_COLUMNS,
-        lambda _, found: [winner(rows.to_entry(row)) for row in found],
-        *_first_position(prefix, delimiter, start_after),
-        listing.successor(prefix) if prefix else None,
-        _KEYS_AT.format(state=state, until=history.last_hlc(as_of)),
+    template = _KEYS_AT.format(state=state, until=history.last_hlc(as_of))
+    return _HistoryScan(
+        bucket.pk, prefix, template, lambda batch: [winner(rows.to_entry(row)) for row in batch]
     )
-    page: ListPage = listing.Page(keys_max=max_keys)
-    if max_keys:
-        _fill(page, walked, prefix, delimiter)
-    return page
 
 
 def list_lines(
     *, bucket: Bucket, prefix: str, delimiter: str, start_after: str, max_keys: int
-) -> listing.Page[Listed]:
+) -> Page[Listed]:
     """Return the same page as `list_keys`, with only the columns that ListObjects needs."""
-    make = (", ".join(Listed._fields), _lines)
-    return _list(bucket, make, prefix, delimiter, start_after, max_keys)
+
+    def lines(batch: list[database.Row]) -> list[Listed]:
+        rows.check_lines(bucket.pk, batch)
+        return list(map(_listed, batch))
+
+    scan = _Scan(bucket.pk, prefix, _KEYS, lines, columns=", ".join(Listed._fields))
+    return _list(scan, delimiter, start_after, max_keys)
 
 
-def _entries(_: int, found: list[database.Row]) -> list[Entry]:
-    return [rows.to_entry(row) for row in found]
+def _entries(batch: list[database.Row]) -> list[Entry]:
+    return [rows.to_entry(row) for row in batch]
 
 
-def _lines(bucket_id: int, found: list[database.Row]) -> list[Listed]:
-    rows.check_lines(bucket_id, found)
-    return list(map(_listed, found))
-
-
-def _list(
-    bucket: Bucket,
-    make: tuple[str, Callable[[int, list[database.Row]], list[E]]],
-    prefix: str,
-    delimiter: str,
-    start_after: str,
-    max_keys: int,
-) -> listing.Page[E]:
-    page: listing.Page[E] = listing.Page(keys_max=max_keys)
-    position, is_inclusive = _first_position(prefix, delimiter, start_after)
-    end = listing.successor(prefix) if prefix else None
-    walked = _Range(bucket.pk, *make, position, is_inclusive, end)
+def _list(scan: _Scan[E], delimiter: str, start_after: str, max_keys: int) -> Page[E]:
+    page: Page[E] = Page(keys_max=max_keys)
     if max_keys > 0 and delimiter:
-        _fill(page, walked, prefix, delimiter)
+        _fill(page, scan, delimiter, start_after)
     elif max_keys > 0:
-        found = walked.read(max_keys + 1)
-        page.entries, page.is_truncated = found[:max_keys], len(found) > max_keys
-        page.next_start_after = page.entries[-1].key if found else ""
+        # Without groups, one query gives the whole page.
+        position, is_inclusive = _first_position(scan.prefix, delimiter, start_after)
+        entries = scan.read(position, max_keys + 1, is_inclusive=is_inclusive)
+        page.entries, page.is_truncated = entries[:max_keys], len(entries) > max_keys
+        page.next_start_after = page.entries[-1].key if entries else ""
     return page
 
 
@@ -261,11 +234,7 @@ def list_versions(
         for entry in _older_versions(bucket, key_marker, version_marker, max_keys + 1):
             if not page.add_entry(entry.key, entry):
                 return page
-    position, is_inclusive = _first_position(prefix, delimiter, key_marker)
-    end = listing.successor(prefix) if prefix else None
-    made = (rows.ENTRY_COLUMNS, _entries)
-    walked = _VersionRange(bucket.pk, *made, position, is_inclusive, end, _VERSIONS)
-    _fill(page, walked, prefix, delimiter)
+    _fill(page, _VersionScan(bucket.pk, prefix, _VERSIONS, _entries), delimiter, key_marker)
     return page
 
 
@@ -293,8 +262,8 @@ def _older_versions(bucket: Bucket, key: str, version_id: str, limit: int) -> li
 
 def _older_than(bucket_id: int, key: str, dot: Sequence[int], limit: int) -> list[Entry]:
     """Return the versions of a key before the one with this (hlc, actor, seq)."""
-    found = database.fetch_all(_OLDER, (bucket_id, key, *dot, limit))
-    return [entry for entry in map(rows.to_entry, found) if _is_shown(entry)]
+    older = database.fetch_all(_OLDER, (bucket_id, key, *dot, limit))
+    return [entry for entry in map(rows.to_entry, older) if _is_shown(entry)]
 
 
 def _is_shown(entry: Entry) -> bool:
@@ -304,42 +273,45 @@ def _is_shown(entry: Entry) -> bool:
     return resolution.winning_row(entry.bucket_id, entry.key, entry.version_id) == entry.row_id
 
 
-def _fill(page: listing.Page[E], walked: _Range[E], prefix: str, delimiter: str) -> None:
+def _fill(page: Page[E], scan: _Scan[E], delimiter: str, start_after: str) -> None:
+    """Add entries and groups to a page until it is full or the scan ends."""
+    prefix = scan.prefix
+    position, is_inclusive = _first_position(prefix, delimiter, start_after)
     batch_max = batch = min(BATCH_ROWS, page.keys_max + 1)
     while True:
-        found = walked.read(batch)
+        entries = scan.read(position, batch, is_inclusive=is_inclusive)
         items_before = page.item_count()
         skip_to: str | None = None
-        for entry in found:
-            if (skip_to is not None and entry.key < skip_to) or not walked.shows(entry):
+        for entry in entries:
+            if (skip_to is not None and entry.key < skip_to) or not scan.shows(entry):
                 continue
-            group = listing.common_prefix(entry.key, prefix, delimiter)
+            group = common_prefix(entry.key, prefix, delimiter)
             if group is None:
                 added = page.add_entry(entry.key, entry)
             else:
-                added, skip_to = page.add_group(group), listing.successor(group)
+                added, skip_to = page.add_group(group), successor(group)
             if not added or (group is not None and skip_to is None):
                 return
-        if len(found) < batch:
+        if len(entries) < batch:
             return
-        last = found[-1]
+        last = entries[-1]
         # Only the first key of a group is needed, so read small batches while groups are large.
         new_items = page.item_count() - items_before
         batch = min(batch_max, ROWS_PER_ITEM * (new_items or batch))
         if skip_to is not None and last.key < skip_to:
-            walked = replace(walked, position=skip_to, is_inclusive=True)
+            position, is_inclusive = skip_to, True
             continue
-        for entry in walked.rest_of_key(last, page.keys_max + 1):
+        for entry in scan.rest_of_key(last, page.keys_max + 1):
             if not page.add_entry(entry.key, entry):
                 return
-        walked = replace(walked, position=last.key, is_inclusive=False)
+        position, is_inclusive = last.key, False
 
 
 def _first_position(prefix: str, delimiter: str, start_after: str) -> tuple[str, bool]:
-    group = listing.common_prefix(start_after, prefix, delimiter) if start_after else None
+    group = common_prefix(start_after, prefix, delimiter) if start_after else None
     if group is not None and start_after.startswith(prefix):
-        # The group of the marker was given on an earlier page; go on behind it.
-        after_group = listing.successor(group)
+        # An earlier page has listed the marker's group; continue after it.
+        after_group = successor(group)
         if after_group is not None:
             return after_group, True
     if start_after >= prefix and start_after:

@@ -35,7 +35,7 @@ class QuotaUsage:
 def all_quotas() -> list[QuotaUsage]:
     """Return all buckets and accounts that have a quota."""
     served = BucketUsage.objects.filter(bucket__state__in=SERVED_STATES)
-    found = [
+    usages = [
         QuotaUsage(
             kind="bucket",
             name=usage.bucket.name,
@@ -48,7 +48,7 @@ def all_quotas() -> list[QuotaUsage]:
         held = served.filter(bucket__owner=name).aggregate(
             objects=Sum("object_count", default=0), size_bytes=Sum("size_bytes", default=0)
         )
-        found.append(
+        usages.append(
             QuotaUsage(kind="account", name=name, quota=parse_quota(text), held=Amount(**held))
         )
-    return found
+    return usages

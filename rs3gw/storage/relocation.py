@@ -39,7 +39,7 @@ def move_all() -> Iterator[int]:
 
 
 def move_some(seconds_max: float) -> None:
-    """Move bodies for a while; when the endpoint does not answer, a later run goes on."""
+    """Move bodies for a while; if the endpoint does not answer, a later run continues."""
     ends_at = clock.monotonic() + seconds_max
     with suppress(BodyStoreDown):
         for _ in move_all():

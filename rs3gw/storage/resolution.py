@@ -8,7 +8,7 @@ import logging
 import random
 import sys
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from types import FrameType
 from typing import Any
@@ -31,7 +31,7 @@ _RESOLUTION = "SELECT resolution FROM storage_bucket WHERE id = %s"
 
 
 class UnknownResolver(Rs3gwError):
-    """No function of that path and version may decide on this node."""
+    """This node has no usable resolver with that path and version."""
 
     code = "InvalidRequest"
 
@@ -42,11 +42,11 @@ class TooManySteps(BaseException):
 
 @dataclass(frozen=True, slots=True)
 class Registered:
-    """A function that was named in the setting.
+    """A function that `RS3GW_CONFLICT_RESOLVERS` names.
 
     Attributes:
-        version: What its attribute `version` says, "1" without one.
-        problem: Why it may not decide; "" when it may.
+        version: Its attribute `version`; "1" without one.
+        problem: Why the node refuses it; "" if it is usable.
     """
 
     resolve: Resolver
@@ -78,7 +78,7 @@ def _register(path: str) -> Registered:
 
 
 def find(path: str, version: str) -> Resolver:
-    """Return a function that may decide.
+    """Return a usable resolver.
 
     Raises:
         UnknownResolver: This node has none of that path and version; the message says why.
@@ -101,14 +101,14 @@ def checked(strategy: Strategy) -> Strategy:
     """Return a strategy with the version of its function on this node, if it has one.
 
     Raises:
-        UnknownResolver: The function may not decide here.
+        UnknownResolver: This node cannot use the function.
     """
     if not strategy.is_function():
         return strategy
     known = registered().get(strategy.resolver)
     version = strategy.version or (known.version if known else "")
     find(strategy.resolver, version)
-    return Strategy(kind=strategy.kind, resolver=strategy.resolver, version=version)
+    return replace(strategy, version=version)
 
 
 def _limited(function: Resolver) -> Resolver:
@@ -186,6 +186,6 @@ def candidate_of(entry: Entry) -> Candidate:
 
 def winning_row(bucket_id: int, key: str, version_id: str) -> int | None:
     """Return the id of the winning row of a version; None if there is no such version."""
-    same = [s for s in rows.read_siblings(bucket_id, key) if s.version_id == version_id]
-    best = winner(same, picker(bucket_id))
+    siblings = [s for s in rows.read_siblings(bucket_id, key) if s.version_id == version_id]
+    best = winner(siblings, picker(bucket_id))
     return None if best is None else best.row_id

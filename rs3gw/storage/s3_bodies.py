@@ -38,36 +38,36 @@ def endpoint() -> "S3Endpoint | None":
     """Return the S3 endpoint for bodies; None if there is none.
 
     Raises:
-        BodyStoreDown: It does not answer, and has not since this process began.
+        BodyStoreDown: It has not answered since this process started.
         BodyStoreRefused: It refuses this node, or another node has its bodies there.
     """
-    place = settings.RS3GW_BODY_ENDPOINT
-    return None if place is None else _opened(place)
+    config = settings.RS3GW_BODY_ENDPOINT
+    return None if config is None else _opened(config)
 
 
 @lru_cache(maxsize=1)
-def _opened(place: BodyEndpoint) -> "S3Endpoint":
+def _opened(config: BodyEndpoint) -> "S3Endpoint":
     # Import boto3 only if it is needed: it takes time and memory.
     from rs3gw.storage.s3_endpoint import S3Endpoint
 
     node_id = identity.load().node_id
-    found = S3Endpoint(place, node_id)
+    store = S3Endpoint(config, node_id)
     # This id survives a lost disk, and differs for another node with the same name.
     purpose = f"owner of bodies/{settings.RS3GW_REGION}/{node_id}"
-    own, *former = (secretbox.derive_key(s, purpose).hex() for s in secretbox.node_secrets())
-    owner = found.owner()
-    if owner not in {"", own, *former}:
+    own_id, *former_ids = (secretbox.derive_key(s, purpose).hex() for s in secretbox.node_secrets())
+    owner = store.owner()
+    if owner not in {"", own_id, *former_ids}:
         reason = (
-            f"{found} holds the bodies of another node that is called {node_id}, or that this one "
+            f"{store} holds the bodies of another node that is called {node_id}, or that this one "
             "was before its RS3GW_SECRET_KEY or RS3GW_REGION changed. Name another prefix in "
             f"RS3GW_BODY_STORE_URL; or, if no other node uses it, delete the object "
-            f"{found.owner_key} and start again."
+            f"{store.owner_key} and start again."
         )
         logger.error(reason)
         raise BodyStoreRefused(reason)
-    if owner != own:
-        found.claim(own)
-    return found
+    if owner != own_id:
+        store.claim(own_id)
+    return store
 
 
 def take(sha256: str, file: Path) -> bool:
@@ -90,12 +90,12 @@ def take(sha256: str, file: Path) -> bool:
 
 
 def size_of(sha256: str) -> int | None:
-    """Return the size of a body at the endpoint; None when it is not there, or about to go."""
+    """Return the size of a body at the endpoint; None if it is missing or being deleted."""
     store = endpoint()
     if store is None:
         return None
-    found = store.find(sha256)
-    return None if found is None or _deleting(sha256).exists() else found.size_bytes
+    body = store.find(sha256)
+    return None if body is None or _deleting(sha256).exists() else body.size_bytes
 
 
 def open_range(
@@ -131,10 +131,10 @@ def renew(sha256: str) -> None:
 def drop(sha256: str, *, older_than: float) -> bool:
     """Delete a body unless it arrived after `older_than` (Unix seconds); return if it is gone."""
     store = endpoint()
-    found = None if store is None else store.find(sha256)
-    if store is None or found is None:
+    body = None if store is None else store.find(sha256)
+    if store is None or body is None:
         return True
-    if clock.now() - found.age_seconds >= older_than:
+    if clock.now() - body.age_seconds >= older_than:
         return False
     _delete(store, sha256)
     return True
@@ -147,14 +147,14 @@ def set_aside(sha256: str, target: Path) -> bool:
         return False
     # From now on, a new copy stays a local file. Check whether one arrived before.
     _touch(mark)
-    found = store.find(sha256)
-    size_bytes = 0 if found is None else found.size_bytes
+    body = store.find(sha256)
+    size_bytes = 0 if body is None else body.size_bytes
     digest = hashlib.sha256()
     with target.open("wb") as file:
         for chunk in open_range(sha256, size_bytes, 0, size_bytes)[0]:
             digest.update(chunk)
             file.write(chunk)
-    if found is None or digest.hexdigest() == sha256:
+    if body is None or digest.hexdigest() == sha256:
         target.unlink()
         mark.unlink(missing_ok=True)
         return False
@@ -182,7 +182,7 @@ def sweep(*, now: float, grace_seconds: float, is_needed: Callable[[str], bool])
             _unneeded(sha256).unlink(missing_ok=True)
         elif not _unneeded(sha256).exists():
             _touch(_unneeded(sha256))
-        elif _is_ours_to_delete(sha256, cutoff, is_needed):
+        elif _mark_for_deletion(sha256, cutoff, is_needed):
             _delete(store, sha256)
             deleted += 1
     for mark in _deleting("").glob("*"):
@@ -193,8 +193,8 @@ def sweep(*, now: float, grace_seconds: float, is_needed: Callable[[str], bool])
     return deleted
 
 
-def _is_ours_to_delete(sha256: str, cutoff: float, is_needed: Callable[[str], bool]) -> bool:
-    """Return whether a body has been unneeded since before `cutoff`; it is marked if so."""
+def _mark_for_deletion(sha256: str, cutoff: float, is_needed: Callable[[str], bool]) -> bool:
+    """Mark a body that has been unneeded since before `cutoff`; return whether it was."""
     unneeded, deleting = _unneeded(sha256), _deleting(sha256)
     if not _is_older(unneeded, cutoff):
         return False

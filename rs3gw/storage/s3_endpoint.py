@@ -50,7 +50,7 @@ WRONG_HASH = frozenset({"BadDigest", "XAmzContentSHA256Mismatch", "XAmzContentCh
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class StoredBody:
     """A body at the endpoint; its age is measured by the endpoint's own clock."""
 
     size_bytes: int
@@ -63,69 +63,68 @@ class S3Endpoint:
     Every method raises `BodyStoreDown` when the endpoint does not answer, or refuses.
     """
 
-    def __init__(self, place: BodyEndpoint, node_id: str) -> None:
-        self._place = place
-        self._root = f"{place.prefix}{node_id}/"
-        self._client = _client(place)
-        self._address = place.url.rstrip("/") or f"aws:{place.signing_region}"
+    def __init__(self, config: BodyEndpoint, node_id: str) -> None:
+        self._config = config
+        self._root = f"{config.prefix}{node_id}/"
+        self._client = _client(config)
+        self._address = config.url.rstrip("/") or f"aws:{config.signing_region}"
         self._capabilities: Capabilities | None = None
         self._logged_at = float("-inf")
 
     def __str__(self) -> str:
-        return f"s3://{self._place.bucket}/{self._root}"
+        return f"s3://{self._config.bucket}/{self._root}"
 
     def put(self, sha256: str, path: Path) -> None:
-        """Store a file as the body of that name.
+        """Store a file as the body with this hash.
 
         Raises:
-            BodyDiffers: The endpoint took it, and has other bytes now.
+            BodyDiffers: The endpoint accepted the file, but stored other bytes.
         """
         size_bytes = path.stat().st_size
-        named = self._named(sha256)
+        location = self._location(sha256)
         with path.open("rb") as file:
             if size_bytes <= PART_BYTES:
-                answer = self._put_whole(named, file, sha256)
-                etag = ""
+                answer, etag = self._put_whole(location, file, sha256), ""
             else:
-                answer, etag = self._put_parts(named, file, size_bytes, sha256)
+                answer, etag = self._put_parts(location, file, size_bytes, sha256)
             self._confirm(Content(etag=etag, size_bytes=size_bytes, sha256=sha256), answer, file)
 
     def _put_whole(
-        self, named: Mapping[str, str], body: io.BufferedReader | io.BytesIO, sha256: str
+        self, location: Mapping[str, str], body: io.BufferedReader | io.BytesIO, sha256: str
     ) -> Mapping[str, Any]:
         """Store an object in one request, with its hash unless the endpoint refuses that."""
         digest = base64.b64encode(bytes.fromhex(sha256)).decode()
         answer: Mapping[str, Any]
         with self._translated_errors():
-            if self._known().sha256:
+            if self._supported().sha256:
                 try:
-                    answer = self._client.put_object(**named, Body=body, ChecksumSHA256=digest)
+                    answer = self._client.put_object(**location, Body=body, ChecksumSHA256=digest)
                 except ClientError as error:
                     if _status(error) not in REFUSALS or _code(error) in WRONG_HASH:
                         raise
                     body.seek(0)
                 else:
                     return answer
-            # The endpoint does not compare them, so this node does.
-            self._check(hashlib.file_digest(body, "sha256").hexdigest(), sha256)
+            # The endpoint does not check the hash, so this node does.
+            self._check_hash(hashlib.file_digest(body, "sha256").hexdigest(), sha256)
             body.seek(0)
-            answer = self._client.put_object(**named, Body=body)
-            if self._known().sha256:
+            answer = self._client.put_object(**location, Body=body)
+            if self._supported().sha256:
                 self._learn(sha256=False)
         return answer
 
-    def _check(self, found: str, sha256: str) -> None:
+    def _check_hash(self, actual: str, sha256: str) -> None:
         """Refuse to send a file that does not match its hash."""
-        if found != sha256:
+        if actual != sha256:
             raise self._failure(f"the file of {sha256} holds other bytes", is_refused=True)
 
     def _put_parts(
-        self, named: Mapping[str, str], file: IO[bytes], size_bytes: int, sha256: str
+        self, location: Mapping[str, str], file: IO[bytes], size_bytes: int, sha256: str
     ) -> tuple[Mapping[str, Any], str]:
         """Store a file in parts; return the last answer, and the entity tag it should have."""
         with self._translated_errors():
-            upload_id = self._client.create_multipart_upload(**named)["UploadId"]
-            upload = {**named, "UploadId": upload_id}
+            upload_id = self._client.create_multipart_upload(**location)["UploadId"]
+            upload = {**location, "UploadId": upload_id}
             parts, md5s, whole = [], [], hashlib.sha256()
             try:
                 for number, part in enumerate(_parts(file, size_bytes), start=1):
@@ -139,7 +138,7 @@ class S3Endpoint:
                     )
                     md5s.append(digest.hexdigest())
                     parts.append({"PartNumber": number, "ETag": answer["ETag"]})
-                self._check(whole.hexdigest(), sha256)
+                self._check_hash(whole.hexdigest(), sha256)
                 done = self._complete(upload, parts)
             except BaseException:
                 with contextlib.suppress(BotoCoreError, ClientError, HTTPClientError):
@@ -147,19 +146,16 @@ class S3Endpoint:
                 raise
         return done, multipart_etag(md5s)
 
-    def _complete(
-        self, upload: Mapping[str, str], parts: Sequence[Mapping[str, Any]]
-    ) -> Mapping[str, Any]:
-        answer: Mapping[str, Any] = {}
+    def _complete(self, upload: Mapping[str, str], parts: Sequence[Mapping[str, Any]]) -> Any:
         try:
-            answer = self._client.complete_multipart_upload(
+            return self._client.complete_multipart_upload(
                 **upload, MultipartUpload={"Parts": parts}
             )
         except ClientError as error:
-            # boto3 may have retried after a lost response, so check the object.
             if _code(error) != "NoSuchUpload":
                 raise
-        return answer
+            # boto3 may have retried after a lost response; `_confirm` then checks the object.
+            return {}
 
     def _confirm(self, sent: Content, answer: Mapping[str, Any], file: io.BufferedReader) -> None:
         """Check that a body is stored: by the response, else by HEAD, else by reading it.
@@ -168,37 +164,33 @@ class S3Endpoint:
             BodyDiffers: Other bytes are there.
             BodyStoreDown: Nothing is there.
         """
-        shown = self._shown(answer)
-        if shown.sha256 and difference(sent, shown):
+        reported = self._reported(answer)
+        if reported.sha256 and difference(sent, reported):
             raise self._differs(sent, "it has another SHA-256")
-        if not sent.etag and not is_proved(sent, shown):
+        if not sent.etag and not is_proved(sent, reported):
             file.seek(0)
             sent = replace(sent, etag=hashlib.file_digest(file, "md5").hexdigest())
-        if is_proved(sent, shown):
+        if is_proved(sent, reported):
             return
-        with self._translated_errors():
-            try:
-                looked = self._client.head_object(**self._named(sent.sha256))
-            except ClientError as error:
-                if _code(error) not in ABSENT:
-                    raise
-                raise self._failure("it confirmed a body that it does not have") from None
-        problem = difference(sent, self._shown(looked))
-        if problem and looked.get("ContentLength") == sent.size_bytes and self._reads_back(sent):
-            # Its entity tags are made in another way.
-            self._capabilities = capabilities.note_opaque_tags(self._address, self._place.bucket)
+        head = self._head(sent.sha256)
+        if head is None:
+            raise self._failure("it confirmed a body that it does not have")
+        problem = difference(sent, self._reported(head))
+        if not problem:
             return
-        if problem:
+        if head.get("ContentLength") != sent.size_bytes or not self._reads_back(sent):
             raise self._differs(sent, problem)
+        # The bytes are right, so the endpoint's entity tags are not MD5 hashes.
+        self._capabilities = capabilities.note_opaque_tags(self._address, self._config.bucket)
 
     def _differs(self, sent: Content, problem: str) -> BodyDiffers:
         logger.error("%s took the body %s and has other bytes: %s", self, sent.sha256, problem)
         return BodyDiffers(problem)
 
-    def _shown(self, answer: Mapping[str, Any]) -> Content:
+    def _reported(self, answer: Mapping[str, Any]) -> Content:
         """Return the size and hashes that a response reports."""
         is_plain = answer.get("ServerSideEncryption") in (None, "AES256")
-        has_tag = is_plain and self._place.bucket not in self._known().opaque_tag_buckets
+        has_tag = is_plain and self._config.bucket not in self._supported().opaque_tag_buckets
         digest = str(answer.get("ChecksumSHA256", ""))
         return Content(
             etag=str(answer.get("ETag", "")).strip('"').lower() if has_tag else "",
@@ -214,31 +206,36 @@ class S3Endpoint:
             digest.update(chunk)
         return digest.hexdigest() == sent.sha256
 
-    def _known(self) -> Capabilities:
+    def _supported(self) -> Capabilities:
         if self._capabilities is None:
             self._capabilities = capabilities.read(self._address)
         return self._capabilities
 
-    def _learn(self, **found: Any) -> None:
+    def _learn(self, **changes: Any) -> None:
         """Record capabilities that a response has shown."""
-        self._capabilities = replace(self._known(), **found)
+        self._capabilities = replace(self._supported(), **changes)
         with contextlib.suppress(OperationalError):
-            # While the database is busy, this process knows it at least.
-            self._capabilities = capabilities.learn(self._address, **found)
+            # If the database is busy, only this process remembers the change.
+            self._capabilities = capabilities.learn(self._address, **changes)
         logger.info("%s: %s", self, " ".join(self._capabilities.limits()))
 
-    def find(self, sha256: str) -> Found | None:
-        """Return size and age of a body, None when it is not there."""
+    def find(self, sha256: str) -> StoredBody | None:
+        """Return size and age of a body; None if it is missing."""
+        head = self._head(sha256)
+        if head is None:
+            return None
+        now = parsedate_to_datetime(head["ResponseMetadata"]["HTTPHeaders"]["date"])
+        return StoredBody(int(head["ContentLength"]), (now - head["LastModified"]).total_seconds())
+
+    def _head(self, sha256: str) -> Any:
+        """Return the response to HEAD; None if the body is missing."""
         with self._translated_errors():
             try:
-                answer = self._client.head_object(**self._named(sha256))
+                return self._client.head_object(**self._location(sha256))
             except ClientError as error:
                 if _code(error) in ABSENT:
                     return None
                 raise
-        now = parsedate_to_datetime(answer["ResponseMetadata"]["HTTPHeaders"]["date"])
-        arrived: datetime = answer["LastModified"]
-        return Found(int(answer["ContentLength"]), (now - arrived).total_seconds())
 
     def open_range(
         self, sha256: str, size_bytes: int, start: int, length: int
@@ -257,15 +254,15 @@ class S3Endpoint:
                 if _code(error) == "InvalidRange":
                     return iter(()), f"its object ends before byte {start}"
                 raise
-        found_bytes = int(answer["ContentRange"].rpartition("/")[2])
-        if found_bytes != size_bytes:
+        stored_bytes = int(answer["ContentRange"].rpartition("/")[2])
+        if stored_bytes != size_bytes:
             answer["Body"].close()
-            return iter(()), f"its object has {found_bytes} bytes instead of {size_bytes}"
+            return iter(()), f"its object has {stored_bytes} bytes instead of {size_bytes}"
         return self._read(answer["Body"], sha256, start, length), ""
 
     def _get(self, sha256: str, start: int, length: int) -> Any:
         wanted = f"bytes={start}-{start + length - 1}"
-        return self._client.get_object(**self._named(sha256), Range=wanted)
+        return self._client.get_object(**self._location(sha256), Range=wanted)
 
     def _read(self, stream: Any, sha256: str, start: int, length: int) -> Iterator[bytes]:
         """Yield a range, and resume it if the connection breaks."""
@@ -292,38 +289,34 @@ class S3Endpoint:
 
     def delete(self, sha256: str) -> None:
         with self._translated_errors():
-            self._client.delete_object(**self._named(sha256))
+            self._client.delete_object(**self._location(sha256))
 
     def names(self, after: str = "") -> Iterator[str]:
         """Yield the names of all bodies that come after `after`, in order, page by page."""
         pages = self._client.get_paginator("list_objects_v2").paginate(
-            Bucket=self._place.bucket,
+            Bucket=self._config.bucket,
             Prefix=f"{self._root}bodies/",
-            StartAfter=self._named(after)["Key"] if after else "",
+            StartAfter=self._location(after)["Key"] if after else "",
         )
-        found = iter(pages)
-        while True:
-            with self._translated_errors():
-                page = next(found, None)
-            if page is None:
-                return
-            yield from (item["Key"].rpartition("/")[2] for item in page.get("Contents", []))
+        with self._translated_errors():
+            for page in pages:
+                yield from (item["Key"].rpartition("/")[2] for item in page.get("Contents", []))
 
     def abort_old_uploads(self, now: datetime) -> None:
         """Abort the uploads of processes that died, because their parts take space."""
-        scope = {"Bucket": self._place.bucket, "Prefix": f"{self._root}bodies/"}
+        scope = {"Bucket": self._config.bucket, "Prefix": f"{self._root}bodies/"}
         with self._translated_errors():
             for upload in self._client.list_multipart_uploads(**scope).get("Uploads", []):
                 if (now - upload["Initiated"]).total_seconds() > UPLOAD_SECONDS_MAX:
                     self._client.abort_multipart_upload(
-                        Bucket=self._place.bucket, Key=upload["Key"], UploadId=upload["UploadId"]
+                        Bucket=self._config.bucket, Key=upload["Key"], UploadId=upload["UploadId"]
                     )
 
     def owner(self) -> str:
-        """Return who has claimed the prefix, "" when nobody has."""
+        """Return the id of the node that has claimed the prefix; "" if none has."""
         with self._translated_errors():
             try:
-                answer = self._client.get_object(Bucket=self._place.bucket, Key=self.owner_key)
+                answer = self._client.get_object(Bucket=self._config.bucket, Key=self.owner_key)
             except ClientError as error:
                 if _code(error) in ABSENT:
                     return ""
@@ -332,9 +325,9 @@ class S3Endpoint:
 
     def claim(self, owner: str) -> None:
         """Record which node owns the prefix."""
-        named = {"Bucket": self._place.bucket, "Key": self.owner_key}
+        location = {"Bucket": self._config.bucket, "Key": self.owner_key}
         data = owner.encode()
-        self._put_whole(named, io.BytesIO(data), hashlib.sha256(data).hexdigest())
+        self._put_whole(location, io.BytesIO(data), hashlib.sha256(data).hexdigest())
 
     @property
     def owner_key(self) -> str:
@@ -344,7 +337,7 @@ class S3Endpoint:
     def keeps_versions(self) -> bool:
         with self._translated_errors():
             try:
-                answer = self._client.get_bucket_versioning(Bucket=self._place.bucket)
+                answer = self._client.get_bucket_versioning(Bucket=self._config.bucket)
             except ClientError as error:
                 if _status(error) not in REFUSALS:
                     raise
@@ -352,9 +345,9 @@ class S3Endpoint:
                 return False
         return bool(answer.get("Status") == "Enabled")
 
-    def _named(self, sha256: str) -> dict[str, str]:
+    def _location(self, sha256: str) -> dict[str, str]:
         key = f"{self._root}bodies/{sha256[:2]}/{sha256}"
-        return {"Bucket": self._place.bucket, "Key": key}
+        return {"Bucket": self._config.bucket, "Key": key}
 
     @contextlib.contextmanager
     def _translated_errors(self) -> Iterator[None]:
@@ -374,18 +367,18 @@ class S3Endpoint:
         return BodyStoreRefused(reason) if is_refused else BodyStoreDown(reason)
 
 
-def _client(place: BodyEndpoint) -> Any:
+def _client(config: BodyEndpoint) -> Any:
     return boto3.session.Session().client(
         "s3",
-        endpoint_url=place.url or None,
-        aws_access_key_id=place.access_key,
-        aws_secret_access_key=place.secret_key,
-        region_name=place.signing_region,
+        endpoint_url=config.url or None,
+        aws_access_key_id=config.access_key,
+        aws_secret_access_key=config.secret_key,
+        region_name=config.signing_region,
         config=Config(
             signature_version="s3v4",
             # Endpoints that know no newer checksums compare bodies with the hash that is signed.
             s3={
-                "addressing_style": "path" if place.url else "auto",
+                "addressing_style": "path" if config.url else "auto",
                 "payload_signing_enabled": True,
             },
             connect_timeout=CONNECT_SECONDS,

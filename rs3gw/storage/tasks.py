@@ -26,7 +26,7 @@ def tend_conflicts(**_: object) -> None:
 
 @shared_task(time_limit=600)
 def measure_buckets(**_: object) -> None:
-    """Go on counting what buckets hold."""
+    """Continue counting the objects and bytes of buckets."""
     usage.measure()
 
 

@@ -23,10 +23,10 @@ PART_NUMBER_MAX = 10_000
 
 @dataclass(frozen=True, slots=True)
 class NewUpload:
-    """The parameters of an upload; the same on every node.
+    """The parameters of an upload, which are the same on every node.
 
     Attributes:
-        owner: Account of whoever began it.
+        owner: The account that started the upload.
         checksum_algorithm: Lower case; "" for none.
         checksum_type: `FULL_OBJECT` or `COMPOSITE`; "" for none.
     """
@@ -39,20 +39,21 @@ class NewUpload:
 
 
 def create_upload(*, bucket: Bucket, new: NewUpload) -> MultipartUpload:
-    upload = _row(
-        bucket, new, upload_id=ids.new_upload_id(identity.load().node_id), began=clock.utcnow()
-    )
+    upload_id = ids.new_upload_id(identity.load().node_id)
+    upload = _new_row(bucket, new, upload_id, initiated_at=clock.utcnow())
     commit.run(upload.save)
     return upload
 
 
-def _row(bucket: Bucket, new: NewUpload, *, upload_id: str, began: datetime) -> MultipartUpload:
+def _new_row(
+    bucket: Bucket, new: NewUpload, upload_id: str, initiated_at: datetime
+) -> MultipartUpload:
     return MultipartUpload(
         upload_id=upload_id,
         bucket=bucket,
         key=new.key,
         owner=new.owner,
-        initiated_at=began,
+        initiated_at=initiated_at,
         headers={**new.headers.to_json(), "content_type": new.headers.content_type},
         metadata=dict(new.headers.metadata),
         tags=dict(new.headers.tags),
@@ -69,7 +70,7 @@ def adopt_upload(
     *, bucket: Bucket, new: NewUpload, upload_id: str, initiated_at: datetime
 ) -> MultipartUpload:
     """Record an upload that another node has started."""
-    upload = _row(bucket, new, upload_id=upload_id, began=initiated_at)
+    upload = _new_row(bucket, new, upload_id, initiated_at)
 
     def change() -> MultipartUpload:
         known = MultipartUpload.objects.filter(upload_id=upload_id).first()
@@ -80,7 +81,7 @@ def adopt_upload(
     try:
         return commit.run(change)
     except IntegrityError:
-        # Two parts came at once, and the other one's request was first.
+        # The request for another part has inserted the row first.
         return MultipartUpload.objects.get(upload_id=upload_id)
 
 
@@ -117,24 +118,24 @@ def put_part(*, upload: MultipartUpload, number: int, body: StagedBody) -> Uploa
 
 
 def choose_parts(
-    stored: Mapping[int, PartInfo], named: Sequence[tuple[int, str]]
+    stored: Mapping[int, PartInfo], listed: Sequence[tuple[int, str]]
 ) -> tuple[PartInfo, ...]:
     """Return the parts that complete an upload, in order.
 
     Args:
         stored: The parts that were uploaded, by number.
-        named: (number, entity tag without quotes) of each part, as the client lists them.
+        listed: (number, entity tag without quotes) of each part, as the client lists them.
 
     Raises:
         InvalidPartOrder: Numbers do not ascend.
         InvalidPart: A part is missing, or has another entity tag.
         EntityTooSmall: A part before the last is under 5 MiB.
     """
-    numbers = [number for number, _ in named]
+    numbers = [number for number, _ in listed]
     if not numbers or numbers != sorted(set(numbers)):
         raise InvalidPartOrder if numbers else InvalidPart("Name at least one part.")
     chosen: list[PartInfo] = []
-    for number, tag in named:
+    for number, tag in listed:
         part = stored.get(number)
         if part is None or part.etag != tag:
             raise InvalidPart(f"Part {number} was not uploaded, or has another entity tag.")
@@ -182,7 +183,7 @@ def end_upload(
         untold: Members that must still be notified.
 
     Raises:
-        NoSuchUpload: It ended before, in another way.
+        NoSuchUpload: The upload has already ended with another outcome.
     """
     known = EndedUpload.objects.filter(upload_id=upload_id).first()
     if known is not None and known.outcome != outcome:
@@ -202,8 +203,8 @@ def end_upload(
 
 def settle_ended(upload_id: str, *, untold: Sequence[str]) -> None:
     """Record that an upload's outcome is confirmed, and who must still be notified."""
-    found = EndedUpload.objects.filter(upload_id=upload_id)
-    commit.run(lambda: found.update(is_confirmed=True, untold=sorted(untold)))
+    ended = EndedUpload.objects.filter(upload_id=upload_id)
+    commit.run(lambda: ended.update(is_confirmed=True, untold=sorted(untold)))
 
 
 def find_ended(upload_id: str) -> EndedUpload | None:
@@ -212,9 +213,9 @@ def find_ended(upload_id: str) -> EndedUpload | None:
 
 
 def unsettled(*, after: int, limit: int) -> list[EndedUpload]:
-    """Return ended uploads that are not confirmed or that some member has not heard of."""
-    found = EndedUpload.objects.filter(~Q(untold=[]) | Q(is_confirmed=False), pk__gt=after)
-    return list(found.order_by("pk")[:limit])
+    """Return ended uploads that are unconfirmed, or of which a member must still be notified."""
+    ended = EndedUpload.objects.filter(~Q(untold=[]) | Q(is_confirmed=False), pk__gt=after)
+    return list(ended.order_by("pk")[:limit])
 
 
 def forget_ended(*, before: datetime) -> None:

@@ -3,9 +3,9 @@
 A page cannot count a million rows, and all writes would queue for a shared counter. So the worker
 scans the index in steps. The figures are half a minute old on a small node, hours on a huge one.
 
-Every change of a bucket adds a row to the index, so a bucket without a new row is not walked again
-before `RECOUNT_AFTER`. Ids are given before the commit: a row counts as seen when it was the newest
-one a turn ago.
+Every change of a bucket adds a row to the index, so a bucket without a new row is not scanned again
+before `RECOUNT_AFTER`. A row gets its id before its commit, so a count only relies on having seen
+the ids up to the newest one of the previous run.
 
 Quotas need to know what buckets hold now: `held_now` adds the rows that are newer than the count.
 """
@@ -20,7 +20,8 @@ from rs3gw.common import clock, database
 from rs3gw.storage import commit
 from rs3gw.storage.core.listing import successor
 from rs3gw.storage.core.quotas import Amount
-from rs3gw.storage.models import Bucket, BucketState, BucketUsage, ObjectVersion
+from rs3gw.storage.models import Bucket, BucketUsage, ObjectVersion
+from rs3gw.storage.selectors import SERVED_STATES
 
 STEP_ROWS = 20_000
 TURN_SECONDS = 2.0
@@ -48,39 +49,33 @@ _NEWER = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class _Sums:
-    objects: int
-    versions: int
-    size_bytes: int
+@dataclass(slots=True)
+class _NewestIds:
+    """The id of the newest index row in this run and in the one before; 0 if unknown."""
+
+    now: int = 0
+    before: int = 0
 
 
-class _Newest:
-    """The id of the newest index row in this run and in the last one; 0 if unknown."""
-
-    def __init__(self) -> None:
-        self.forget()
-
-    def forget(self) -> None:
-        """For tests."""
-        self.now = self.before = 0
-
-    def look(self) -> None:
-        """Start a run."""
-        row = database.fetch_one(_NEWEST, ())
-        assert row is not None
-        self.before, self.now = self.now, int(row[0])
+_newest = _NewestIds()
 
 
-_newest = _Newest()
-forget = _newest.forget
+def forget() -> None:
+    """For tests."""
+    _newest.now = _newest.before = 0
+
+
+def _fetch_numbers(statement: str, *arguments: object) -> list[int]:
+    row = database.fetch_one(statement, arguments)
+    assert row is not None
+    return [int(value) for value in row]
 
 
 def measure(*, seconds_max: float = TURN_SECONDS) -> int:
     """Count buckets, the least recently counted first; return how many were finished."""
     started, done = clock.monotonic(), 0
-    _newest.look()
-    _note_changed()
+    _newest.before, _newest.now = _newest.now, _fetch_numbers(_NEWEST)[0]
+    _mark_changed()
     for bucket in _next_buckets():
         usage, _ = BucketUsage.objects.get_or_create(bucket=bucket)
         if not usage.next_key:
@@ -94,8 +89,8 @@ def measure(*, seconds_max: float = TURN_SECONDS) -> int:
     return done
 
 
-def _note_changed() -> None:
-    """Have the buckets counted again that have new rows in the index."""
+def _mark_changed() -> None:
+    """Mark the buckets with new index rows for a recount."""
     counted = BucketUsage.objects.filter(through_id__gt=0)
     since = counted.aggregate(least=Min("through_id"))["least"]
     if since is None or since >= _newest.now:
@@ -108,7 +103,7 @@ def _note_changed() -> None:
 
 def _next_buckets() -> list[Bucket]:
     """Return the buckets whose figures are out of date."""
-    served = Bucket.objects.filter(state__in=[BucketState.LIVE, BucketState.DELETE_CONFLICT])
+    served = Bucket.objects.filter(state__in=SERVED_STATES)
     is_old = Q(usage__measured_at__lt=clock.utcnow() - RECOUNT_AFTER)
     due = served.filter(
         Q(usage__isnull=True) | Q(usage__through_id=0) | ~Q(usage__next_key="") | is_old
@@ -124,24 +119,20 @@ def _count_step(usage: BucketUsage) -> bool:
     if end == start:
         # One key has more versions than a step has rows; this is the least key after it.
         end = start + "\x01"
-    sums = _sums(usage, start, end)
-    usage.counted_objects += sums.objects
-    usage.counted_versions += sums.versions
-    usage.counted_bytes += sums.size_bytes
+    upper = "" if end is None else "AND key < %s"
+    bound = [] if end is None else [end]
+    objects, versions, size_bytes = _fetch_numbers(
+        _SUMS.format(upper=upper), usage.bucket_id, start, usage.counting_to_id, *bound
+    )
+    usage.counted_objects += objects
+    usage.counted_versions += versions
+    usage.counted_bytes += size_bytes
     if end is None:
         _finish(usage)
     else:
         usage.next_key = end
     commit.run(usage.save)
     return end is None
-
-
-def _sums(usage: BucketUsage, start: str, end: str | None) -> _Sums:
-    upper = "" if end is None else "AND key < %s"
-    bounds = (start, usage.counting_to_id, *([] if end is None else [end]))
-    row = database.fetch_one(_SUMS.format(upper=upper), (usage.bucket_id, *bounds))
-    assert row is not None
-    return _Sums(*map(int, row))
 
 
 def _finish(usage: BucketUsage) -> None:
@@ -161,35 +152,33 @@ def held_now(buckets: Sequence[int], *, is_exact: bool = False) -> Amount:
     if is_exact:
         _recount(buckets)
     counted = {usage.bucket_id: usage for usage in BucketUsage.objects.filter(bucket__in=buckets)}
-    held = Amount()
+    total = Amount()
     for bucket_id in buckets:
         usage = counted.get(bucket_id)
         if usage is None or not usage.counted_to_id:
             # It was never counted, or by a release that did not note up to which row.
             usage = BucketUsage()
-        row = database.fetch_one(_NEWER, (usage.counted_to_id, bucket_id))
-        assert row is not None
-        held += Amount(usage.object_count, usage.size_bytes) + Amount(int(row[0]), int(row[1]))
-    return held
+        newer = Amount(*_fetch_numbers(_NEWER, usage.counted_to_id, bucket_id))
+        total += Amount(usage.object_count, usage.size_bytes) + newer
+    return total
 
 
 def _recount(buckets: Sequence[int]) -> None:
-    row = database.fetch_one(_NEWEST, ())
-    assert row is not None
+    [newest_id] = _fetch_numbers(_NEWEST)
     for bucket_id in buckets:
         usage, _ = BucketUsage.objects.get_or_create(bucket_id=bucket_id)
         if usage.next_key or usage.version_count > STEP_ROWS:
             # The worker counts it.
             continue
-        usage.counting_to_id = int(row[0])
+        usage.counting_to_id = newest_id
         _count_step(usage)
 
 
 def count_below(bucket: Bucket, prefix: str, **only: object) -> tuple[int, int]:
     """Count versions and delete markers whose keys start with a prefix, and their bytes."""
-    found = ObjectVersion.objects.filter(bucket=bucket, key__gte=prefix, **only)
+    versions = ObjectVersion.objects.filter(bucket=bucket, key__gte=prefix, **only)
     if prefix and (end := successor(prefix)):
-        found = found.filter(key__lt=end)
+        versions = versions.filter(key__lt=end)
     size = Sum("size_bytes", filter=Q(state="live"), default=0)
-    sums = found.exclude(state="tombstone").aggregate(count=Count("id"), size=size)
+    sums = versions.exclude(state="tombstone").aggregate(count=Count("id"), size=size)
     return sums["count"], sums["size"]

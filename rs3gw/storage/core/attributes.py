@@ -21,8 +21,8 @@ class Mark:
     """The value of `TIER`: where the bytes of a version are.
 
     Attributes:
-        move: How often it was moved; the mark with the higher number wins.
-        uid: Of its storage class, which is called `name`; "" for the disks of the nodes.
+        move: How often the bytes were moved; the mark with the higher number wins.
+        uid: Id of the storage class that is called `name`; "" for the disks of the nodes.
     """
 
     move: int
@@ -39,7 +39,7 @@ class Mark:
 
 @dataclass(frozen=True, slots=True)
 class Attribute:
-    """One attribute of a version and when it was set.
+    """One attribute of a version, and when it was set.
 
     Attributes:
         name: One of `NAMES`, or `TIER`.

@@ -52,22 +52,22 @@ class Summing:
     def __init__(self) -> None:
         self._block_bytes = BLOCK_BYTES_MIN
         self._sums: list[int] = []
-        self._open = self._open_bytes = 0
+        self._block_crc = self._filled_bytes = 0
 
     def update(self, chunk: bytes | bytearray | memoryview) -> None:
         for piece in self._pieces(memoryview(chunk)):
-            self._open = crc(piece, self._open)
-            self._open_bytes += len(piece)
-            if self._open_bytes == self._block_bytes:
-                self._sums.append(self._open)
-                self._open = self._open_bytes = 0
+            self._block_crc = crc(piece, self._block_crc)
+            self._filled_bytes += len(piece)
+            if self._filled_bytes == self._block_bytes:
+                self._sums.append(self._block_crc)
+                self._block_crc = self._filled_bytes = 0
                 if len(self._sums) == BLOCKS_MAX:
                     self._double()
 
     def _pieces(self, view: memoryview) -> Iterator[memoryview]:
         """Yield bytes up to the end of each block."""
         while view:
-            room = self._block_bytes - self._open_bytes
+            room = self._block_bytes - self._filled_bytes
             yield view[:room]
             view = view[room:]
 
@@ -78,5 +78,5 @@ class Summing:
         self._block_bytes *= 2
 
     def result(self) -> BlockSums:
-        last = (self._open,) if self._open_bytes else ()
+        last = (self._block_crc,) if self._filled_bytes else ()
         return BlockSums(self._block_bytes, (*self._sums, *last))

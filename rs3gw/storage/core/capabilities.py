@@ -20,7 +20,7 @@ class Capabilities:
         keeps_metadata_case: Whether metadata names come back in lower case, as they were written.
         location: The location that CreateBucket needs there; "" for nothing, None for the region
             that goes into signatures.
-        opaque_tag_buckets: Buckets whose entity tags say nothing about the bytes, as where a key
+        opaque_tag_buckets: Buckets whose entity tags are not MD5 hashes, for example because a key
             service encrypts them.
     """
 
@@ -44,7 +44,7 @@ class Capabilities:
 
     def limits(self) -> list[str]:
         """Return in plain sentences what is done differently for this endpoint."""
-        said = {
+        applies = {
             "Objects are copied without their tags: the endpoint takes none.": not self.tags,
             "No SHA-256 is sent along: the endpoint refuses it. MD5 is compared.": not self.sha256,
             "Only the newest state of each object is kept: the endpoint has no versions.": (
@@ -63,4 +63,4 @@ class Capabilities:
             f"Entity tags say nothing about the bytes in {', '.join(self.opaque_tag_buckets)}: "
             "checksums or sizes are compared there.": bool(self.opaque_tag_buckets),
         }
-        return [sentence for sentence, is_so in said.items() if is_so]
+        return [sentence for sentence in applies if applies[sentence]]

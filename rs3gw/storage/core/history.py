@@ -16,7 +16,7 @@ class History:
     Attributes:
         days: 0 if history is off.
         delete_older: Whether versions are deleted after that time.
-        since_ms: From when on no version is missing, unless that is more than `days` ago.
+        since_ms: The time since which no version is missing, unless it is more than `days` ago.
     """
 
     days: int = 0
@@ -36,6 +36,6 @@ def needed_versions(siblings: Sequence[Sibling], oldest_hlc: int) -> set[str]:
     """Return the ids of the versions that show a key at any time from `oldest_hlc` on."""
     values = [one for one in siblings if not one.is_tombstone]
     old = [one for one in values if one.stamp.hlc <= oldest_hlc]
-    # Without a delete marker that hides nothing, the key reads the same.
-    first = () if all(one.is_marker for one in old) else rivals(old)
-    return {one.version_id for one in values if one.stamp.hlc > oldest_hlc or one in first}
+    # Old delete markers that hide no version are not needed: the key is absent either way.
+    visible_then = () if all(one.is_marker for one in old) else rivals(old)
+    return {one.version_id for one in values if one.stamp.hlc > oldest_hlc or one in visible_then}

@@ -36,7 +36,7 @@ class Page(Generic[E]):
     """A page of a listing while it fills.
 
     Attributes:
-        next_start_after: The last key or group given; where the next page begins.
+        next_start_after: The last key or group on the page; the next page begins after it.
     """
 
     keys_max: int

@@ -14,7 +14,7 @@ _ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+")
 
 
 def check_bucket_name(name: str) -> str:
-    """Return why a name cannot be a bucket's, "" when it can."""
+    """Return why a bucket name is invalid; "" if it is valid."""
     if not 3 <= len(name) <= 63:
         return "A bucket name has 3 to 63 characters."
     if not _LABELS.fullmatch(name):
@@ -32,14 +32,14 @@ def check_bucket_name(name: str) -> str:
 def check_new_bucket_name(name: str) -> str:
     """Return why a new bucket cannot have a name, "" when it can.
 
-    Buckets that are there already keep names that are reserved by now.
+    An existing bucket keeps its name, even if that name was reserved later.
     """
-    for end in AMAZON_PREFIXES:
-        if name.startswith(end):
-            return f"Names that begin with {end} are reserved. Choose another name."
-    for end in AMAZON_SUFFIXES:
-        if name.endswith(end):
-            return f"Names that end with {end} are reserved. Choose another name."
+    for prefix in AMAZON_PREFIXES:
+        if name.startswith(prefix):
+            return f"Names that begin with {prefix} are reserved. Choose another name."
+    for suffix in AMAZON_SUFFIXES:
+        if name.endswith(suffix):
+            return f"Names that end with {suffix} are reserved. Choose another name."
     if _PAST.fullmatch(name):
         return "Such a name is the read-only view of a bucket at a past time. Choose another name."
     return check_bucket_name(name)
@@ -52,7 +52,7 @@ def past_name(name: str, moment: datetime) -> str:
 
 def split_past_name(name: str) -> tuple[str, datetime] | None:
     """Return bucket and time of a `past_name`; raise `ValueError` if there is no such time."""
-    found = _PAST.fullmatch(name)
-    if found is None:
+    match = _PAST.fullmatch(name)
+    if match is None:
         return None
-    return found[1], datetime.fromisoformat(f"{found[2]}T{found[3]}").replace(tzinfo=UTC)
+    return match[1], datetime.fromisoformat(f"{match[2]}T{match[3]}").replace(tzinfo=UTC)

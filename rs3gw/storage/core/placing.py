@@ -25,5 +25,5 @@ def is_away(placing: int) -> bool:
 
 
 def decided_hlc(placing: int) -> int:
-    """Return when that was decided; 0 when nobody did."""
+    """Return the time of the decision; 0 if there was none."""
     return placing // 2

@@ -16,7 +16,7 @@ from rs3gw.common.errors import Rs3gwError
 RULE_CHARS_MAX = 1000
 PREFERENCES_MAX = 16
 CHOICES_MAX = 32
-WORDS = (
+SYNTAX = (
     "newest, oldest, largest, smallest, region NAME, ..., type PATTERN, ..., "
     "greatest metadata NAME or least metadata NAME"
 )
@@ -32,11 +32,11 @@ class Candidate:
     """The facts about a concurrent value that rules and resolvers can use.
 
     Attributes:
-        order: Place among all writes, later ones greater; no two are equal.
+        order: Unique position among all writes; a later write has a greater one.
         modified_ms: When it was written, in milliseconds since 1970.
-        is_delete: It says that the key was deleted.
+        is_delete: Whether the write deleted the key.
         region: The region that it was written in.
-        node: The node that took it from its writer.
+        node: The node that received the write from the client.
     """
 
     order: tuple[int, int, int]
@@ -69,7 +69,7 @@ def parse_rule(text: str) -> Sequence[Rank]:
     """
     parts = [" ".join(part.split()) for part in text.split(";") if part.strip()]
     if not parts:
-        raise BadRule(f"A rule has at least one preference: {WORDS}.")
+        raise BadRule(f"A rule has at least one preference: {SYNTAX}.")
     if len(text) > RULE_CHARS_MAX or len(parts) > PREFERENCES_MAX:
         raise BadRule(
             f"A rule has at most {RULE_CHARS_MAX} characters and {PREFERENCES_MAX} preferences."
@@ -78,16 +78,16 @@ def parse_rule(text: str) -> Sequence[Rank]:
 
 
 def choose(ranks: Sequence[Rank], candidates: Sequence[Candidate]) -> int:
-    """Return the index of the preferred value; an object goes before a delete, always.
+    """Return the index of the preferred value; an object always wins against a delete.
 
     Where all preferences see no difference, the last write wins.
     """
 
-    def standing(index: int) -> tuple[Any, ...]:
+    def sort_key(index: int) -> tuple[Any, ...]:
         value = candidates[index]
         return (not value.is_delete, *(rank(value) for rank in ranks), value.order)
 
-    return max(range(len(candidates)), key=standing)
+    return max(range(len(candidates)), key=sort_key)
 
 
 def _preference(part: str) -> Rank:
@@ -99,7 +99,7 @@ def _preference(part: str) -> Rank:
         return _in_order(choices, _is_region if word == "region" else _is_type)
     match = _METADATA.fullmatch(part)
     if match is None:
-        raise BadRule(f"{part[:80]!r} is not a preference. Use {WORDS}.")
+        raise BadRule(f"{part[:80]!r} is not a preference. Use {SYNTAX}.")
     return _by_metadata(match[2].lower(), is_greatest=match[1] == "greatest")
 
 
@@ -131,7 +131,7 @@ def _by_metadata(name: str, *, is_greatest: bool) -> Rank:
         sign = 1 if is_greatest else -1
         if re.fullmatch(r"[+-]?\d{1,15}(\.\d{1,15})?", text, re.ASCII):
             return (2, sign * float(text), ())
-        # The end of a shorter text is lower than any letter, upwards as downwards.
+        # The final 0 makes "a" less than "ab", for `least` as well as for `greatest`.
         return (1, 0.0, (*(sign * (ord(letter) + 1) for letter in text), 0))
 
     return rank

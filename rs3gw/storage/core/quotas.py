@@ -36,25 +36,21 @@ class Quota:
             return ""
         return json.dumps({"bytes": self.size_bytes, "objects": self.objects})
 
-    def problem(self, held: Amount, added: Amount) -> str:
+    def problem(self, used: Amount, added: Amount) -> str:
         """Return why `added` would exceed the quota; "" if it fits."""
-        if self.size_bytes and held.size_bytes + added.size_bytes > self.size_bytes:
+        if self.size_bytes and used.size_bytes + added.size_bytes > self.size_bytes:
             return (
                 f"may hold {format_bytes(self.size_bytes)} and holds "
-                f"{format_bytes(held.size_bytes)}; {format_bytes(added.size_bytes)} more do not fit"
+                f"{format_bytes(used.size_bytes)}; {format_bytes(added.size_bytes)} more do not fit"
             )
-        if self.objects and held.objects + added.objects > self.objects:
-            return f"may hold {self.objects} objects and holds {held.objects}"
+        if self.objects and used.objects + added.objects > self.objects:
+            return f"may hold {self.objects} objects and holds {used.objects}"
         return ""
 
-    def used(self, held: Amount) -> float:
+    def used(self, usage: Amount) -> float:
         """Return which part of the quota is used, such as 0.8."""
-        parts = [
-            have / most
-            for have, most in ((held.size_bytes, self.size_bytes), (held.objects, self.objects))
-            if most
-        ]
-        return max(parts, default=0.0)
+        pairs = ((usage.size_bytes, self.size_bytes), (usage.objects, self.objects))
+        return max((amount / limit for amount, limit in pairs if limit), default=0.0)
 
 
 class HasQuota:
@@ -76,8 +72,8 @@ def parse_quota(text: str) -> Quota:
     """Return a quota from `to_text`."""
     if not text:
         return Quota()
-    found = json.loads(text)
-    return Quota(int(found["bytes"]), int(found["objects"]))
+    limits = json.loads(text)
+    return Quota(int(limits["bytes"]), int(limits["objects"]))
 
 
 NO_QUOTA = {"quota_bytes": 0, "quota_objects": 0}

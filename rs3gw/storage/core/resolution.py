@@ -44,7 +44,7 @@ class Strategy:
     version: str = ""
 
     def to_text(self) -> str:
-        """Return the setting as it is stored; "" for the last write, which needs none."""
+        """Return the setting as it is stored; "" for the default, last write wins."""
         if self == LAST_WRITE_WINS:
             return ""
         values = {"strategy": str(self.kind), "resolver": self.resolver, "version": self.version}
@@ -62,7 +62,7 @@ def make_strategy(kind: str, resolver: str = "", version: str = "") -> Strategy:
     """Return a strategy from what a form or a request gives.
 
     Raises:
-        BadStrategy: There is no such strategy, or a resolver is missing or one too many.
+        BadStrategy: There is no such strategy, or its resolver is missing or not allowed.
         BadRule: The rule cannot be read.
     """
     resolver = resolver.strip()
@@ -89,7 +89,7 @@ def parse_strategy(text: str) -> Strategy:
     """Return the strategy that `to_text` wrote.
 
     Raises:
-        BadStrategy, BadRule: It is another text, or one of a later version.
+        BadStrategy, BadRule: The text is invalid, or a later release wrote it.
     """
     if not text:
         return LAST_WRITE_WINS
@@ -103,7 +103,7 @@ def parse_strategy(text: str) -> Strategy:
 
 # Returns the index of the winner, or None to leave the decision to a person.
 Resolver = Callable[[Sequence[Candidate]], int | None]
-# Returns what is known of values, in their order.
+# Returns one `Candidate` for each value, in the same order.
 Describe = Callable[[Sequence[Sibling]], Sequence[Candidate]]
 # Returns the function that is registered here under a path and version; raises when there is none.
 Find = Callable[[str, str], Resolver]
@@ -114,9 +114,9 @@ class Decision:
     """The result of a strategy.
 
     Attributes:
-        winner: The one that readers see.
-        is_open: A person should look at it.
-        error: Why the last write was taken although the strategy is another one; "" otherwise.
+        winner: The value that readers see.
+        is_open: Whether a person should review the conflict.
+        error: Why the strategy failed, so that the last write won; "" otherwise.
     """
 
     winner: Sibling
@@ -136,7 +136,7 @@ def decide(text: str, siblings: Sequence[Sibling], describe: Describe, find: Fin
         text: The bucket's strategy, as it is stored.
         siblings: At least one value.
         describe: Called only where a custom resolver decides.
-        find: Gives registered functions.
+        find: Looks up a registered function.
     """
     try:
         strategy = parse_strategy(text)
@@ -171,8 +171,8 @@ class Labels:
     """Metadata and tags of one value.
 
     Attributes:
-        order: Place of the write among all writes.
-        tags_order: When its tags were set anew, after it was written; None when they were not.
+        order: Position of the write among all writes.
+        tags_order: Position of the last change of its tags; None if they never changed.
     """
 
     order: tuple[int, int, int]

@@ -15,9 +15,9 @@ VALUES_MAX = 5
 
 
 def problem_of(resolve: Resolver, rng: random.Random) -> str:
-    """Return why a function cannot resolve conflicts, "" when nothing was found."""
+    """Return why a function cannot resolve conflicts, "" if it passes all tests."""
     for _ in range(ROUNDS):
-        values = _values(rng)
+        values = _random_values(rng)
         try:
             problem = _problem_with(resolve, values, rng)
         except Exception as error:  # noqa: BLE001  (an operator's own code)
@@ -54,14 +54,14 @@ def _winner(resolve: Resolver, values: Sequence[Candidate]) -> Candidate | None:
     return values[index]
 
 
-def _values(rng: random.Random) -> list[Candidate]:
+def _random_values(rng: random.Random) -> list[Candidate]:
     """Return concurrent values, in the order of their writes, that often have much in common."""
     regions = ("us-east-1", "eu-west-1", "ap-south-1")
-    made = []
+    values = []
     for number in range(rng.randint(1, VALUES_MAX)):
         hlc_ms = 1_760_000_000_000 + rng.randint(0, 3)
         is_delete = rng.randint(0, 4) == 0
-        made.append(
+        values.append(
             Candidate(
                 order=(hlc_ms << 16, rng.randint(1, 3), number + 1),
                 modified_ms=hlc_ms,
@@ -75,4 +75,4 @@ def _values(rng: random.Random) -> list[Candidate]:
                 tags={"tier": rng.choice("ab")} if rng.randint(0, 1) else {},
             )
         )
-    return sorted(made, key=lambda value: value.order)
+    return sorted(values, key=lambda value: value.order)

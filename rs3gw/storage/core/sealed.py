@@ -1,8 +1,8 @@
-"""Encrypted bodies: AES-256-GCM in frames, so that any range can be read and nothing be changed.
+"""Encrypted bodies: AES-256-GCM in frames, so that any range can be read and verified.
 
-A stored body is a head, with a random salt, and the frames of the plaintext. A frame's nonce is
-the salt and its number; whether it is the last one is bound to it. So a frame that is altered,
-moved, left out or added is refused, and so is a body that was cut off.
+A stored body is a head with a random salt, and the frames of the plaintext. A frame's nonce is the
+salt and its number; its associated data says whether it is the last one. So decryption fails if a
+frame is altered, moved, left out or added, or if the body is cut off.
 """
 
 from collections.abc import Iterable, Iterator
@@ -64,18 +64,12 @@ def _nonce(salt: bytes, number: int) -> bytes:
     return salt + number.to_bytes(4, "big")
 
 
-def _bound(*, is_last: bool) -> bytes:
+def _associated_data(*, is_last: bool) -> bytes:
     return MAGIC + (b"last" if is_last else b"more")
 
 
 def seal(chunks: Iterable[bytes], key: bytes, salt: bytes) -> Iterator[bytes]:
-    """Yield a stored body.
-
-    Args:
-        chunks: The plaintext, in any sizes.
-        key: 32 bytes.
-        salt: 8 random bytes; with one key never the same twice.
-    """
+    """Encrypt chunks of any sizes; the salt is random, and never used twice with one key."""
     assert len(key) == KEY_BYTES and len(salt) == SALT_BYTES
     cipher = AESGCM(key)
     yield MAGIC + salt
@@ -87,9 +81,9 @@ def seal(chunks: Iterable[bytes], key: bytes, salt: bytes) -> Iterator[bytes]:
         while len(buffer) > FRAME_BYTES:
             frame = bytes(buffer[:FRAME_BYTES])
             del buffer[:FRAME_BYTES]
-            yield cipher.encrypt(_nonce(salt, number), frame, _bound(is_last=False))
+            yield cipher.encrypt(_nonce(salt, number), frame, _associated_data(is_last=False))
             number += 1
-    yield cipher.encrypt(_nonce(salt, number), bytes(buffer), _bound(is_last=True))
+    yield cipher.encrypt(_nonce(salt, number), bytes(buffer), _associated_data(is_last=True))
 
 
 def salt_of(head: bytes) -> bytes:
@@ -118,11 +112,11 @@ def open_frames(
     for chunk in stored:
         buffer += chunk
         while number < last and len(buffer) >= _STORED_FRAME_BYTES:
-            yield _opened(cipher, salt, number, bytes(buffer[:_STORED_FRAME_BYTES]), is_last=False)
+            yield _decrypt(cipher, salt, number, bytes(buffer[:_STORED_FRAME_BYTES]), is_last=False)
             del buffer[:_STORED_FRAME_BYTES]
             number += 1
     if number == last and buffer:
-        yield _opened(cipher, salt, number, bytes(buffer), is_last=True)
+        yield _decrypt(cipher, salt, number, bytes(buffer), is_last=True)
     elif buffer:
         raise SealedBodyBroken("the body ends in the middle of a frame")
 
@@ -131,7 +125,7 @@ def open_stream(stored: Iterable[bytes], key: bytes) -> Iterator[bytes]:
     """Decrypt a whole body of unknown size.
 
     Raises:
-        SealedBodyBroken: It is not what was sealed, or sealed with another key, or cut off.
+        SealedBodyBroken: The body is damaged or cut off, or the key is wrong.
     """
     cipher = AESGCM(key)
     buffer, salt, number = bytearray(), b"", 0
@@ -140,14 +134,14 @@ def open_stream(stored: Iterable[bytes], key: bytes) -> Iterator[bytes]:
         if not salt and len(buffer) >= HEAD_BYTES:
             salt = salt_of(bytes(buffer[:HEAD_BYTES]))
             del buffer[:HEAD_BYTES]
-        # What is not followed by anything is the last frame.
+        # A full frame is held back until more follows: it may be the last one.
         while salt and len(buffer) > _STORED_FRAME_BYTES:
-            yield _opened(cipher, salt, number, bytes(buffer[:_STORED_FRAME_BYTES]), is_last=False)
+            yield _decrypt(cipher, salt, number, bytes(buffer[:_STORED_FRAME_BYTES]), is_last=False)
             del buffer[:_STORED_FRAME_BYTES]
             number += 1
     if not salt:
         raise SealedBodyBroken("it ends before its first frame")
-    yield _opened(cipher, salt, number, bytes(buffer), is_last=True)
+    yield _decrypt(cipher, salt, number, bytes(buffer), is_last=True)
 
 
 def open_range(
@@ -156,7 +150,7 @@ def open_range(
     """Decrypt a range from the bytes that `frame_span` names for the same arguments.
 
     Raises:
-        SealedBodyBroken: A frame is not what was sealed, or is missing at the end.
+        SealedBodyBroken: A frame is damaged, or missing at the end.
     """
     span = frame_span(start, length, size_bytes)
     skip_bytes, left_bytes = span.skip_bytes, length
@@ -170,8 +164,8 @@ def open_range(
         raise SealedBodyBroken("the body ends too early")
 
 
-def _opened(cipher: AESGCM, salt: bytes, number: int, frame: bytes, *, is_last: bool) -> bytes:
+def _decrypt(cipher: AESGCM, salt: bytes, number: int, frame: bytes, *, is_last: bool) -> bytes:
     try:
-        return cipher.decrypt(_nonce(salt, number), frame, _bound(is_last=is_last))
+        return cipher.decrypt(_nonce(salt, number), frame, _associated_data(is_last=is_last))
     except InvalidTag:
         raise SealedBodyBroken(f"frame {number} is damaged or was altered") from None

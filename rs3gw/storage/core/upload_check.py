@@ -3,7 +3,7 @@
 import re
 from dataclasses import dataclass
 
-# MD5 of the bytes; with a number behind it, of the MD5s of so many parts.
+# The MD5 of the bytes; or the MD5 of the parts' MD5s, and the number of parts.
 _TAG = re.compile(r"[0-9a-f]{32}(-[1-9][0-9]{0,4})?")
 
 
@@ -12,7 +12,7 @@ class Content:
     """Size and hashes of an object.
 
     Attributes:
-        etag: Entity tag without quotes; "" when it says nothing about the bytes.
+        etag: Entity tag without quotes; "" if it is not a hash of the bytes.
         size_bytes: None if unknown.
         sha256: "" if unknown.
     """
@@ -35,21 +35,21 @@ def parse_content(text: str) -> Content | None:
     return Content(etag=etag, size_bytes=int(size))
 
 
-def difference(sent: Content, shown: Content) -> str:
+def difference(sent: Content, stored: Content) -> str:
     """Return how the stored object differs from the uploaded one; "" if no difference shows."""
-    if None not in (sent.size_bytes, shown.size_bytes) and sent.size_bytes != shown.size_bytes:
-        return f"it has {shown.size_bytes} bytes instead of {sent.size_bytes}"
-    if sent.sha256 and shown.sha256:
-        return "" if sent.sha256 == shown.sha256 else "it has another SHA-256"
-    if _are_comparable(sent.etag, shown.etag) and sent.etag != shown.etag:
-        return f"its entity tag is {shown.etag} instead of {sent.etag}"
+    if None not in (sent.size_bytes, stored.size_bytes) and sent.size_bytes != stored.size_bytes:
+        return f"it has {stored.size_bytes} bytes instead of {sent.size_bytes}"
+    if sent.sha256 and stored.sha256:
+        return "" if sent.sha256 == stored.sha256 else "it has another SHA-256"
+    if _are_comparable(sent.etag, stored.etag) and sent.etag != stored.etag:
+        return f"its entity tag is {stored.etag} instead of {sent.etag}"
     return ""
 
 
-def is_proved(sent: Content, shown: Content) -> bool:
+def is_proved(sent: Content, stored: Content) -> bool:
     """Return whether a hash proves that the endpoint has the uploaded bytes."""
-    has_sha256 = bool(sent.sha256) and sent.sha256 == shown.sha256
-    return has_sha256 or (_are_comparable(sent.etag, shown.etag) and sent.etag == shown.etag)
+    has_sha256 = bool(sent.sha256) and sent.sha256 == stored.sha256
+    return has_sha256 or (_are_comparable(sent.etag, stored.etag) and sent.etag == stored.etag)
 
 
 def _are_comparable(one: str, other: str) -> bool:

@@ -1,4 +1,4 @@
-"""Rows of the object store.
+"""Models of the object store: buckets, index entries, conflicts and multipart uploads.
 
 An `ObjectVersion` is an index entry; its bytes are an `InlineBody` row or a file named by its
 hash. Several rows with one (bucket, key, version id) are siblings: concurrent writes of which
@@ -13,6 +13,7 @@ from django.db.models.signals import post_delete, post_save
 from django.dispatch import receiver
 
 from rs3gw.common import cache
+from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.placing import HERE
 from rs3gw.storage.core.quotas import HasQuota
 from rs3gw.storage.fields import KeyField
@@ -35,7 +36,7 @@ class BucketQuerySet(models.QuerySet["Bucket"]):
 
 
 class Bucket(HasQuota, models.Model):
-    """One incarnation, or life, of a bucket name; creating the name again makes a new row.
+    """One incarnation of a bucket name; creating the name again makes a new row.
 
     `incarnation` identifies it on every node. If two nodes create the same name at once, `alias_of`
     points to the one that stays. `settings_revision` grows with each change of a setting. `quota`
@@ -270,7 +271,7 @@ class ConflictRecord(models.Model):
     Attributes:
         rule: The bucket's strategy by which the winner was chosen, as text.
         winner_actor: With `winner_seq` the value that readers see, or saw.
-        error: Why the last write was taken although the strategy is another one.
+        error: Why the strategy failed, so that the last write won.
         settled_order: (hlc, actor, seq) of the write that settled it.
     """
 
@@ -324,7 +325,7 @@ class ConflictValue(models.Model):
 
 
 class ConflictCount(models.Model):
-    """How often concurrent writes met here and were resolved, by strategy."""
+    """How many conflicts this node has detected and resolved, by strategy."""
 
     strategy = models.CharField(primary_key=True, max_length=24)
     detected = models.BigIntegerField(default=0)
@@ -351,3 +352,86 @@ class ClockShard(models.Model):
 
     def __str__(self) -> str:
         return f"shard {self.shard}"
+
+
+class MultipartUpload(models.Model):
+    """An unfinished upload; the node that started it and each node with a part have a row."""
+
+    upload_id = models.CharField(max_length=128, unique=True)
+    bucket = models.ForeignKey(Bucket, on_delete=models.CASCADE)
+    key = KeyField()
+    owner = models.CharField(max_length=64, default="root")
+    initiated_at = models.DateTimeField()
+    headers = models.JSONField(default=dict)
+    metadata = models.JSONField(default=dict)
+    tags = models.JSONField(default=dict)
+    checksum_algorithm = models.CharField(max_length=9, blank=True)
+    checksum_type = models.CharField(max_length=11, blank=True)
+
+    class Meta:
+        indexes = [models.Index(fields=["bucket", "key"], name="storage_upload_key")]
+
+    def __str__(self) -> str:
+        return f"{self.key} ({self.upload_id})"
+
+
+class UploadOutcome(models.TextChoices):
+    COMPLETED = "completed", "Completed"
+    ABORTED = "aborted", "Aborted"
+
+
+class EndedUpload(models.Model):
+    """The outcome of an upload, kept for a day.
+
+    On any node, a repeated CompleteMultipartUpload gets the same answer, and a late part is
+    refused.
+
+    Attributes:
+        is_confirmed: Whether the object reached as many nodes as the write mode asks for.
+        untold: Members that must still be notified of the outcome.
+    """
+
+    upload_id = models.CharField(max_length=128, unique=True)
+    outcome = models.CharField(max_length=9, choices=UploadOutcome.choices)
+    result = models.JSONField(default=dict)
+    ended_at = models.DateTimeField()
+    is_confirmed = models.BooleanField(default=True)
+    untold = models.JSONField(default=list)
+
+    def __str__(self) -> str:
+        return f"{self.upload_id}: {self.outcome}"
+
+
+class UploadPart(models.Model):
+    """One part of an upload; uploading a number again replaces it."""
+
+    upload = models.ForeignKey(MultipartUpload, on_delete=models.CASCADE, related_name="parts")
+    number = models.PositiveIntegerField()
+    size_bytes = models.BigIntegerField()
+    etag = models.CharField(max_length=64)
+    sha256 = models.CharField(max_length=64, db_index=True)
+    checksums = models.JSONField(default=dict)
+    uploaded_at = models.DateTimeField()
+
+    class Meta:
+        constraints = [
+            models.UniqueConstraint(fields=["upload", "number"], name="storage_part_number"),
+        ]
+        ordering = ["number"]
+
+    def __str__(self) -> str:
+        return f"part {self.number}"
+
+
+class EndpointCapabilities(models.Model):
+    """Which features an S3 endpoint supports; `found` is the JSON of `Capabilities`."""
+
+    endpoint = models.CharField(max_length=255, unique=True)
+    found = models.JSONField(default=dict)
+    found_at = models.DateTimeField()
+
+    def __str__(self) -> str:
+        return self.endpoint
+
+    def capabilities(self) -> Capabilities:
+        return Capabilities.from_json(self.found)
