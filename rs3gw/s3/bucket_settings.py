@@ -1,6 +1,6 @@
 """The settings of a bucket, parsed once for each change of them.
 
-Every request needs them. They are kept until the revision changes that stands in the bucket's row,
+Every request needs them. They are cached until `settings_revision` changes in the bucket's row,
 which each request reads anyway.
 """
 
@@ -31,7 +31,7 @@ from rs3gw.s3.core.policies.ownership import (
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
-KEPT_MAX = 10_000
+CACHED_MAX = 10_000
 DENY_ALL = '{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": "*"}}'
 logger = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -87,11 +87,11 @@ _kept: dict[int, tuple[int, BucketSettings]] = {}
 
 def of(bucket: Bucket) -> BucketSettings:
     """Return the settings of a bucket whose row was just read."""
-    known = _kept.get(bucket.pk)
-    if known is not None and known[0] == bucket.settings_revision:
-        return known[1]
+    cached = _kept.get(bucket.pk)
+    if cached is not None and cached[0] == bucket.settings_revision:
+        return cached[1]
     config = _compile(bucket.name, bucket_writes.get_bucket_settings(bucket))
-    if len(_kept) >= KEPT_MAX:
+    if len(_kept) >= CACHED_MAX:
         _kept.clear()
     _kept[bucket.pk] = (bucket.settings_revision, config)
     return config
@@ -146,7 +146,7 @@ def _policy(text: str, bucket_name: str) -> Policy:
 
 
 def _backpressure(text: str, bucket_name: str) -> BackpressureLimits:
-    """Return the limits of a bucket; those of the cluster when another version wrote them."""
+    """Return the limits of a bucket; the defaults if this release cannot read them."""
     try:
         return limits_from_json(json.loads(text), backlog.default_limits())
     except ValueError as error:

@@ -1,6 +1,7 @@
 """The CORS configuration of a bucket, and the headers that browsers get because of it."""
 
 import contextlib
+from collections.abc import Sequence
 
 from django.db import OperationalError
 from django.http import HttpResponse
@@ -15,14 +16,13 @@ from rs3gw.s3.objects import past
 from rs3gw.s3.request import S3Request, wire_text
 from rs3gw.s3.response import Answer, add_headers, xml_answer
 from rs3gw.storage import selectors
-from rs3gw.storage.models import Bucket
 
 SETTING = "cors"
 REQUEST_HEADERS_MAX = 100
 
 
 def get_cors(request: S3Request) -> HttpResponse:
-    rules = rules_of(request.bucket)
+    rules = bucket_settings.of(request.bucket).cors
     if not rules:
         raise S3Error("NoSuchCORSConfiguration", "The CORS configuration does not exist")
     return xml_answer(cors_rules.cors_xml(rules))
@@ -33,26 +33,22 @@ def put_cors(request: S3Request) -> HttpResponse:
     return put_json_setting(request, SETTING, cors_rules.to_json(rules))
 
 
-def rules_of(bucket: Bucket) -> tuple[cors_rules.CorsRule, ...]:
-    return bucket_settings.of(bucket).cors
-
-
 def preflight(request: S3Request) -> HttpResponse:
     """Answer the OPTIONS request by which a browser asks whether it may send another one."""
     origin = request.headers.get("origin", "")
     if not origin:
         raise S3Error("BadRequest", "Insufficient information. Origin request header needed.")
-    then = past.resolve(request.target.bucket)
-    bucket = then[0] if then else selectors.find_bucket(request.target.bucket)
+    snapshot = past.resolve(request.target.bucket)
+    bucket = snapshot[0] if snapshot else selectors.find_bucket(request.target.bucket)
     if bucket is None:
         raise S3Error("AccessForbidden", "CORSResponse: Bucket not found")
     method = request.headers.get("access-control-request-method", "")
     if not method:
         raise S3Error("BadRequest", "Invalid Access-Control-Request-Method: it must be given.")
-    rules = rules_of(bucket)
+    rules = bucket_settings.of(bucket).cors
     if not rules:
         raise S3Error("AccessForbidden", "CORSResponse: CORS is not enabled for this bucket.")
-    answer = _answer(request, rules, method=method, names=_asked(request))
+    answer = _cors_headers(request, rules, method, _requested_headers(request))
     if answer is None:
         raise S3Error(
             "AccessForbidden",
@@ -76,27 +72,23 @@ def add_headers_for(request: S3Request, response: HttpResponseBase) -> None:
         return
     method = headers.get("access-control-request-method") or request.method
     with contextlib.suppress(OperationalError):
-        add_headers(response, _answer(request, rules_of(bucket), method=method, names=()) or {})
+        add_headers(response, _cors_headers(request, bucket_settings.of(bucket).cors, method) or {})
 
 
-def _asked(request: S3Request) -> tuple[str, ...]:
+def _requested_headers(request: S3Request) -> list[str]:
     names = request.headers.get("access-control-request-headers", "").split(",")
     if len(names) > REQUEST_HEADERS_MAX:
         raise S3Error("BadRequest", f"Ask for at most {REQUEST_HEADERS_MAX} headers.")
-    return tuple(names)
+    return names
 
 
-def _answer(
-    request: S3Request,
-    rules: tuple[cors_rules.CorsRule, ...],
-    *,
-    method: str,
-    names: tuple[str, ...],
+def _cors_headers(
+    request: S3Request, rules: Sequence[cors_rules.CorsRule], method: str, names: Sequence[str] = ()
 ) -> dict[str, str] | None:
     origin = wire_text(request.headers.get("origin", ""))
-    found = cors_rules.match(rules, origin=origin, method=method, request_headers=names)
+    headers = cors_rules.match(rules, origin=origin, method=method, request_headers=names)
     # Django wants one character for each byte.
-    return found and {
+    return headers and {
         name: value.encode("utf-8", "surrogateescape").decode("latin-1")
-        for name, value in found.items()
+        for name, value in headers.items()
     }

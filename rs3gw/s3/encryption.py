@@ -23,7 +23,7 @@ from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.settings import put_setting
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.secure_transport import is_secret
+from rs3gw.s3.core.secure_transport import is_secure
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Described, xml_answer
 from rs3gw.storage.core.sealed import KEY_BYTES
@@ -44,6 +44,8 @@ ASKING = frozenset(
     {HEADER, *KEY_SERVICE_HEADERS, CUSTOMER_KEY, f"{CUSTOMER}algorithm", f"{CUSTOMER}key-md5"}
 )
 SALT_BYTES = 16
+SETTING = "encryption"
+_ROOT = "ServerSideEncryptionConfiguration"
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +67,7 @@ PLAIN = Sealing(None, {})
 def begin(headers: Mapping[str, str], bucket: Bucket) -> Sealing:
     """Return how a new object is encrypted: as its request says, else as the bucket says."""
     if ASKING.isdisjoint(headers):
-        return _with_own_key() if "encryption" in bucket_settings.of(bucket).texts else PLAIN
+        return _with_server_key() if SETTING in bucket_settings.of(bucket).texts else PLAIN
     customer_key = _customer_key(headers, CUSTOMER)
     asked = headers.get(HEADER)
     if asked not in KMS and f"{HEADER}-aws-kms-key-id" in headers:
@@ -77,7 +79,7 @@ def begin(headers: Mapping[str, str], bucket: Bucket) -> Sealing:
                 "Server Side Encryption with Customer provided key is incompatible with the "
                 "encryption method specified",
             )
-        return _begin_customer(customer_key)
+        return _with_customer_key(customer_key)
     if asked is not None:
         check_algorithm(asked)
     if any(name in headers for name in KEY_SERVICE_HEADERS):
@@ -86,10 +88,10 @@ def begin(headers: Mapping[str, str], bucket: Bucket) -> Sealing:
             f"Server Side Encryption with AWS KMS managed key requires HTTP header {HEADER} : "
             "aws:kms",
         )
-    return _with_own_key()
+    return _with_server_key()
 
 
-def _with_own_key() -> Sealing:
+def _with_server_key() -> Sealing:
     data_key = secrets.token_bytes(KEY_BYTES)
     key_id, wrapped = keyring.wrap(data_key)
     return Sealing(data_key, {"alg": AES256, "key_id": key_id, "key": wrapped})
@@ -97,7 +99,7 @@ def _with_own_key() -> Sealing:
 
 def check_transport(headers: Mapping[str, str], environ: Mapping[str, Any]) -> None:
     """Refuse a request that sent a key of the client over a network in clear text."""
-    if settings.RS3GW_SSE_C_OVER_HTTP or is_secret(
+    if settings.RS3GW_SSE_C_OVER_HTTP or is_secure(
         headers,
         scheme=str(environ.get("wsgi.url_scheme", "")),
         peer_address=str(environ.get("REMOTE_ADDR", "")),
@@ -119,14 +121,10 @@ def check_algorithm(name: str) -> None:
         raise S3Error("InvalidArgument", "The encryption method specified is not supported")
 
 
-def _begin_customer(customer_key: bytes) -> Sealing:
+def _with_customer_key(customer_key: bytes) -> Sealing:
     salt = secrets.token_bytes(SALT_BYTES)
     md5 = base64.b64encode(_md5(customer_key)).decode()
-    description = {
-        "alg": CUSTOMER_KIND,
-        "key_md5": md5,
-        "hkdf": base64.b64encode(salt).decode(),
-    }
+    description = {"alg": CUSTOMER_KIND, "key_md5": md5, "hkdf": base64.b64encode(salt).decode()}
     return Sealing(_derive(customer_key, salt), description)
 
 
@@ -145,28 +143,16 @@ def _customer_key(headers: Mapping[str, str], prefix: str) -> bytes | None:
     if algorithm is None and key_text is None and md5_text is None:
         return None
     if algorithm is None:
-        raise S3Error(
-            "InvalidArgument",
-            "Requests specifying Server Side Encryption with Customer provided keys must provide "
-            "a valid encryption algorithm.",
-        )
+        raise _must_provide("a valid encryption algorithm")
     if algorithm != AES256:
         raise S3Error(
             "InvalidEncryptionAlgorithmError",
             "The Encryption request you specified is not valid. Supported value: AES256.",
         )
     if key_text is None:
-        raise S3Error(
-            "InvalidArgument",
-            "Requests specifying Server Side Encryption with Customer provided keys must provide "
-            "an appropriate secret key.",
-        )
+        raise _must_provide("an appropriate secret key")
     if md5_text is None:
-        raise S3Error(
-            "InvalidArgument",
-            "Requests specifying Server Side Encryption with Customer provided keys must provide "
-            "the client calculated MD5 of the secret key.",
-        )
+        raise _must_provide("the client calculated MD5 of the secret key")
     key, md5 = _decoded(key_text), _decoded(md5_text)
     if len(key) != KEY_BYTES:
         raise S3Error("InvalidArgument", "The secret key was invalid for the specified algorithm.")
@@ -176,6 +162,14 @@ def _customer_key(headers: Mapping[str, str], prefix: str) -> bytes | None:
             "The calculated MD5 hash of the key did not match the hash that was provided.",
         )
     return key
+
+
+def _must_provide(missing: str) -> S3Error:
+    return S3Error(
+        "InvalidArgument",
+        "Requests specifying Server Side Encryption with Customer provided keys must provide "
+        f"{missing}.",
+    )
 
 
 def _decoded(text: str) -> bytes:
@@ -247,11 +241,7 @@ def _customer_data_key(
 def check_upload_key(
     encryption: Mapping[str, str], headers: Mapping[str, str], *, is_needed: bool
 ) -> None:
-    """Refuse to complete or list an upload with a wrong key of the client.
-
-    Args:
-        is_needed: Whether the key must be sent again.
-    """
+    """Refuse to complete or list an upload if the client's key is wrong, or needed and missing."""
     is_given = any(name.startswith(CUSTOMER) for name in headers)
     if is_given or (is_needed and encryption.get("alg") == CUSTOMER_KIND):
         part_key(encryption, headers)
@@ -271,10 +261,6 @@ def refuse_on_read(headers: Mapping[str, str]) -> None:
         raise S3Error("InvalidArgument", f"{HEADER} header is not supported for this operation.")
 
 
-SETTING = "encryption"
-_ROOT = "ServerSideEncryptionConfiguration"
-
-
 def get_encryption(request: S3Request) -> HttpResponse:
     text = request.settings.texts.get(SETTING)
     if text is None:
@@ -283,8 +269,7 @@ def get_encryption(request: S3Request) -> HttpResponse:
             "The server side encryption configuration was not found",
         )
     algorithm, has_bucket_key = text.partition(" ")[0], text.endswith(" true")
-    default = f"<ApplyServerSideEncryptionByDefault>{xml.tag('SSEAlgorithm', algorithm)}"
-    default += "</ApplyServerSideEncryptionByDefault>"
+    default = xml.element("ApplyServerSideEncryptionByDefault", xml.tag("SSEAlgorithm", algorithm))
     enabled = xml.tag("BucketKeyEnabled", str(has_bucket_key).lower())
     return xml_answer(xml.document(_ROOT, f"<Rule>{default}{enabled}</Rule>"))
 

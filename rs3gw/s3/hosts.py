@@ -7,7 +7,7 @@ from django.conf import settings
 from rs3gw.s3.core.routes import bucket_of_host, name_of_host
 
 CHECK_KEY = "Check your secret access key and signing method."
-_HOW_TO_MEND = (
+_PROXY_FIX = (
     "let it pass on the Host header unchanged (in nginx: proxy_set_header Host $http_host;)"
 )
 
@@ -15,7 +15,7 @@ _HOW_TO_MEND = (
 def domain_for(host: str) -> str:
     """Return the domain of virtual-hosted buckets; "" when the host is a name of this node."""
     domain: str = settings.RS3GW_S3_DOMAIN
-    return "" if domain and name_of_host(host) in _own_names() else domain
+    return "" if domain and name_of_host(host) in _admin_hosts() else domain
 
 
 def bucket_in(host: str) -> str:
@@ -23,7 +23,7 @@ def bucket_in(host: str) -> str:
     return bucket_of_host(host, domain_for(host)) if settings.RS3GW_S3_DOMAIN else ""
 
 
-def _own_names() -> frozenset[str]:
+def _admin_hosts() -> frozenset[str]:
     """Return the host names of the admin, which may be subdomains of the buckets' domain."""
     public = settings.RS3GW_PUBLIC_URL.partition("://")[2].partition("/")[0]
     hosts = (public, settings.RS3GW_BIND_ADDR, settings.RS3GW_CLUSTER_ADVERTISE_ADDR)
@@ -37,22 +37,22 @@ def advice_for(headers: Mapping[str, str], is_signed_for: Callable[[str], bool])
         is_signed_for: Whether the signature would be right for another host.
     """
     host = headers.get("host", "")
-    for other in sorted(_hosts_before(headers) - {host}):
+    for other in sorted(_hosts_before_proxy(headers) - {host}):
         if is_signed_for(other):
             return (
                 f"It was made for the host {other}, and a proxy before this node changed that to "
-                f"{host}: {_HOW_TO_MEND}."
+                f"{host}: {_PROXY_FIX}."
             )
     return (
         f"{CHECK_KEY} If you asked for another host than {host}, a proxy before this node changed "
-        f"it: {_HOW_TO_MEND}."
+        f"it: {_PROXY_FIX}."
     )
 
 
-def _hosts_before(headers: Mapping[str, str]) -> set[str]:
+def _hosts_before_proxy(headers: Mapping[str, str]) -> set[str]:
     """Return the hosts that a client may have asked a proxy for."""
-    said = headers.get("x-forwarded-host", "").rpartition(",")[2].strip()
+    forwarded = headers.get("x-forwarded-host", "").rpartition(",")[2].strip()
     public = settings.RS3GW_PUBLIC_URL.partition("://")[2].partition("/")[0]
-    found = {said, public, settings.RS3GW_S3_DOMAIN, headers.get("host", "")} - {""}
+    hosts = {forwarded, public, settings.RS3GW_S3_DOMAIN, headers.get("host", "")} - {""}
     port = headers.get("x-forwarded-port", "")
-    return found | {f"{name}:{port}" for name in found if port}
+    return hosts | {f"{name}:{port}" for name in hosts if port}

@@ -73,7 +73,7 @@ class _Source:
         return line.removesuffix(b"\r")
 
     def pieces(self, size_bytes: int) -> Iterator[bytes]:
-        """Yield so many bytes as they arrive."""
+        """Yield the next `size_bytes` bytes as they arrive."""
         while size_bytes > 0:
             if self._at >= len(self._data):
                 self._fill()

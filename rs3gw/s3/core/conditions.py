@@ -11,7 +11,7 @@ from rs3gw.s3.core.errors import S3Error
 _MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _TIME = r"(?P<hour>\d\d):(?P<minute>\d\d):(?P<second>\d\d)"
 _MONTH = r"(?P<month>[a-z]{3})"
-_FORMS = (
+_DATE_FORMATS = (
     # `Sun, 06 Nov 1994 08:49:37 GMT`, `Sunday, 06-Nov-94 08:49:37 GMT`
     re.compile(
         rf"(?:[a-z]+, *)?(?P<day>\d\d?)[ -]{_MONTH}[ -](?P<year>\d{{4}}|\d\d) {_TIME} "
@@ -30,10 +30,10 @@ def parse_http_date(text: str, *, near: datetime) -> datetime | None:
     """Return a date in an HTTP header; None when it is malformed.
 
     Args:
-        near: About now: a year of two digits is at most 50 years after it.
+        near: Roughly the current time; a two-digit year is at most 50 years after it.
     """
     text = text.strip()
-    match = _FORMS[0].fullmatch(text) or _FORMS[1].fullmatch(text)
+    match = _DATE_FORMATS[0].fullmatch(text) or _DATE_FORMATS[1].fullmatch(text)
     if match is None or match["month"].lower() not in _MONTHS:
         return None
     year = int(match["year"])
@@ -68,7 +68,7 @@ READ_CONDITIONS = frozenset(
 _TAG = re.compile(r'(W/)?"([^"]*)"|([^\s,"]+)')
 
 
-def _names(header: str, etag: str | None, *, is_strong: bool) -> bool:
+def _has_etag(header: str, etag: str | None, *, is_strong: bool) -> bool:
     """Return whether a list of entity tags contains this one, or is `*`.
 
     Args:
@@ -103,7 +103,7 @@ def check_read(
     modified = last_modified.replace(microsecond=0)
     if_match = headers.get(f"{prefix}if-match")
     if if_match is not None:
-        if not _names(if_match, etag, is_strong=True):
+        if not _has_etag(if_match, etag, is_strong=True):
             raise _failed("If-Match")
     else:
         limit = parse_http_date(headers.get(f"{prefix}if-unmodified-since", ""), near=modified)
@@ -111,7 +111,7 @@ def check_read(
             raise _failed("If-Unmodified-Since")
     if_none = headers.get(f"{prefix}if-none-match")
     if if_none is not None:
-        return not _names(if_none, etag, is_strong=False)
+        return not _has_etag(if_none, etag, is_strong=False)
     limit = parse_http_date(headers.get(f"{prefix}if-modified-since", ""), near=modified)
     return limit is None or modified > limit
 
@@ -132,10 +132,10 @@ def check_write(headers: Mapping[str, str], *, current_etag: str | None) -> None
     if if_match is not None:
         if current_etag is None:
             raise S3Error("NoSuchKey", "If-Match names an object that does not exist.")
-        if not _names(if_match, current_etag, is_strong=True):
+        if not _has_etag(if_match, current_etag, is_strong=True):
             raise _failed("If-Match")
     if_none = headers.get("if-none-match")
-    if if_none is not None and _names(if_none, current_etag, is_strong=False):
+    if if_none is not None and _has_etag(if_none, current_etag, is_strong=False):
         raise _failed("If-None-Match")
 
 
@@ -161,7 +161,7 @@ def check_delete(
     Args:
         etag: None for a delete marker, which no entity tag matches.
     """
-    holds = conditions.etag is None or _names(conditions.etag, etag, is_strong=True)
+    holds = conditions.etag is None or _has_etag(conditions.etag, etag, is_strong=True)
     if conditions.last_modified is not None:
         modified = last_modified.replace(microsecond=0)
         wanted = _any_date(conditions.last_modified, near=modified)

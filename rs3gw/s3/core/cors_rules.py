@@ -110,7 +110,7 @@ def _rule_xml(rule: CorsRule) -> str:
         parts += [xml.tag(name, value) for value in getattr(rule, field)]
     if rule.max_age_seconds is not None:
         parts.append(xml.tag("MaxAgeSeconds", rule.max_age_seconds))
-    return f"<CORSRule>{''.join(parts)}</CORSRule>"
+    return xml.element("CORSRule", *parts)
 
 
 def to_json(rules: Iterable[CorsRule]) -> list[dict[str, Any]]:
@@ -146,37 +146,37 @@ def match(
 
     Every one of `request_headers` must be allowed.
     """
-    asked = [name.strip().lower() for name in request_headers if name.strip()]
+    requested = [name.strip().lower() for name in request_headers if name.strip()]
     for rule in rules:
-        allowed = next((text for text in rule.origins if _fits(text, origin)), None)
+        allowed = next((text for text in rule.origins if _matches(text, origin)), None)
         patterns = [text.lower() for text in rule.headers]
         if (
             allowed is not None
             and method in rule.methods
-            and all(any(_fits(text, name) for text in patterns) for name in asked)
+            and all(any(_matches(text, name) for text in patterns) for name in requested)
         ):
-            return _headers(rule, WILDCARD if allowed == WILDCARD else origin, asked)
+            return _headers(rule, WILDCARD if allowed == WILDCARD else origin, requested)
     return None
 
 
-def _headers(rule: CorsRule, origin: str, asked: Sequence[str]) -> dict[str, str]:
-    found = {
+def _headers(rule: CorsRule, origin: str, requested: Sequence[str]) -> dict[str, str]:
+    headers = {
         "Access-Control-Allow-Origin": origin,
         "Access-Control-Allow-Methods": ", ".join(rule.methods),
         "Vary": VARY,
     }
     if origin != WILDCARD:
-        found["Access-Control-Allow-Credentials"] = "true"
-    if asked:
-        found["Access-Control-Allow-Headers"] = ", ".join(asked)
+        headers["Access-Control-Allow-Credentials"] = "true"
+    if requested:
+        headers["Access-Control-Allow-Headers"] = ", ".join(requested)
     if rule.exposed:
-        found["Access-Control-Expose-Headers"] = ", ".join(rule.exposed)
+        headers["Access-Control-Expose-Headers"] = ", ".join(rule.exposed)
     if rule.max_age_seconds is not None:
-        found["Access-Control-Max-Age"] = str(rule.max_age_seconds)
-    return found
+        headers["Access-Control-Max-Age"] = str(rule.max_age_seconds)
+    return headers
 
 
-def _fits(pattern: str, value: str) -> bool:
+def _matches(pattern: str, value: str) -> bool:
     """Return whether a value matches a pattern with at most one `*`."""
     before, wildcard, after = pattern.partition(WILDCARD)
     if not wildcard:

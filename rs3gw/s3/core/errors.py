@@ -116,8 +116,8 @@ class S3Error(Rs3gwError):
 
 
 def status_of(error: Rs3gwError) -> int:
-    own = error.status if isinstance(error, S3Error) else 0
-    return own or STATUSES.get(error.code, 500)
+    status = error.status if isinstance(error, S3Error) else 0
+    return status or STATUSES.get(error.code, 500)
 
 
 def error_xml(error: Rs3gwError, *, resource: str, request_id: str, host_id: str) -> bytes:
@@ -129,11 +129,6 @@ def error_xml(error: Rs3gwError, *, resource: str, request_id: str, host_id: str
         "RequestId": request_id,
         "HostId": host_id,
     }
-    content = "".join(
-        f"<{name}>{escape(_readable(text))}</{name}>" for name, text in elements.items()
-    )
+    content = "".join(f"<{name}>{escape(text)}</{name}>" for name, text in elements.items())
+    content = FORBIDDEN.sub("\ufffd", content)
     return f'<?xml version="1.0" encoding="UTF-8"?>\n<Error>{content}</Error>'.encode()
-
-
-def _readable(text: str) -> str:
-    return FORBIDDEN.sub("\ufffd", text)

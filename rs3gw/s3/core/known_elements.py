@@ -52,8 +52,8 @@ ELEMENTS: Mapping[str, str] = {
     "PutObjectTagging": _TAGS,
 }
 # Elements with only one accepted value, and elements of features that are not implemented.
-ONLY = {"BlockedEncryptionTypes/EncryptionType": "NONE", "EventHold": "OFF"}
-NOT_BUILT = frozenset({"Bucket", "DefaultEventHold", "EventHoldDuration", "Location"})
+ONLY_VALUES = {"BlockedEncryptionTypes/EncryptionType": "NONE", "EventHold": "OFF"}
+NOT_IMPLEMENTED = frozenset({"Bucket", "DefaultEventHold", "EventHoldDuration", "Location"})
 
 
 def check(operation: str, body: bytes) -> None:
@@ -67,7 +67,8 @@ def check(operation: str, body: bytes) -> None:
         root = xml.parse(body)
     except S3Error:
         return
-    _check(root, "", _paths(operation), "ACL" if operation.endswith("Acl") else "XML")
+    code = "MalformedACLError" if operation.endswith("Acl") else "MalformedXML"
+    _check_children(root, "", _paths(operation), code)
 
 
 @cache
@@ -76,27 +77,22 @@ def _paths(operation: str) -> Mapping[str, bool]:
     return {path.rstrip("*"): path.endswith("*") for path in ELEMENTS[operation].split()}
 
 
-def _check(element: Element, place: str, paths: Mapping[str, bool], kind: str) -> None:
+def _check_children(parent: Element, prefix: str, paths: Mapping[str, bool], code: str) -> None:
     seen = set()
-    for child in element:
-        path = f"{place}{child.tag}"
-        if path not in paths:
-            if child.tag in NOT_BUILT:
-                raise _not_built(child)
-            problem = "is not known"
-        elif child.tag in seen and not paths[path]:
-            problem = "may be there only once"
-        else:
-            seen.add(child.tag)
-            only = next((text for end, text in ONLY.items() if path.endswith(end)), None)
-            if only is not None and (child.text or "").strip() != only:
-                raise _not_built(child)
-            if len(child):
-                _check(child, f"{path}/", paths, kind)
-            continue
-        code = "MalformedACLError" if kind == "ACL" else "MalformedXML"
-        raise S3Error(code, f"The element {child.tag[:80]!a} {problem} in {element.tag[:80]!a}.")
+    for child in parent:
+        path = f"{prefix}{child.tag}"
+        if path not in paths and child.tag in NOT_IMPLEMENTED:
+            raise _not_implemented(child)
+        if path not in paths or (child.tag in seen and not paths[path]):
+            problem = "may be there only once" if path in paths else "is not known"
+            raise S3Error(code, f"The element {child.tag[:80]!a} {problem} in {parent.tag[:80]!a}.")
+        seen.add(child.tag)
+        only = next((text for end, text in ONLY_VALUES.items() if path.endswith(end)), None)
+        if only is not None and (child.text or "").strip() != only:
+            raise _not_implemented(child)
+        if len(child):
+            _check_children(child, f"{path}/", paths, code)
 
 
-def _not_built(element: Element) -> S3Error:
+def _not_implemented(element: Element) -> S3Error:
     return S3Error("NotImplemented", f"{element.tag} is not supported.")

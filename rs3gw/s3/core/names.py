@@ -1,4 +1,4 @@
-"""Rules for the names of buckets and keys, as S3 refuses what breaks them."""
+"""Refuses invalid bucket names and keys with S3's errors."""
 
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.storage.core import names

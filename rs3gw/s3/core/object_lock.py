@@ -78,12 +78,9 @@ def _period(text: str, maximum: int) -> int:
 
 def configuration_xml(configuration: LockConfiguration) -> bytes:
     rule = ""
-    default = configuration.default
-    if default is not None:
-        days = "" if default.days is None else xml.tag("Days", default.days)
-        years = "" if default.years is None else xml.tag("Years", default.years)
-        retention = f"{xml.tag('Mode', default.mode)}{days}{years}"
-        rule = f"<Rule><DefaultRetention>{retention}</DefaultRetention></Rule>"
+    if default := configuration.default:
+        retention = xml.tags(Mode=default.mode, Days=default.days, Years=default.years)
+        rule = xml.element("Rule", xml.element("DefaultRetention", retention))
     return xml.document("ObjectLockConfiguration", xml.tag("ObjectLockEnabled", "Enabled"), rule)
 
 
@@ -94,14 +91,10 @@ def parse_retention(body: bytes) -> tuple[str, datetime | None]:
     mode, until = root.findtext("Mode"), root.findtext("RetainUntilDate")
     if not mode and not until:
         return "", None
-    return _mode(mode), _xml_date(until)
-
-
-def _xml_date(text: str | None) -> datetime:
-    date = parse_date(text or "")
+    mode, date = _mode(mode), parse_date(until or "")
     if date is None:
         raise S3Error("MalformedXML", "The RetainUntilDate must be an ISO 8601 date.")
-    return date
+    return mode, date
 
 
 def parse_date(text: str) -> datetime | None:
@@ -119,18 +112,16 @@ def date_text(date: datetime) -> str:
 
 
 def retention_xml(lock: Mapping[str, str]) -> bytes:
-    return xml.document(
-        "Retention", xml.tag("Mode", lock["mode"]), xml.tag("RetainUntilDate", lock["until"])
-    )
+    return xml.document("Retention", xml.tags(Mode=lock["mode"], RetainUntilDate=lock["until"]))
 
 
 def parse_legal_hold(body: bytes) -> str:
     root = xml.parse(body)
     xml.expect(root, "LegalHold")
-    return hold_of(root.findtext("Status"), "MalformedXML")
+    return _legal_hold(root.findtext("Status"), "MalformedXML")
 
 
-def hold_of(text: str | None, code: str) -> str:
+def _legal_hold(text: str | None, code: str) -> str:
     """Return ON or OFF; refuse anything else with this error code."""
     if text not in ("ON", "OFF"):
         raise S3Error(code, "Legal Hold must be either of 'ON' or 'OFF'")
@@ -151,13 +142,13 @@ def lock_from_headers(headers: Mapping[str, str], now: datetime) -> dict[str, st
             )
         if mode.upper() not in MODES:
             raise S3Error("InvalidArgument", "Unknown wormMode directive.")
-        lock |= {"mode": mode.upper(), "until": date_text(_future(parse_date(until), now))}
+        lock |= {"mode": mode.upper(), "until": date_text(_in_future(parse_date(until), now))}
     if hold is not None:
-        lock["hold"] = hold_of(hold.upper(), "InvalidArgument")
+        lock["hold"] = _legal_hold(hold.upper(), "InvalidArgument")
     return lock
 
 
-def _future(date: datetime | None, now: datetime) -> datetime:
+def _in_future(date: datetime | None, now: datetime) -> datetime:
     if date is None:
         raise S3Error("InvalidArgument", "The retain until date must be an ISO 8601 date.")
     if date <= now:
@@ -173,10 +164,10 @@ def check_retention(
     Args:
         mode: "" to remove the retention.
         until: None to remove it.
-        bypasses: Whether the caller bypasses governance mode, and may.
+        bypasses: Whether the caller asks to bypass governance mode, and is allowed to.
     """
     if until is not None:
-        _future(until, now)
+        _in_future(until, now)
     if not is_retained(lock, now):
         return
     current = parse_date(lock["until"])
@@ -193,7 +184,7 @@ def is_retained(lock: Mapping[str, str], now: datetime) -> bool:
 
 
 def check_delete(lock: Mapping[str, str], now: datetime, *, bypasses: bool) -> None:
-    is_held = lock.get("hold") == "ON"
-    is_kept = is_retained(lock, now) and not (lock["mode"] == GOVERNANCE and bypasses)
-    if is_held or is_kept:
+    has_legal_hold = lock.get("hold") == "ON"
+    is_protected = is_retained(lock, now) and not (lock["mode"] == GOVERNANCE and bypasses)
+    if has_legal_hold or is_protected:
         raise S3Error("AccessDenied", "Access Denied because object protected by object lock.")

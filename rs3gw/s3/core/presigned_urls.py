@@ -57,11 +57,11 @@ def presigned_url(
     )
     key = signature_v4.signing_key(signer.secret_key, scope)
     signature = signature_v4.sign(key, signature_v4.string_to_sign(amz_date, scope, canonical))
-    address = signer.endpoint + _unshortened(raw_path)
+    address = signer.endpoint + _protect_dot_segments(raw_path)
     return f"{address}?{canonical_query}&X-Amz-Signature={signature}"
 
 
-def _unshortened(raw_path: str) -> str:
+def _protect_dot_segments(raw_path: str) -> str:
     """Return a path that browsers do not shorten.
 
     They resolve `.` and `..` between slashes, also encoded ones, but not between encoded slashes.

@@ -16,25 +16,25 @@ def text(element: Element | None) -> str:
 
 
 def rules(root: Element) -> list[Element]:
-    found = root.findall("Rule")
-    if not found:
+    elements = root.findall("Rule")
+    if not elements:
         raise xml.malformed()
-    if len(found) > RULES_MAX:
+    if len(elements) > RULES_MAX:
         raise S3Error("InvalidRequest", f"A configuration has at most {RULES_MAX} rules.")
-    return found
+    return elements
 
 
 def rule_id(element: Element | None, new_id: Callable[[], str]) -> str:
     """Return the ID of a rule; `new_id` makes one for a rule without."""
-    found = text(element) or new_id()
-    if len(found) > ID_CHARS_MAX:
+    value = text(element) or new_id()
+    if len(value) > ID_CHARS_MAX:
         raise S3Error("InvalidArgument", "ID length should not exceed allowed limit of 255")
-    return found
+    return value
 
 
 def check_unique(rule_ids: Iterable[str]) -> None:
-    found = list(rule_ids)
-    if len(set(found)) != len(found):
+    ids = list(rule_ids)
+    if len(set(ids)) != len(ids):
         raise S3Error(
             "InvalidArgument", "Rule ID must be unique. Found same ID for more than one rule"
         )
@@ -50,18 +50,18 @@ def is_enabled(element: Element | None) -> bool:
 def prefix(element: Element | None) -> str | None:
     if element is None:
         return None
-    found = element.text or ""
-    if len(found.encode("utf-8", "replace")) > PREFIX_BYTES_MAX:
+    value = element.text or ""
+    if len(value.encode("utf-8", "replace")) > PREFIX_BYTES_MAX:
         raise S3Error("InvalidRequest", f"The maximum size of a prefix is {PREFIX_BYTES_MAX}.")
-    return found
+    return value
 
 
 def tags(element: Element) -> list[tuple[str, str]]:
     """Return the tags inside a filter, also when one name occurs twice."""
-    found = []
+    pairs = []
     for tag in element.findall("Tag"):
         parts = xml.children(tag, "Key Value")
         if len(parts) != 2:
             raise xml.malformed()
-        found.append((parts["Key"].text or "", parts["Value"].text or ""))
-    return found
+        pairs.append((parts["Key"].text or "", parts["Value"].text or ""))
+    return pairs

@@ -10,12 +10,12 @@ from rs3gw.s3.core.routes import name_of_host
 _FORWARDED_PROTO = re.compile(r"(?:^|[;,\s])proto=\"?([a-z]+)", re.IGNORECASE)
 
 
-def is_secret(
+def is_secure(
     headers: Mapping[str, str], *, scheme: str, peer_address: str, public_url: str
 ) -> bool:
     """Return whether a request crossed no network in clear text.
 
-    A client that pretends so with its headers only gives away its own secrets.
+    A client that fakes these headers only exposes its own secrets.
 
     Args:
         peer_address: The client, or the proxy before this node.
@@ -29,8 +29,8 @@ def is_secret(
         return True
     proxied = headers.get("x-forwarded-proto", "").partition(",")[0].strip().lower()
     if not proxied:
-        found = _FORWARDED_PROTO.search(headers.get("forwarded", ""))
-        proxied = found[1].lower() if found else ""
+        match = _FORWARDED_PROTO.search(headers.get("forwarded", ""))
+        proxied = match[1].lower() if match else ""
     if proxied:
         return proxied == "https"
     public = urlsplit(public_url)

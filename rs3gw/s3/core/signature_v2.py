@@ -42,7 +42,7 @@ _BUCKET_PATH = re.compile(r"/[^/]+/?")
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """What a URL claims: its access key, signature (Base64 of an HMAC-SHA1) and end."""
+    """What a URL claims: its access key, signature (Base64 of an HMAC-SHA1) and expiry."""
 
     access_key_id: str
     signature: str
@@ -97,7 +97,7 @@ def strings_to_sign(
     paths = dict.fromkeys((path, signature_v4.canonical_path(path)))
     if _BUCKET_PATH.fullmatch(path):
         paths[path[:-1] if path.endswith("/") else path + "/"] = None
-    return ["\n".join([*lines, f"{way}?{query}" if query else way]) for way in paths]
+    return ["\n".join([*lines, f"{form}?{query}" if query else form]) for form in paths]
 
 
 def sign(secret: str, text: str) -> str:

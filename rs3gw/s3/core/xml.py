@@ -20,9 +20,9 @@ HEAD = '<?xml version="1.0" encoding="UTF-8"?>\n'
 DELETE_KEYS_MAX = 1000
 PARTS_MAX = 10_000
 OBJECT_TAGS_MAX = 10
-# Most texts need no escaping, which one search finds out.
 # Characters that percent-encoding does not change.
 _PLAIN = re.compile(r"[A-Za-z0-9_.~/*-]*")
+# Most texts need no escaping, which one search finds out.
 _SPECIAL = re.compile(f'{FORBIDDEN.pattern[:-1]}&<>"\r]')
 
 
@@ -170,7 +170,7 @@ def _tags(elements: Iterable[Element], *, tags_max: int) -> dict[str, str]:
 
 
 def check_new_tags(tags: Iterable[tuple[str, str]], *, tags_max: int) -> dict[str, str]:
-    """Return tags that are to be stored as a mapping; refuse what S3 refuses."""
+    """Do `check_tags` for tags that will be stored: these may not use reserved keys."""
     found = check_tags(tags, tags_max=tags_max)
     if any(name.lower().startswith("aws:") for name in found):
         raise S3Error("InvalidTag", "Tag keys that begin with aws: are reserved.")
@@ -178,7 +178,7 @@ def check_new_tags(tags: Iterable[tuple[str, str]], *, tags_max: int) -> dict[st
 
 
 def check_tags(tags: Iterable[tuple[str, str]], *, tags_max: int) -> dict[str, str]:
-    """Return tags as a mapping, also tags that rules look for."""
+    """Return the tags of an object, a bucket or a rule's filter; refuse invalid ones."""
     found: dict[str, str] = {}
     for name, value in tags:
         if name in found:
@@ -212,6 +212,15 @@ def key_texts(keys: list[str], encoding_type: str) -> list[str]:
     together = "".join(keys)
     is_plain = _PLAIN.fullmatch(together) if encoding_type == "url" else text(together) is together
     return keys if is_plain else [key_text(key, encoding_type) for key in keys]
+
+
+def key_tag(name: str, key: str, encoding_type: str) -> str:
+    return f"<{name}>{key_text(key, encoding_type)}</{name}>"
+
+
+def checksum_tags(checksums: Mapping[str, str]) -> str:
+    """Return an element such as `ChecksumCRC32` for each checksum."""
+    return "".join(tag(f"Checksum{name.upper()}", value) for name, value in checksums.items())
 
 
 def tag(name: str, value: object) -> str:

@@ -19,7 +19,7 @@ from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, Entry, ObjectHeader
 from rs3gw.storage.errors import NoSuchKey
 from rs3gw.storage.models import Bucket
 
-OBJECT_TAGS_MAX = 10
+OBJECT_TAGS_MAX = xml.OBJECT_TAGS_MAX
 FOLDER_TYPE = "application/x-directory"
 _NOT_TOKEN = re.compile(r"[^A-Za-z0-9._ -]")
 
@@ -55,7 +55,7 @@ def store_object(
     )
     consistency.preflight(bucket)
     body = blobs.stage(chunks, key=sealing.data_key)
-    with _written_down(bucket, key, None, {"size_bytes": body.size_bytes}):
+    with _audited(bucket, key, None, {"size_bytes": body.size_bytes}):
         return object_writes.put_object(
             bucket=bucket,
             key=key,
@@ -72,10 +72,8 @@ def apply_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
 
 
 @contextmanager
-def _written_down(
-    bucket: Bucket, key: str, before: trail.Value, after: trail.Value
-) -> Iterator[None]:
-    """Add a change to the audit log after it was made."""
+def _audited(bucket: Bucket, key: str, before: trail.Value, after: trail.Value) -> Iterator[None]:
+    """Add a change to the audit log once it is stored here, even if it is unconfirmed."""
     try:
         yield
     except WriteIndeterminate:
@@ -106,7 +104,7 @@ def default_lock(bucket: Bucket) -> dict[str, str]:
 def remove_object(
     *, bucket: Bucket, key: str, version_id: str | None = None
 ) -> object_writes.Deleted:
-    """Delete a version for good, or the key as a client would."""
+    """Delete a version permanently, or the key as an S3 client would."""
     now = clock.utcnow()
 
     def check(current: Entry | None) -> None:
@@ -114,7 +112,7 @@ def remove_object(
             object_lock.check_delete(current.headers.lock, now, bypasses=False)
 
     consistency.preflight(bucket)
-    with _written_down(bucket, key, {"version_id": version_id or "the newest"}, None):
+    with _audited(bucket, key, {"version_id": version_id or "the newest"}, None):
         return object_writes.delete_object(
             bucket=bucket, key=key, version_id=version_id, condition=check
         )
@@ -127,7 +125,7 @@ def restore_version(*, bucket: Bucket, key: str, version_id: str) -> Entry:
         raise S3Error("MethodNotAllowed", "A delete marker cannot be restored.")
     consistency.preflight(bucket)
     headers = replace(entry.headers, lock=default_lock(bucket))
-    with _written_down(bucket, key, None, {"brought_back": version_id}):
+    with _audited(bucket, key, None, {"brought_back": version_id}):
         return object_writes.copy_object(bucket=bucket, key=key, source=entry, headers=headers)
 
 
@@ -137,7 +135,7 @@ def set_tags(
     checked = xml.check_new_tags(tags.items(), tags_max=OBJECT_TAGS_MAX)
     consistency.preflight(bucket)
     before = {"tags": dict(get_version(bucket, key, version_id).headers.tags)}
-    with _written_down(bucket, key, before, {"tags": checked}):
+    with _audited(bucket, key, before, {"tags": checked}):
         object_writes.set_attribute(
             bucket=bucket, key=key, version_id=version_id, name=TAGGING, value=lambda _: checked
         )

@@ -21,7 +21,7 @@ PREFIX = f"{META_PREFIX}minio-snowball-prefix"
 IGNORE_DIRS = f"{META_PREFIX}minio-snowball-ignore-dirs"
 IGNORE_ERRORS = f"{META_PREFIX}minio-snowball-ignore-errors"
 # Headers about the archive, not about its files.
-_OF_ARCHIVE = frozenset(
+_ARCHIVE_HEADERS = frozenset(
     {EXTRACT, PREFIX, IGNORE_DIRS, IGNORE_ERRORS, "content-encoding", "content-type", "host"}
 )
 
@@ -31,8 +31,7 @@ def extract(request: S3Request) -> HttpResponse:
 
     Raises:
         S3Error: The archive cannot be read, or a file in it may not be stored; nothing was stored.
-        WriteRefused, WriteIndeterminate: A part was stored; sending the archive again stores the
-        rest.
+        WriteRefused, WriteIndeterminate: Some files may be stored; the client can send it again.
     """
     if "if-match" in request.headers or "if-none-match" in request.headers:
         raise S3Error(
@@ -41,7 +40,7 @@ def extract(request: S3Request) -> HttpResponse:
     if is_on(request.headers, IGNORE_ERRORS):
         raise S3Error("NotImplemented", f"{IGNORE_ERRORS} is not supported: leave it out.")
     bucket = request.bucket
-    headers = {name: text for name, text in request.headers.items() if name not in _OF_ARCHIVE}
+    headers = {name: text for name, text in request.headers.items() if name not in _ARCHIVE_HEADERS}
     consistency.preflight(bucket)
     # Encrypted on the disk, because the bucket may demand that for the files.
     key = secrets.token_bytes(sealed.KEY_BYTES)
@@ -68,14 +67,14 @@ def _members(
     request: S3Request, archive: blobs.StagedBody, key: bytes
 ) -> Iterator[archives.Member]:
     return archives.members(
-        sealed.open_stream(_stored(archive), key),
+        sealed.open_stream(_read_staged(archive), key),
         prefix=wire_text(request.headers.get(PREFIX, "")),
         with_directories=not is_on(request.headers, IGNORE_DIRS),
         bytes_max=settings.RS3GW_OBJECT_SIZE_MAX_BYTES,
     )
 
 
-def _stored(body: blobs.StagedBody) -> Iterator[bytes]:
+def _read_staged(body: blobs.StagedBody) -> Iterator[bytes]:
     if body.temporary is None:
         yield body.inline or b""
         return

@@ -1,4 +1,4 @@
-"""What can change after an object was written: tags, retention, legal hold, access control list."""
+"""S3 operations on the tags, retention, legal hold and access control list of an object."""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -13,7 +13,7 @@ from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.permissions import _given
 from rs3gw.s3.core import object_lock, xml
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies import acl as lists
+from rs3gw.s3.core.policies import acl
 from rs3gw.s3.objects.headers import describe_found_version
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Answer, xml_answer
@@ -23,12 +23,11 @@ from rs3gw.storage.core.objects import Entry
 BYPASS_HEADER = "x-amz-bypass-governance-retention"
 
 
-def change(
+def _change_attribute(
     request: S3Request, name: str, value: Callable[[Entry], Mapping[str, Any]], status: int = 200
 ) -> HttpResponse:
     """Change an attribute of the version that a request names."""
-    bucket = request.bucket
-    version_id = request.version_id
+    bucket, version_id = request.bucket, request.version_id
     # Raises the right error for a missing version.
     request.get_entry()
     consistency.preflight(bucket)
@@ -49,15 +48,15 @@ def get_tagging(request: S3Request) -> HttpResponse:
 
 def put_tagging(request: S3Request) -> HttpResponse:
     tags = xml.parse_tagging(read_document(request), tags_max=xml.OBJECT_TAGS_MAX)
-    return change(request, attributes.TAGGING, lambda _: tags)
+    return _change_attribute(request, attributes.TAGGING, lambda _: tags)
 
 
 def delete_tagging(request: S3Request) -> HttpResponse:
-    return change(request, attributes.TAGGING, lambda _: {}, 204)
+    return _change_attribute(request, attributes.TAGGING, lambda _: {}, 204)
 
 
 def wants_bypass(request: S3Request) -> bool:
-    """Return whether the caller bypasses governance mode; whether it may was checked before."""
+    """Return whether the caller bypasses governance mode; authorization has checked that it may."""
     return request.headers.get(BYPASS_HEADER, "").lower() == "true"
 
 
@@ -66,15 +65,20 @@ def _check_lockable(request: S3Request) -> None:
         raise S3Error("InvalidRequest", "Bucket is missing Object Lock Configuration")
 
 
-def get_retention(request: S3Request) -> HttpResponse:
+def _get_lock(request: S3Request, field: str) -> Mapping[str, str]:
+    """Return the lock of the requested version; refuse one without this field."""
     _check_lockable(request)
     lock = request.get_entry().headers.lock
-    if not lock.get("mode"):
+    if not lock.get(field):
         raise S3Error(
             "NoSuchObjectLockConfiguration",
             "The specified object does not have a ObjectLock configuration",
         )
-    return xml_answer(object_lock.retention_xml(lock))
+    return lock
+
+
+def get_retention(request: S3Request) -> HttpResponse:
+    return xml_answer(object_lock.retention_xml(_get_lock(request, "mode")))
 
 
 def put_retention(request: S3Request) -> HttpResponse:
@@ -89,30 +93,24 @@ def put_retention(request: S3Request) -> HttpResponse:
         text = "" if until is None else object_lock.date_text(until)
         return attributes.retention_value(mode, text, lock)
 
-    return change(request, attributes.RETENTION, value)
+    return _change_attribute(request, attributes.RETENTION, value)
 
 
 def get_legal_hold(request: S3Request) -> HttpResponse:
-    _check_lockable(request)
-    hold = request.get_entry().headers.lock.get("hold")
-    if not hold:
-        raise S3Error(
-            "NoSuchObjectLockConfiguration",
-            "The specified object does not have a ObjectLock configuration",
-        )
+    hold = _get_lock(request, "hold")["hold"]
     return xml_answer(xml.document("LegalHold", xml.tag("Status", hold)))
 
 
 def put_legal_hold(request: S3Request) -> HttpResponse:
     _check_lockable(request)
     hold = object_lock.parse_legal_hold(read_document(request))
-    return change(request, attributes.LEGAL_HOLD, lambda _: {"hold": hold})
+    return _change_attribute(request, attributes.LEGAL_HOLD, lambda _: {"hold": hold})
 
 
 def get_object_acl(request: S3Request) -> HttpResponse:
     entry, bucket = request.get_entry(), request.bucket
     response = xml_answer(
-        lists.acl_xml(bucket_settings.acl_of_object(entry, bucket), cache.display_name)
+        acl.acl_xml(bucket_settings.acl_of_object(entry, bucket), cache.display_name)
     )
     describe_found_version(response, bucket, entry.version_id)
     return response
@@ -121,5 +119,5 @@ def get_object_acl(request: S3Request) -> HttpResponse:
 def put_object_acl(request: S3Request) -> HttpResponse:
     entry, bucket = request.get_entry(), request.bucket
     owner = entry.headers.owner or bucket.owner
-    found = lists.to_json(_given(request, owner, bucket))
-    return change(request, attributes.ACL, lambda _: found)
+    value = acl.to_json(_given(request, owner, bucket))
+    return _change_attribute(request, attributes.ACL, lambda _: value)

@@ -42,20 +42,20 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
     """Return the version that a copy reads, and its bucket."""
     # In this header a plus stands for a space, unlike in a path.
     bucket_name, key, version_id = _source_address(request, plus=" ")
-    then = past.resolve(bucket_name) if PAST_MARK in bucket_name else None
-    bucket = then[0] if then else selectors.get_bucket(bucket_name)
-    if then:
+    snapshot = past.resolve(bucket_name) if PAST_MARK in bucket_name else None
+    bucket = snapshot[0] if snapshot else selectors.get_bucket(bucket_name)
+    if snapshot:
         version_id = past.version_at(
-            request, authorization.Target(bucket, key, version_id), then[1]
+            request, authorization.Target(bucket, key, version_id), snapshot[1]
         )
     current = request.find_version(bucket, key, version_id)
-    if current is None and not then and "+" in request.headers["x-amz-copy-source"]:
+    if current is None and not snapshot and "+" in request.headers["x-amz-copy-source"]:
         # Some clients, such as minio-js, do not encode a plus in a key.
         _, key, version_id = _source_address(request, plus="+")
         current = request.find_version(bucket, key, version_id)
     authorization.require_source(request, authorization.Target(bucket, key, version_id), current)
-    if then:
-        history.check_moment(*then)
+    if snapshot:
+        history.check_moment(*snapshot)
     if version_id is not None and current is not None and current.is_delete_marker:
         raise S3Error(
             "InvalidRequest",
@@ -80,7 +80,7 @@ def describe_source(response: HttpResponse, bucket: Bucket, source: Entry) -> No
         response["x-amz-copy-source-version-id"] = source.version_id
 
 
-def _directive(request: S3Request, name: str) -> bool:
+def _says_replace(request: S3Request, name: str) -> bool:
     """Return whether a directive says REPLACE."""
     value = request.headers.get(name, "COPY").upper()
     if value not in ("COPY", "REPLACE"):
@@ -89,8 +89,8 @@ def _directive(request: S3Request, name: str) -> bool:
 
 
 def _copied_headers(request: S3Request, source: Entry, given: ObjectHeaders) -> ObjectHeaders:
-    base = given if _directive(request, "x-amz-metadata-directive") else source.headers
-    replaces_tags = _directive(request, "x-amz-tagging-directive")
+    base = given if _says_replace(request, "x-amz-metadata-directive") else source.headers
+    replaces_tags = _says_replace(request, "x-amz-tagging-directive")
     tags = request_tags(request) if replaces_tags else source.headers.tags
     return replace(
         base,
@@ -106,15 +106,15 @@ def _copied_headers(request: S3Request, source: Entry, given: ObjectHeaders) -> 
 
 def _new_checksum(request: S3Request, source: Entry) -> str:
     """Return the checksum that a copy must have and its source lacks; "" for none."""
-    algorithm, _ = part_checksums.wanted(request.headers)
-    is_there = source.checksum_type == part_checksums.FULL_OBJECT and algorithm in source.checksums
-    return "" if is_there else algorithm
+    algorithm, _ = part_checksums.requested(request.headers)
+    has_it = source.checksum_type == part_checksums.FULL_OBJECT and algorithm in source.checksums
+    return "" if has_it else algorithm
 
 
 def _check_self_copy(request: S3Request, source: Entry, headers: ObjectHeaders) -> None:
     """Refuse to copy an object to itself without any change."""
     replaces = (
-        _directive(request, "x-amz-metadata-directive") or headers.tags != source.headers.tags
+        _says_replace(request, "x-amz-metadata-directive") or headers.tags != source.headers.tags
     )
     changes = headers.storage_class != (source.headers.tier or source.headers.storage_class) or any(
         name.startswith("x-amz-server-side-encryption") or name == "x-amz-website-redirect-location"
@@ -145,15 +145,11 @@ def copy_object(request: S3Request) -> HttpResponse:
     quotas.check(bucket, request.target.key, source.size_bytes)
     consistency.preflight(bucket)
     entry = _store_copy(request, source, headers, sealing)
-    tag = f'"{entry.etag}"'
-    checksums = [xml.tag(f"Checksum{name.upper()}", v) for name, v in entry.checksums.items()]
-    kind = [xml.tag("ChecksumType", entry.checksum_type)] if checksums else []
     body = xml.document(
         "CopyObjectResult",
-        xml.tag("LastModified", iso(entry.last_modified)),
-        xml.tag("ETag", tag),
-        *checksums,
-        *kind,
+        xml.tags(LastModified=iso(entry.last_modified), ETag=f'"{entry.etag}"'),
+        xml.checksum_tags(entry.checksums),
+        xml.tag("ChecksumType", entry.checksum_type) if entry.checksums else "",
     )
     response = xml_answer(body)
     describe_version(response, bucket, entry.version_id)

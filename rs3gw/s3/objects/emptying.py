@@ -1,5 +1,6 @@
 """Jobs that empty a bucket, or a folder of it."""
 
+from contextlib import suppress
 from datetime import datetime
 
 from replication.jobs.turns import Turn
@@ -36,30 +37,29 @@ def empty_bucket(turn: Turn[CopyJob], bucket: Bucket) -> None:
     if not job.total_objects:
         job.total_objects, job.total_bytes = usage.count_below(bucket, job.key)
     versions = listing.all_versions(bucket, job.key, after=job.cursor_key)
-    if not jobs.delete_all(turn, bucket, versions, for_good=bool(bucket.versioning)):
+    if not jobs.delete_all(turn, bucket, versions, permanently=bool(bucket.versioning)):
         return
     if not job.key:
         _abort_uploads(bucket, job.started_at)
     locked = job.causes.get("locked", 0)
-    said = {0: "", 1: "1 locked version stays."}.get(locked, f"{locked:,} locked versions stay.")
+    message = {0: "", 1: "1 locked version stays."}.get(locked, f"{locked:,} locked versions stay.")
     if job.options.get("delete_bucket") == str(bucket.incarnation):
         try:
             bucket_writes.delete_bucket(bucket=bucket)
         except BucketNotEmpty:
-            said = f"The bucket was not deleted. {said or 'Clients have written to it meanwhile.'}"
-    turn.finish(said)
+            reason = message or "Clients have written to it meanwhile."
+            message = f"The bucket was not deleted. {reason}"
+    turn.finish(message)
 
 
 def _abort_uploads(bucket: Bucket, until: datetime) -> None:
     """Abort incomplete uploads: with them, the bucket could not be deleted."""
-    place = {"key_marker": "", "id_marker": ""}
-    while uploads := multipart_uploads.gather_uploads(bucket, prefix="", **place, limit=PAGE_ROWS):
+    after = {"key_marker": "", "id_marker": ""}
+    while uploads := multipart_uploads.gather_uploads(bucket, prefix="", **after, limit=PAGE_ROWS):
         for upload in uploads:
-            try:
-                if upload.initiated_at <= until:
+            if upload.initiated_at <= until:
+                with suppress(NoSuchUpload):
                     multipart_uploads.abort_upload(upload=upload)
-            except NoSuchUpload:
-                continue
         if len(uploads) <= PAGE_ROWS:
             return
-        place = {"key_marker": uploads[-1].key, "id_marker": uploads[-1].upload_id}
+        after = {"key_marker": uploads[-1].key, "id_marker": uploads[-1].upload_id}

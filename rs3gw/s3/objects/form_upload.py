@@ -72,7 +72,7 @@ def post_object(request: S3Request) -> HttpResponse:
     if "policy" in fields:
         policy = parse_post_policy(fields["policy"])
         policy.check(fields, bucket=bucket.name, now=clock.utcnow())
-    write = _as_write(request, fields)
+    write = _as_put(request, fields)
     names.check_key(write.target.key)
     authorization.check_put(write)
     sent = {**request.headers, **write.headers}
@@ -82,7 +82,7 @@ def post_object(request: S3Request) -> HttpResponse:
     headers = new_headers(write, sealing)
     quotas.check_request(request, write.target.key)
     consistency.preflight(bucket)
-    body = receive_file(write, _limited(form.file, policy), key=sealing.data_key)
+    body = receive_file(write, _size_checked(form.file, policy), key=sealing.data_key)
     entry = object_writes.put_object(
         bucket=bucket, key=write.target.key, body=body, headers=headers
     )
@@ -96,7 +96,7 @@ def post_object(request: S3Request) -> HttpResponse:
 
 
 @lru_cache(maxsize=1)
-def _places() -> threading.BoundedSemaphore:
+def _slots() -> threading.BoundedSemaphore:
     return threading.BoundedSemaphore(max(1, settings.RS3GW_PROCESS_REQUESTS_MAX // FORMS_SHARE))
 
 
@@ -107,15 +107,15 @@ def unauthenticated_slot() -> Iterator[None]:
     Other requests are authenticated before their body is read. The signature of a form is inside
     its body, so strangers could occupy all threads by sending forms slowly.
     """
-    if not _places().acquire(blocking=False):
+    if not _slots().acquire(blocking=False):
         raise S3Error("SlowDown", "Too many forms are being read. Please reduce your request rate.")
     try:
         yield
     finally:
-        _places().release()
+        _slots().release()
 
 
-def _as_write(request: S3Request, fields: Mapping[str, str]) -> S3Request:
+def _as_put(request: S3Request, fields: Mapping[str, str]) -> S3Request:
     """Return the PutObject that a form stands for: its fields become headers."""
     headers = {
         name: value.encode("utf-8", "replace").decode("latin-1")
@@ -134,7 +134,7 @@ def _as_write(request: S3Request, fields: Mapping[str, str]) -> S3Request:
     return request.as_put(request.bucket, fields["key"], headers)
 
 
-def _limited(pieces: Iterator[bytes], policy: PostPolicy | None) -> Iterator[bytes]:
+def _size_checked(pieces: Iterator[bytes], policy: PostPolicy | None) -> Iterator[bytes]:
     """Pass a file on, and refuse it as soon as its size is outside the policy's range."""
     size_bytes = 0
     for piece in pieces:
@@ -148,22 +148,22 @@ def _limited(pieces: Iterator[bytes], policy: PostPolicy | None) -> Iterator[byt
 
 def _answer(request: S3Request, fields: Mapping[str, str], entry: Entry) -> HttpResponse:
     """Return the status, document or redirect that the form asks for."""
-    found = {"bucket": request.target.bucket, "key": entry.key, "etag": f'"{entry.etag}"'}
+    result = {"bucket": request.target.bucket, "key": entry.key, "etag": f'"{entry.etag}"'}
     for name in _REDIRECTS:
-        target = _redirect(fields.get(name, ""), found)
+        target = _redirect(fields.get(name, ""), result)
         if target:
             response: HttpResponse = Answer(status=303)
             response["Location"] = target
             return response
     status = fields.get("success_action_status", "")
     if status == "201":
-        response = xml_answer(_post_response(request.url_of(entry.key), found))
+        response = xml_answer(_post_response(request.url_of(entry.key), result))
         response.status_code = 201
         return response
     return Answer(status=200 if status == "200" else 204)
 
 
-def _redirect(url: str, found: Mapping[str, str]) -> str:
+def _redirect(url: str, result: Mapping[str, str]) -> str:
     """Return the URL to redirect to, with bucket, key and ETag as its query; "" for none."""
     try:
         target = urlsplit(url)
@@ -171,7 +171,7 @@ def _redirect(url: str, found: Mapping[str, str]) -> str:
         return ""
     if target.scheme not in ("http", "https") or not target.netloc:
         return ""
-    query = "&".join(filter(None, [target.query, urlencode(found)]))
+    query = "&".join(filter(None, [target.query, urlencode(result)]))
     return iri_to_uri(target._replace(query=query).geturl())
 
 

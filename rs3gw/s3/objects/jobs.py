@@ -39,38 +39,40 @@ def kind(work: Callable[[Turn[CopyJob], Bucket], None], path: str) -> Kind:
 
 
 def start(
-    what: CopyKind, bucket: Bucket, prefix: str, options: Mapping[str, Any], author: str
+    job_kind: CopyKind, bucket: Bucket, prefix: str, options: Mapping[str, Any], author: str
 ) -> CopyJob:
     """Start a job; raise `ControlError` while the bucket has another one of its kind."""
-    order = Order(kind=what, bucket=bucket.name, key=prefix, options=options)
+    order = Order(kind=job_kind, bucket=bucket.name, key=prefix, options=options)
     job = steering.start(order, "asked for", author=author)
-    # This node works on it: it has what the person saw, and another may run an older release.
+    # This node runs the job: it has the objects that the user saw, and another node may run an
+    # older release.
     job.node = identity.load().node_id
     publish_progress(job, is_done=False)
     return job
 
 
 def delete_all(
-    turn: Turn[CopyJob], bucket: Bucket, entries: Iterable[Entry], *, for_good: bool = False
+    turn: Turn[CopyJob], bucket: Bucket, entries: Iterable[Entry], *, permanently: bool = False
 ) -> bool:
     """Delete what is older than the job; return whether the last entry is done."""
     job = turn.job
     keys = (list(versions) for _, versions in groupby(entries, lambda entry: entry.key))
-    while some := list(islice(keys, BATCH)):
+    while key_batch := list(islice(keys, BATCH)):
         # The oldest first, so that readers never see an older version come back.
-        due = (e for found in some for e in reversed(found) if e.last_modified <= job.started_at)
+        oldest_first = (entry for versions in key_batch for entry in reversed(versions))
+        due = (entry for entry in oldest_first if entry.last_modified <= job.started_at)
         while batch := list(islice(due, BATCH)):
-            errors = delete_unchanged(bucket, batch, for_good=for_good)
+            errors = delete_unchanged(bucket, batch, permanently=permanently)
             for entry, error in zip(batch, errors, strict=True):
                 note(job, entry, error)
-        job.cursor_key = some[-1][0].key
+        job.cursor_key = key_batch[-1][0].key
         if not turn.goes_on():
             return False
     return True
 
 
 def note(job: CopyJob, entry: Entry, error: Rs3gwError | None = None) -> None:
-    """Count a version as done or left. An error that may pass is raised, for the next turn."""
+    """Count a version as done or left. A temporary error is raised, for the next turn."""
     if error is None:
         job.done_objects += 1
         job.done_bytes += 0 if entry.is_delete_marker else entry.size_bytes
@@ -82,19 +84,19 @@ def note(job: CopyJob, entry: Entry, error: Rs3gwError | None = None) -> None:
 
 
 def delete_unchanged(
-    bucket: Bucket, entries: list[Entry], *, for_good: bool = False
+    bucket: Bucket, entries: list[Entry], *, permanently: bool = False
 ) -> list[Rs3gwError | None]:
     """Delete objects or versions that are still as they were listed; return the error of each."""
 
-    def check(entry: Entry, found: Entry | None) -> None:
-        if found is None or (found.actor, found.seq) != (entry.actor, entry.seq):
+    def check(entry: Entry, current: Entry | None) -> None:
+        if current is None or (current.actor, current.seq) != (entry.actor, entry.seq):
             raise ControlError("It was changed or deleted meanwhile.")
-        if for_good:
-            object_lock.check_delete(found.headers.lock, clock.utcnow(), bypasses=False)
+        if permanently:
+            object_lock.check_delete(current.headers.lock, clock.utcnow(), bypasses=False)
 
     consistency.preflight(bucket)
     deletes = [
-        object_writes.Delete(one.key, one.version_id if for_good else None, partial(check, one))
+        object_writes.Delete(one.key, one.version_id if permanently else None, partial(check, one))
         for one in entries
     ]
     object_writes.delete_objects(bucket, deletes)

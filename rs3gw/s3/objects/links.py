@@ -41,11 +41,7 @@ class Link:
 
 
 def make_link(bucket: Bucket, wish: Wish, *, endpoint: str) -> Link:
-    """Sign a link to one object.
-
-    Args:
-        endpoint: `http://host:port` that the link will be used at.
-    """
+    """Sign a link to one object, for use at the endpoint `http://host:port`."""
     key = _signing_key(bucket, wish.access_key_id)
     now = clock.utcnow()
     url = presigned_url(

@@ -2,21 +2,24 @@
 
 import base64
 import json
+import re
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from functools import cache, lru_cache, partial
 from typing import Any
+from urllib.parse import urlencode
 
 from django.http import HttpResponse
 
 from replication.repair import reads
 from rs3gw.common import clock, hlc
 from rs3gw.common.units import parse_count
+from rs3gw.s3 import authorization
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.storage_classes import listed_class
 from rs3gw.s3.lifecycle.versions import changes_classes, labelled
-from rs3gw.s3.objects.listed_metadata import with_metadata
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import iso, owner_xml, xml_answer
 from rs3gw.storage import listing, selectors
@@ -27,12 +30,19 @@ from rs3gw.storage.listing import Listed
 KEYS_MAX = 1000
 BUCKETS_MAX = 10_000
 NUMBER_MAX = 2**31 - 1
+HOUR_MS, MINUTE_MS = 3_600_000, 60_000
+# About two years.
+HOURS_MAX = 16_384
+NO_CHECKSUMS = "{}"
+_DATED = f'"{MODIFIED_MS}":'
+_TWO_DIGITS = [f"{number:02}" for number in range(60)]
+_XML_NAME = re.compile(r"[A-Za-z0-9._-]+")
 
 
 def list_buckets(request: S3Request) -> HttpResponse:
     prefix, region = request.query.get("prefix", ""), request.query.get("bucket-region", "")
     limit = number(request, "max-buckets", BUCKETS_MAX, BUCKETS_MAX, least=1, most=BUCKETS_MAX)
-    after = _untoken(request.query.get("continuation-token", ""))
+    after = _parse_token(request.query.get("continuation-token", ""))
     found = [
         bucket
         for bucket in selectors.list_buckets(request.caller.owner)
@@ -40,18 +50,17 @@ def list_buckets(request: S3Request) -> HttpResponse:
     ]
     shown = found[:limit]
     items = "".join(
-        f"<Bucket>{xml.tag('Name', b.name)}{xml.tag('CreationDate', iso(b.created_at))}"
-        f"{xml.tag('BucketRegion', b.region)}</Bucket>"
+        xml.element(
+            "Bucket", xml.tags(Name=b.name, CreationDate=iso(b.created_at), BucketRegion=b.region)
+        )
         for b in shown
     )
-    more = xml.tag("ContinuationToken", _token(shown[-1].name)) if len(found) > limit else ""
-    given = xml.tag("Prefix", prefix) if prefix else ""
+    token = _token(shown[-1].name) if len(found) > limit else None
     body = xml.document(
         "ListAllMyBucketsResult",
         owner_xml(request.caller.owner),
         f"<Buckets>{items}</Buckets>",
-        more,
-        given,
+        xml.tags(ContinuationToken=token, Prefix=prefix or None),
     )
     return xml_answer(body)
 
@@ -88,7 +97,7 @@ def _token(text: str) -> str:
     return base64.urlsafe_b64encode(text.encode()).decode()
 
 
-def _untoken(token: str) -> str:
+def _parse_token(token: str) -> str:
     try:
         text = base64.b64decode(token, altchars=b"-_", validate=True).decode()
     except ValueError:
@@ -105,10 +114,11 @@ def list_objects(request: S3Request) -> HttpResponse:
     is_v2 = version == "2"
     encoding = encoding_of(request)
     limit = number(request, "max-keys", KEYS_MAX, KEYS_MAX)
-    if is_v2 and "continuation-token" in query and not query["continuation-token"]:
+    token = query.get("continuation-token") if is_v2 else None
+    if token == "":
         raise S3Error("InvalidArgument", "The continuation token provided is incorrect")
-    token = _untoken(query["continuation-token"]) if is_v2 and "continuation-token" in query else ""
-    after = (token or query.get("start-after", "")) if is_v2 else query.get("marker", "")
+    continued = _parse_token(token) if token else ""
+    after = (continued or query.get("start-after", "")) if is_v2 else query.get("marker", "")
     with_owner = not is_v2 or query.get("fetch-owner", "").lower() == "true"
     where: dict[str, Any] = {
         "bucket": bucket,
@@ -123,24 +133,24 @@ def list_objects(request: S3Request) -> HttpResponse:
     has_metadata = query.get("metadata") == "true"
     if request.as_of is not None:
         page = listing.list_keys(**where, as_of=request.as_of)
-        lines = list(map(listing.Listed.of, page.entries))
+        lines = list(map(Listed.of, page.entries))
     elif has_metadata or changes_classes(bucket):
         # Transitions depend on tags and sizes, so whole entries are read.
         page = listing.list_keys(**where)
-        lines = list(map(listing.Listed.of, labelled(bucket, page.entries)))
+        lines = list(map(Listed.of, labelled(bucket, page.entries)))
     else:
         page = listing.list_lines(**where)
         lines = page.entries
     if has_metadata:
         elements = (contents([line], encoding, owner) for line in lines)
-        objects = "".join(map(partial(with_metadata, request), page.entries, elements))
+        objects = "".join(map(partial(_with_metadata, request), page.entries, elements))
     else:
         objects = contents(lines, encoding, owner)
     head = _head_v2 if is_v2 else _head_v1
     body = xml.document(
         "ListBucketResult",
         xml.tag("Name", request.target.bucket),
-        f"<Prefix>{xml.key_text(query.get('prefix', ''), encoding)}</Prefix>",
+        xml.key_tag("Prefix", query.get("prefix", ""), encoding),
         head(request, page, encoding),
         page_xml(request, "MaxKeys", limit, is_truncated=page.is_truncated),
         objects,
@@ -152,25 +162,23 @@ def list_objects(request: S3Request) -> HttpResponse:
 def page_xml(request: S3Request, limit_name: str, limit: int, *, is_truncated: bool) -> str:
     """Return the elements that all lists of a bucket's content share."""
     encoding, delimiter = request.query.get("encoding-type"), request.query.get("delimiter")
-    found = f"<{limit_name}>{limit}</{limit_name}><IsTruncated>{str(is_truncated).lower()}"
-    found += "</IsTruncated>"
+    elements = xml.tag(limit_name, limit) + xml.tag("IsTruncated", str(is_truncated).lower())
     if delimiter:
-        found += f"<Delimiter>{xml.key_text(delimiter, encoding or '')}</Delimiter>"
-    return f"{found}<EncodingType>{encoding}</EncodingType>" if encoding else found
+        elements += xml.key_tag("Delimiter", delimiter, encoding or "")
+    return elements + xml.tag("EncodingType", encoding) if encoding else elements
 
 
 def _head_v1(request: S3Request, page: Page[Any], encoding: str) -> str:
-    marker = xml.key_text(request.query.get("marker", ""), encoding)
-    head = f"<Marker>{marker}</Marker>"
+    head = xml.key_tag("Marker", request.query.get("marker", ""), encoding)
     if page.is_truncated and request.query.get("delimiter"):
-        head += f"<NextMarker>{xml.key_text(page.next_start_after, encoding)}</NextMarker>"
+        head += xml.key_tag("NextMarker", page.next_start_after, encoding)
     return head
 
 
 def _head_v2(request: S3Request, page: Page[Any], encoding: str) -> str:
-    head = f"<KeyCount>{len(page.entries) + len(page.common_prefixes)}</KeyCount>"
+    head = xml.tag("KeyCount", page.item_count())
     if start_after := request.query.get("start-after"):
-        head += f"<StartAfter>{xml.key_text(start_after, encoding)}</StartAfter>"
+        head += xml.key_tag("StartAfter", start_after, encoding)
     if token := request.query.get("continuation-token"):
         head += xml.tag("ContinuationToken", token)
     if page.is_truncated:
@@ -200,20 +208,19 @@ def list_versions(request: S3Request) -> HttpResponse:
     )
     more, owner = "", cache(owner_xml)
     if page.is_truncated:
-        marker = xml.key_text(page.next_key_marker, encoding)
-        more = f"<NextKeyMarker>{marker}</NextKeyMarker>"
+        more = xml.key_tag("NextKeyMarker", page.next_key_marker, encoding)
         more += xml.tag("NextVersionIdMarker", page.next_version_marker)
     elements = [
         _version(entry, encoding, owner(entry.headers.owner or bucket.owner))
         for entry in labelled(bucket, page.entries)
     ]
     if query.get("metadata") == "true":
-        elements = list(map(partial(with_metadata, request), page.entries, elements))
+        elements = list(map(partial(_with_metadata, request), page.entries, elements))
     body = xml.document(
         "ListVersionsResult",
         xml.tag("Name", bucket.name),
-        f"<Prefix>{xml.key_text(query.get('prefix', ''), encoding)}</Prefix>",
-        f"<KeyMarker>{xml.key_text(key_marker, encoding)}</KeyMarker>",
+        xml.key_tag("Prefix", query.get("prefix", ""), encoding),
+        xml.key_tag("KeyMarker", key_marker, encoding),
         xml.tag("VersionIdMarker", version_marker),
         more,
         page_xml(request, "MaxKeys", limit, is_truncated=page.is_truncated),
@@ -232,11 +239,11 @@ def groups_xml(prefixes: Iterable[str], encoding: str) -> str:
 
 def _version(entry: Entry, encoding: str, owner: str) -> str:
     element = "DeleteMarker" if entry.is_delete_marker else "Version"
-    bytes_ = ""
+    details = ""
     if not entry.is_delete_marker:
         checksum = checksum_xml(tuple(entry.checksums), entry.checksum_type)
         shown = listed_class(entry.headers.tier or entry.headers.storage_class)
-        bytes_ = (
+        details = (
             f"<ETag>&quot;{entry.etag}&quot;</ETag>"
             f"{checksum}<Size>{entry.size_bytes}</Size>"
             f"<StorageClass>{xml.text(shown)}</StorageClass>"
@@ -246,16 +253,8 @@ def _version(entry: Entry, encoding: str, owner: str) -> str:
         f"{xml.tag('VersionId', entry.version_id)}"
         f"<IsLatest>{str(entry.is_latest).lower()}</IsLatest>"
         f"<LastModified>{iso_ms(clock.to_ms(entry.last_modified))}</LastModified>"
-        f"{bytes_}{owner}</{element}>"
+        f"{details}{owner}</{element}>"
     )
-
-
-HOUR_MS, MINUTE_MS = 3_600_000, 60_000
-# About two years.
-HOURS_MAX = 16_384
-NO_CHECKSUMS = "{}"
-_DATED = f'"{MODIFIED_MS}":'
-_TWO_DIGITS = [f"{number:02}" for number in range(60)]
 
 
 def contents(lines: Sequence[Listed], encoding: str, bucket_owner: str) -> str:
@@ -317,3 +316,30 @@ def checksum_xml(algorithms: tuple[str, ...], kind: str) -> str:
     """Return the algorithms and the type of an object's checksums; "" for none."""
     names = "".join(xml.tag("ChecksumAlgorithm", name.upper()) for name in algorithms)
     return names and names + xml.tag("ChecksumType", kind)
+
+
+def _with_metadata(request: S3Request, entry: Entry, element: str) -> str:
+    """Add an object's metadata and tags to its element, as far as the caller may read them.
+
+    This is MinIO's `metadata=true`, which `mc find` and `mc mirror` use.
+    """
+    if entry.is_delete_marker:
+        return element
+    version_id, suffix = (None, "") if entry.is_latest else (entry.version_id, "Version")
+    target = authorization.Target(request.bucket, entry.key, version_id)
+    request.remember(entry, version_id)
+    headers, added = entry.headers, ""
+    with suppress(S3Error):
+        authorization.require(request, f"s3:GetObject{suffix}", target)
+        # HeadObject shows the metadata of an SSE-C object only to those who have its key.
+        shown = {} if "key_md5" in headers.encryption else headers.metadata
+        pairs = [
+            xml.tag(f"X-Amz-Meta-{n.title()}", shown[n]) for n in filter(_XML_NAME.fullmatch, shown)
+        ]
+        added += xml.element("UserMetadata", xml.tag("content-type", headers.content_type), *pairs)
+    if headers.tags:
+        with suppress(S3Error):
+            authorization.require(request, f"s3:GetObject{suffix}Tagging", target)
+            added += xml.tag("UserTags", urlencode(headers.tags))
+    content, _, end = element.rpartition("</")
+    return f"{content}{added}</{end}"

@@ -21,23 +21,23 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
 
-def check_move(chosen: Selection, target: Bucket, to_prefix: str) -> None:
-    is_inside = to_prefix == chosen.prefix or to_prefix.startswith(chosen.folders())
-    if target.name == chosen.bucket.name and is_inside:
+def check_move(selection: Selection, target: Bucket, to_prefix: str) -> None:
+    is_inside = to_prefix == selection.prefix or to_prefix.startswith(selection.folders())
+    if target.name == selection.bucket.name and is_inside:
         raise ControlError("Choose a destination outside of what you move.")
 
 
-def start_move(chosen: Selection, target: Bucket, to_prefix: str, *, author: str) -> CopyJob:
+def start_move(selection: Selection, target: Bucket, to_prefix: str, *, author: str) -> CopyJob:
     """Start to give the objects keys in which `to_prefix` replaces the selection's prefix."""
-    check_move(chosen, target, to_prefix)
-    options = {"names": list(chosen.names), "to_bucket": target.name, "to_prefix": to_prefix}
-    return jobs.start(CopyKind.MOVE, chosen.bucket, chosen.prefix, options, author)
+    check_move(selection, target, to_prefix)
+    options = {"names": list(selection.names), "to_bucket": target.name, "to_prefix": to_prefix}
+    return jobs.start(CopyKind.MOVE, selection.bucket, selection.prefix, options, author)
 
 
-def start_delete(chosen: Selection, *, author: str) -> CopyJob:
+def start_delete(selection: Selection, *, author: str) -> CopyJob:
     """Start to delete the objects; a bucket with versioning keeps them as older versions."""
-    options = {"names": list(chosen.names)}
-    return jobs.start(CopyKind.DELETE, chosen.bucket, chosen.prefix, options, author)
+    options = {"names": list(selection.names)}
+    return jobs.start(CopyKind.DELETE, selection.bucket, selection.prefix, options, author)
 
 
 def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
@@ -63,10 +63,10 @@ def delete_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
 
 
 def _remaining(job: CopyJob, bucket: Bucket) -> Iterator[Entry]:
-    chosen = Selection(bucket, job.key, job.options["names"])
+    selection = Selection(bucket, job.key, job.options["names"])
     if not job.total_objects:
-        job.total_objects, job.total_bytes = chosen.count()
-    return chosen.entries(job.cursor_key)
+        job.total_objects, job.total_bytes = selection.count()
+    return selection.entries(job.cursor_key)
 
 
 class _CopiedAlready(Rs3gwError):
@@ -83,11 +83,11 @@ def move_object(
     if target.pk != bucket.pk:
         quotas.check(target, key, entry.size_bytes)
 
-    def is_free(found: Entry | None) -> None:
-        if found is None:
+    def check_free(current: Entry | None) -> None:
+        if current is None:
             return
-        if found.etag == entry.etag and found.last_modified >= started_at:
-            raise _CopiedAlready("It is there.")
+        if current.etag == entry.etag and current.last_modified >= started_at:
+            raise _CopiedAlready("The copy exists already.")
         raise ControlError("An object with the new name exists already.")
 
     headers = replace(entry.headers, lock=admin_actions.default_lock(target))
@@ -99,11 +99,11 @@ def move_object(
             body = blobs.stage(bodies.open_body(entry), key=sealing.data_key)
             headers = replace(headers, encryption=sealing.description, imported={})
             object_writes.put_object(
-                bucket=target, key=key, body=body, headers=headers, condition=is_free
+                bucket=target, key=key, body=body, headers=headers, condition=check_free
             )
         else:
             object_writes.copy_object(
-                bucket=target, key=key, source=entry, headers=headers, condition=is_free
+                bucket=target, key=key, source=entry, headers=headers, condition=check_free
             )
     trail.note("object", f"{bucket.name}/{entry.key}", {}, {"moved_to": f"{target.name}/{key}"})
     if error := jobs.delete_unchanged(bucket, [entry])[0]:

@@ -43,7 +43,7 @@ def create(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     if bucket.writes_held_for:
         raise WritesHeld(bucket.writes_held_for)
-    algorithm, kind = part_checksums.wanted(request.headers)
+    algorithm, kind = part_checksums.requested(request.headers)
     sealing = encryption.begin(request.headers, bucket)
     quotas.check(bucket, request.target.key, 0, is_part=True)
     upload = uploads.create_upload(
@@ -58,9 +58,7 @@ def create(request: S3Request) -> HttpResponse:
     )
     body = xml.document(
         "InitiateMultipartUploadResult",
-        xml.tag("Bucket", bucket.name),
-        xml.tag("Key", upload.key),
-        xml.tag("UploadId", upload.upload_id),
+        xml.tags(Bucket=bucket.name, Key=upload.key, UploadId=upload.upload_id),
     )
     response = xml_answer(body)
     encryption.describe(response, sealing.description)
@@ -85,7 +83,7 @@ def _part_number(request: S3Request) -> int:
 
 
 def put_part(request: S3Request) -> HttpResponse:
-    number_ = _part_number(request)
+    part_number = _part_number(request)
     upload = _upload_of(request)
     quotas.check_request(request)
     algorithm = upload.checksum_algorithm
@@ -93,7 +91,7 @@ def put_part(request: S3Request) -> HttpResponse:
     sealed = upload.headers.get("encryption", {})
     key = encryption.part_key(sealed, request.headers)
     body = receive(request, key=key, algorithm=algorithm)
-    part = uploads.put_part(upload=upload, number=number_, body=body)
+    part = uploads.put_part(upload=upload, number=part_number, body=body)
     response = Answer()
     response["ETag"] = f'"{part.etag}"'
     encryption.describe(response, sealed)
@@ -103,12 +101,13 @@ def put_part(request: S3Request) -> HttpResponse:
 
 
 def copy_part(request: S3Request) -> HttpResponse:
-    number_ = _part_number(request)
+    part_number = _part_number(request)
     upload = _upload_of(request)
     source_bucket, source = source_entry(request)
     header = request.headers.get("x-amz-copy-source-range")
-    span = None if header is None else parse_part_range(header, source.size_bytes)
-    start, length = span or (0, source.size_bytes)
+    start, length = 0, source.size_bytes
+    if header is not None:
+        start, length = parse_part_range(header, source.size_bytes)
     algorithms = [upload.checksum_algorithm] if upload.checksum_algorithm else []
     source_key = encryption.data_key(
         source.headers.encryption, request.headers, encryption.COPY_SOURCE_CUSTOMER
@@ -117,30 +116,24 @@ def copy_part(request: S3Request) -> HttpResponse:
     key = encryption.part_key(sealed, request.headers)
     chunks = bodies.open_body(source, start, length, key=source_key)
     body = blobs.stage(chunks, algorithms=algorithms, key=key)
-    part = uploads.put_part(upload=upload, number=number_, body=body)
-    response = xml_answer(
-        xml.document(
-            "CopyPartResult",
-            xml.tag("LastModified", iso(part.uploaded_at)),
-            xml.tag("ETag", f'"{part.etag}"'),
-            *(xml.tag(f"Checksum{name.upper()}", value) for name, value in part.checksums.items()),
-        )
-    )
+    part = uploads.put_part(upload=upload, number=part_number, body=body)
+    result = xml.tags(LastModified=iso(part.uploaded_at), ETag=f'"{part.etag}"')
+    response = xml_answer(xml.document("CopyPartResult", result, xml.checksum_tags(part.checksums)))
     describe_source(response, source_bucket, source)
     encryption.describe(response, sealed)
     return response
 
 
-def _of_document(request: S3Request) -> S3Request:
+def _without_checksums(request: S3Request) -> S3Request:
     """Return the request without the checksums of the object, which are not those of the XML."""
-    foreign = {*CHECKSUM_HEADERS, "x-amz-sdk-checksum-algorithm"}
-    kept = {name: text for name, text in request.headers.items() if name not in foreign}
+    object_headers = {*CHECKSUM_HEADERS, "x-amz-sdk-checksum-algorithm"}
+    kept = {name: text for name, text in request.headers.items() if name not in object_headers}
     return replace(request, headers=kept)
 
 
 def complete(request: S3Request) -> HttpResponse:
     """Complete an upload; a repeated request gets the same answer again."""
-    document = read_document(_of_document(request), bytes_max=COMPLETE_BYTES_MAX)
+    document = read_document(_without_checksums(request), bytes_max=COMPLETE_BYTES_MAX)
     named = xml.parse_complete(document)
     try:
         upload = _upload_of(request)
@@ -197,17 +190,12 @@ def _complete(
 
 
 def _completed_xml(request: S3Request, result: Mapping[str, Any]) -> bytes:
-    target = request.target
-    checksums = [xml.tag(f"Checksum{n.upper()}", value) for n, value in result["checksums"].items()]
-    if checksums:
-        checksums.append(xml.tag("ChecksumType", result["checksum_type"]))
+    bucket, key = request.target.bucket, request.target.key
     return xml.document(
         "CompleteMultipartUploadResult",
-        xml.tag("Location", request.url_of(target.key)),
-        xml.tag("Bucket", target.bucket),
-        xml.tag("Key", target.key),
-        xml.tag("ETag", f'"{result["etag"]}"'),
-        *checksums,
+        xml.tags(Location=request.url_of(key), Bucket=bucket, Key=key, ETag=f'"{result["etag"]}"'),
+        xml.checksum_tags(result["checksums"]),
+        xml.tag("ChecksumType", result["checksum_type"]) if result["checksums"] else "",
     )
 
 
@@ -226,14 +214,11 @@ def list_parts(request: S3Request) -> HttpResponse:
     gathered = multipart_uploads.gather_parts(upload.upload_id)
     if gathered.ended is not None:
         raise NoSuchUpload
-    behind = [gathered.parts[n] for n in sorted(gathered.parts) if n > after]
-    shown = behind[:limit]
-    algorithm = upload.checksum_algorithm
+    remaining = [gathered.parts[n] for n in sorted(gathered.parts) if n > after]
+    shown = remaining[:limit]
     body = xml.document(
         "ListPartsResult",
-        xml.tag("Bucket", request.target.bucket),
-        xml.tag("Key", upload.key),
-        xml.tag("UploadId", upload.upload_id),
+        xml.tags(Bucket=request.target.bucket, Key=upload.key, UploadId=upload.upload_id),
         owner_xml(upload.owner, "Initiator"),
         owner_xml(_owner(upload)),
         xml.tag("StorageClass", upload.headers.get("storage_class", "STANDARD")),
@@ -241,16 +226,20 @@ def list_parts(request: S3Request) -> HttpResponse:
         xml.tag("NextPartNumberMarker", shown[-1].number if shown else after),
         xml.tag("MaxParts", limit),
         # Never true for an empty page, or clients would ask for it forever.
-        xml.tag("IsTruncated", str(0 < limit < len(behind)).lower()),
-        xml.tag("ChecksumAlgorithm", algorithm.upper()) if algorithm else "",
-        xml.tag("ChecksumType", upload.checksum_type) if algorithm else "",
+        xml.tag("IsTruncated", str(0 < limit < len(remaining)).lower()),
+        _algorithm_xml(upload),
         *(_part(part, iso(gathered.uploaded_at[part.number])) for part in shown),
     )
     return xml_answer(body)
 
 
+def _algorithm_xml(upload: MultipartUpload) -> str:
+    algorithm = upload.checksum_algorithm.upper()
+    return algorithm and xml.tags(ChecksumAlgorithm=algorithm, ChecksumType=upload.checksum_type)
+
+
 def _part(part: PartInfo, uploaded_at: str) -> str:
-    checksums = "".join(xml.tag(f"Checksum{n.upper()}", v) for n, v in part.checksums.items())
+    checksums = xml.checksum_tags(part.checksums)
     return (
         f"<Part>{xml.tag('PartNumber', part.number)}{xml.tag('LastModified', uploaded_at)}"
         f"<ETag>&quot;{part.etag}&quot;</ETag>{xml.tag('Size', part.size_bytes)}{checksums}</Part>"
@@ -270,16 +259,16 @@ def list_uploads(request: S3Request) -> HttpResponse:
     last = page.entries[-1] if page.entries else None
     more = ""
     if page.is_truncated:
-        more = f"<NextKeyMarker>{xml.key_text(page.next_start_after, encoding)}</NextKeyMarker>"
+        more = xml.key_tag("NextKeyMarker", page.next_start_after, encoding)
         is_key = last is not None and last.key == page.next_start_after
         more += xml.tag("NextUploadIdMarker", last.upload_id if is_key and last else "")
     body = xml.document(
         "ListMultipartUploadsResult",
         xml.tag("Bucket", bucket.name),
-        f"<KeyMarker>{xml.key_text(key_marker, encoding)}</KeyMarker>",
+        xml.key_tag("KeyMarker", key_marker, encoding),
         xml.tag("UploadIdMarker", id_marker),
         more,
-        f"<Prefix>{xml.key_text(prefix, encoding)}</Prefix>",
+        xml.key_tag("Prefix", prefix, encoding),
         page_xml(request, "MaxUploads", limit, is_truncated=page.is_truncated),
         *(_upload(upload, encoding) for upload in page.entries),
         groups_xml(page.common_prefixes, encoding),
@@ -298,10 +287,10 @@ def _fill(
     """Fill a page with uploads and common prefixes, after a marker."""
     seen_group = listing.common_prefix(key_marker, prefix, delimiter) if key_marker else None
     while page.keys_max > 0:
-        found = multipart_uploads.gather_uploads(
+        batch = multipart_uploads.gather_uploads(
             bucket, prefix=prefix, key_marker=key_marker, id_marker=id_marker, limit=PAGE_MAX
         )
-        for upload in found[:PAGE_MAX]:
+        for upload in batch[:PAGE_MAX]:
             group = listing.common_prefix(upload.key, prefix, delimiter)
             if group is None:
                 if not page.add_entry(upload.key, upload):
@@ -310,24 +299,19 @@ def _fill(
                 if not page.add_group(group):
                     return
                 seen_group = group
-        if len(found) <= PAGE_MAX:
+        if len(batch) <= PAGE_MAX:
             return
-        key_marker, id_marker = found[PAGE_MAX - 1].key, found[PAGE_MAX - 1].upload_id
+        key_marker, id_marker = batch[PAGE_MAX - 1].key, batch[PAGE_MAX - 1].upload_id
         if seen_group is not None and key_marker.startswith(seen_group):
             # Continue behind all keys with this prefix.
             key_marker, id_marker = seen_group + GROUP_END, ""
 
 
 def _upload(upload: MultipartUpload, encoding: str) -> str:
-    algorithm = upload.checksum_algorithm
-    checksum = ""
-    if algorithm:
-        checksum = xml.tag("ChecksumAlgorithm", algorithm.upper())
-        checksum += xml.tag("ChecksumType", upload.checksum_type)
     storage_class = upload.headers.get("storage_class", "STANDARD")
     return (
         f"<Upload><Key>{xml.key_text(upload.key, encoding)}</Key>"
         f"{xml.tag('UploadId', upload.upload_id)}{owner_xml(upload.owner, 'Initiator')}"
         f"{owner_xml(_owner(upload))}{xml.tag('StorageClass', storage_class)}"
-        f"{xml.tag('Initiated', iso(upload.initiated_at))}{checksum}</Upload>"
+        f"{xml.tag('Initiated', iso(upload.initiated_at))}{_algorithm_xml(upload)}</Upload>"
     )

@@ -15,11 +15,11 @@ from rs3gw.storage.core.names import split_past_name
 from rs3gw.storage.errors import NoSuchKey
 from rs3gw.storage.models import Bucket
 
-_OF_OBJECTS = frozenset(
+_OBJECT_OPERATIONS = frozenset(
     {"GetObject", "GetObjectAcl", "GetObjectAttributes", "GetObjectTagging", "HeadObject"}
 )
-# Which operation's permissions each one needs.
-_OF_BUCKET = {
+# Each one needs the permissions of the operation on its right.
+_BUCKET_OPERATIONS = {
     "GetBucketLocation": "GetBucketLocation",
     "HeadBucket": "HeadBucket",
     "ListObjects": "ListObjectVersions",
@@ -32,30 +32,30 @@ def resolve(name: str) -> tuple[Bucket, datetime] | None:
     if selectors.find_bucket(name) is not None:
         return None
     try:
-        found = split_past_name(name)
+        parts = split_past_name(name)
     except ValueError:
         message = "Write a valid time in UTC, such as photos--at-20261222-1000."
         raise S3Error("InvalidBucketName", message) from None
-    return found and (selectors.get_bucket(found[0]), found[1])
+    return parts and (selectors.get_bucket(parts[0]), parts[1])
 
 
 def authorize(request: S3Request, operation: str) -> None:
     """Point a request to the real bucket and the version of that time, and check permissions."""
-    found = None if operation == "CreateBucket" else resolve(request.target.bucket)
-    if found is None:
+    snapshot = None if operation == "CreateBucket" else resolve(request.target.bucket)
+    if snapshot is None:
         authorization.check(request, operation)
         return
-    request.bucket, request.as_of = bucket, moment = found
-    if operation in _OF_OBJECTS:
+    request.bucket, request.as_of = bucket, moment = snapshot
+    if operation in _OBJECT_OPERATIONS:
         target = Target(bucket, request.target.key, request.version_id)
         request.version_id = version_at(request, target, moment)
-    elif operation not in _OF_BUCKET:
+    elif operation not in _BUCKET_OPERATIONS:
         raise S3Error(
             "AccessDenied",
             f"This is a read-only view of {bucket.name}: you can list and download objects. "
             f"Send {operation} to {bucket.name}.",
         )
-    authorization.check(request, _OF_BUCKET.get(operation, operation))
+    authorization.check(request, _BUCKET_OPERATIONS.get(operation, operation))
     history.check_moment(bucket, moment)
 
 

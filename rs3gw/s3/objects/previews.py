@@ -1,4 +1,4 @@
-"""Which objects the admin shows, and as what. Nothing is shown as a page."""
+"""Previews of objects in the admin. No object is ever rendered as a web page."""
 
 import mimetypes
 import re
@@ -22,12 +22,12 @@ def media_type(entry: Entry) -> str:
 
 
 def preview_of(entry: Entry) -> dict[str, object]:
-    """Return the `kind` of a preview, and of a text its beginning; nothing if there is none."""
+    """Return the `kind` of a preview and, for a text, its beginning; {} if there is no preview."""
     is_sealed = entry.headers.encryption.get("alg") == CUSTOMER_KIND
     if entry.is_delete_marker or is_sealed or not entry.size_bytes:
         return {}
-    if found := media_type(entry):
-        return {"kind": "pdf" if found == PDF else found.partition("/")[0]}
+    if media := media_type(entry):
+        return {"kind": "pdf" if media == PDF else media.partition("/")[0]}
     try:
         data = b"".join(bodies.open_body(entry, 0, min(entry.size_bytes, TEXT_BYTES_MAX)))
     except (Rs3gwError, OSError) as error:

@@ -21,13 +21,13 @@ COUNTED_MAX = 50_000
 
 
 def start(
-    chosen: Selection,
+    selection: Selection,
     *,
     since: datetime | None = None,
     delete_newer: bool = False,
     author: str = "",
 ) -> CopyJob:
-    """Start to restore objects as they were at `chosen.as_of`, by new versions with the old bytes.
+    """Start to restore objects as they were at `selection.as_of`, as new versions.
 
     Args:
         since: Instead, bring back what was deleted from then on, as it was before.
@@ -37,23 +37,23 @@ def start(
         NoHistory: The bucket has no versions of that time.
         ControlError: The options do not fit together, or the bucket is being restored already.
     """
-    bucket, moment = chosen.bucket, since or chosen.as_of
-    if moment is None or (since and chosen.as_of):
+    bucket, moment = selection.bucket, since or selection.as_of
+    if moment is None or (since and selection.as_of):
         raise ControlError("Give either since or as_of.")
     history.check_moment(bucket, moment)
     if delete_newer and (since or bucket.versioning != "Enabled"):
         raise ControlError("To delete newer objects, give as_of and turn versioning on.")
     options: dict[str, Any] = {"since" if since else "as_of": moment.isoformat()}
-    if chosen.names or delete_newer:
-        options |= {"names": list(chosen.names), "delete_newer": delete_newer}
-    return jobs.start(CopyKind.RESTORE, bucket, chosen.prefix, options, author)
+    if selection.names or delete_newer:
+        options |= {"names": list(selection.names), "delete_newer": delete_newer}
+    return jobs.start(CopyKind.RESTORE, bucket, selection.prefix, options, author)
 
 
-def count(chosen: Selection, since: datetime | None = None) -> dict[str, int]:
+def count(selection: Selection, since: datetime | None = None) -> dict[str, int]:
     """Count objects that would come back, and those that did not exist at that time."""
-    versions, restored, newer = chosen.versions(), 0, 0
-    for _, found in groupby(islice(versions, COUNTED_MAX), lambda one: one.key):
-        now, then = _now_and_then(chosen, list(found), since)
+    versions, restored, newer = selection.versions(), 0, 0
+    for _, group in groupby(islice(versions, COUNTED_MAX), lambda one: one.key):
+        now, then = _now_and_then(selection, list(group), since)
         restored += then is not None and not is_same(then, now)
         newer += then is None and not now.is_delete_marker
     return {"count": restored, "newer_count": newer, "is_complete": next(versions, None) is None}
@@ -65,13 +65,13 @@ def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
         datetime.fromisoformat(options[name]) if name in options else None
         for name in ("since", "as_of")
     )
-    chosen = Selection(bucket, job.key, options.get("names", ()), as_of)
+    selection = Selection(bucket, job.key, options.get("names", ()), as_of)
     if not job.total_objects:
-        job.total_objects, _ = chosen.count(all_versions=True)
+        job.total_objects, _ = selection.count(all_versions=True)
     deletes = options.get("delete_newer") and bucket.versioning == "Enabled"
-    for key, found in groupby(chosen.versions(job.cursor_key), lambda one: one.key):
-        entries = list(found)
-        now, then = _now_and_then(chosen, entries, since)
+    for key, group in groupby(selection.versions(job.cursor_key), lambda one: one.key):
+        entries = list(group)
+        now, then = _now_and_then(selection, entries, since)
         if entries[0].last_modified <= job.started_at:
             if then is not None and not is_same(then, now):
                 _restore(job, bucket, then)
@@ -86,12 +86,12 @@ def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
 
 
 def _now_and_then(
-    chosen: Selection, entries: Sequence[Entry], since: datetime | None
+    selection: Selection, entries: Sequence[Entry], since: datetime | None
 ) -> tuple[Entry, Entry | None]:
     """Return the current one of a key's versions, and the object that it should be, if any."""
     now = next((entry for entry in entries if entry.is_latest), entries[0])
-    if chosen.as_of and entries[0].last_modified > chosen.as_of:
-        return now, history.entry_at(chosen.bucket, now.key, chosen.as_of)
+    if selection.as_of and entries[0].last_modified > selection.as_of:
+        return now, history.entry_at(selection.bucket, now.key, selection.as_of)
     if since and now.is_delete_marker and now.last_modified >= since:
         return now, next((entry for entry in entries if not entry.is_delete_marker), None)
     return now, None if now.is_delete_marker else now

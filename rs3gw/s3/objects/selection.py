@@ -36,7 +36,7 @@ class Selection:
 
     def entries(self, after: str = "") -> Iterator[Entry]:
         """Yield the objects in key order."""
-        for key, is_folder in self._places():
+        for key, is_folder in self._paths():
             is_truncated = is_folder
             while is_truncated:
                 page = listing.list_keys(
@@ -55,7 +55,7 @@ class Selection:
 
     def versions(self, after: str = "") -> Iterator[Entry]:
         """Yield all versions and delete markers in key order, the newest of a key first."""
-        for key, is_folder in self._places():
+        for key, is_folder in self._paths():
             for entry in listing.all_versions(self.bucket, key, after=after):
                 if not is_folder and entry.key != key:
                     break
@@ -67,31 +67,33 @@ class Selection:
         which = {} if all_versions else {"is_latest": True, "state": "live"}
         sums = [
             usage.count_below(self.bucket, key, **which, **only)
-            for key, is_folder in self._places()
+            for key, is_folder in self._paths()
             for only in [{} if is_folder else {"key": key}]
         ]
         return sum(count for count, _ in sums), sum(size for _, size in sums)
 
     def folders(self) -> tuple[str, ...]:
-        return tuple(key for key, is_folder in self._places() if is_folder)
+        return tuple(key for key, is_folder in self._paths() if is_folder)
 
-    def _places(self) -> list[tuple[str, bool]]:
+    def _paths(self) -> list[tuple[str, bool]]:
         named = [(self.prefix + name, name.endswith("/")) for name in sorted(set(self.names))]
         return named or [(self.prefix, True)]
 
 
-def zip_response(chosen: Selection) -> StreamingHttpResponse:
+def zip_response(selection: Selection) -> StreamingHttpResponse:
     """Return the objects as a ZIP file that is written while it is sent."""
-    if chosen.as_of:
-        count = sum(1 for _ in islice(chosen.entries(), ZIP_FILES_MAX + 1))
+    if selection.as_of:
+        count = sum(1 for _ in islice(selection.entries(), ZIP_FILES_MAX + 1))
     else:
-        count, _ = chosen.count()
+        count, _ = selection.count()
     if not 0 < count <= ZIP_FILES_MAX:
         message = f"Select 1 to {ZIP_FILES_MAX:,} objects, not {count:,}, or use an S3 client."
         raise S3Error("InvalidRequest", message)
-    name = chosen.prefix + (chosen.names[0] if len(chosen.names) == 1 else "")
-    headers = {"Content-Disposition": attachment(f"{name.strip('/') or chosen.bucket.name}.zip")}
-    return StreamingHttpResponse(filter(None, _zipped(chosen)), "application/zip", headers=headers)
+    name = selection.prefix + (selection.names[0] if len(selection.names) == 1 else "")
+    headers = {"Content-Disposition": attachment(f"{name.strip('/') or selection.bucket.name}.zip")}
+    return StreamingHttpResponse(
+        filter(None, _zipped(selection)), "application/zip", headers=headers
+    )
 
 
 class _Pipe(io.RawIOBase):
@@ -107,11 +109,11 @@ class _Pipe(io.RawIOBase):
         return b"".join(pieces)
 
 
-def _zipped(chosen: Selection) -> Iterator[bytes]:
+def _zipped(selection: Selection) -> Iterator[bytes]:
     pipe, left_out = _Pipe(), []
     with zipfile.ZipFile(pipe, "w") as archive:
-        for entry in chosen.entries():
-            name = entry.key[chosen.prefix.rfind("/") + 1 :]
+        for entry in selection.entries():
+            name = entry.key[selection.prefix.rfind("/") + 1 :]
             if entry.headers.encryption.get("alg") == CUSTOMER_KIND:
                 left_out.append(name)
             elif name or entry.size_bytes:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rs3gw.s3.core.secure_transport import is_secret
+from rs3gw.s3.core.secure_transport import is_secure
 
 ELSEWHERE = "203.0.113.7"
 
@@ -32,4 +32,4 @@ ELSEWHERE = "203.0.113.7"
 )
 def test_tls_this_machine_and_the_word_of_a_proxy_count(expected, headers, about):
     asked = {"scheme": "http", "peer_address": ELSEWHERE, "public_url": ""} | about
-    assert is_secret(headers, **asked) is expected
+    assert is_secure(headers, **asked) is expected

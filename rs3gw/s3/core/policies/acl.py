@@ -3,7 +3,7 @@
 `acl_documents` reads the lists that clients send.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -53,7 +53,7 @@ class Acl:
 
 
 def canned_acl(name: str, *, owner: str, bucket_owner: str) -> Acl:
-    """Return the list of a name such as `public-read`."""
+    """Return the list for a canned name such as `public-read`."""
     if name not in CANNED_ACLS:
         raise S3Error("InvalidArgument", "x-amz-acl names no canned access control list.")
     grants = [Grant(owner, "FULL_CONTROL")]
@@ -87,25 +87,14 @@ def without_public(acl: Acl) -> Acl:
     return replace(acl, grants=tuple(g for g in acl.grants if g.grantee not in PUBLIC_GROUPS))
 
 
-def check_grants(grants: Iterable[Grant], known: Callable[[str], bool]) -> tuple[Grant, ...]:
-    """Refuse too many grants, and grants to unknown accounts."""
-    found = tuple(grants)
-    if len(found) > GRANTS_MAX:
-        raise S3Error("MalformedACLError", f"A list has at most {GRANTS_MAX} grants.")
-    for grantee in {grant.grantee for grant in found} - GROUPS:
-        if not known(grantee):
-            raise S3Error("InvalidArgument", "Invalid id")
-    return found
-
-
 def to_json(acl: Acl) -> dict[str, Any]:
     return {"owner": acl.owner, "grants": [[g.grantee, g.permission] for g in acl.grants]}
 
 
-def from_json(found: Mapping[str, Any]) -> Acl:
+def from_json(value: Mapping[str, Any]) -> Acl:
     try:
-        grants = tuple(Grant(str(grantee), str(right)) for grantee, right in found["grants"])
-        acl = Acl(str(found["owner"]), grants)
+        grants = tuple(Grant(str(grantee), str(right)) for grantee, right in value["grants"])
+        acl = Acl(str(value["owner"]), grants)
     except (KeyError, TypeError, ValueError) as error:
         raise ValueError(f"not an access control list: {error!r}") from None
     if any(grant.permission not in PERMISSIONS for grant in acl.grants):
@@ -115,7 +104,7 @@ def from_json(found: Mapping[str, Any]) -> Acl:
 
 def acl_xml(acl: Acl, display_name: Callable[[str], str]) -> bytes:
     """Return an AccessControlPolicy document: groups first, where clients look for them."""
-    owner = xml.tag("ID", acl.owner) + xml.tag("DisplayName", display_name(acl.owner))
+    owner = xml.tags(ID=acl.owner, DisplayName=display_name(acl.owner))
     ordered = sorted(acl.grants, key=lambda grant: grant.grantee not in GROUPS)
     grants = "".join(_grant_xml(grant, display_name) for grant in ordered)
     return xml.document(
@@ -128,7 +117,7 @@ def _grant_xml(grant: Grant, display_name: Callable[[str], str]) -> str:
     if grant.grantee in GROUPS:
         kind, inner = "Group", xml.tag("URI", grant.grantee)
     else:
-        name = xml.tag("DisplayName", display_name(grant.grantee))
-        kind, inner = "CanonicalUser", xml.tag("ID", grant.grantee) + name
+        kind = "CanonicalUser"
+        inner = xml.tags(ID=grant.grantee, DisplayName=display_name(grant.grantee))
     grantee = f'<Grantee xmlns:xsi="{XSI}" xsi:type="{kind}">{inner}</Grantee>'
     return f"<Grant>{grantee}{xml.tag('Permission', grant.permission)}</Grant>"

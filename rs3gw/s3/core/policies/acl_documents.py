@@ -7,16 +7,7 @@ from xml.etree.ElementTree import Element
 
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.acl import (
-    GRANTS_MAX,
-    GROUPS,
-    PERMISSIONS,
-    XSI,
-    Acl,
-    Grant,
-    canned_acl,
-    check_grants,
-)
+from rs3gw.s3.core.policies.acl import GRANTS_MAX, GROUPS, PERMISSIONS, XSI, Acl, Grant, canned_acl
 
 HEADER_CHARS_MAX = 16 * 1024
 _GRANT_HEADERS = {
@@ -45,33 +36,42 @@ def acl_from_headers(
 ) -> Acl | None:
     """Return the list of `x-amz-acl` or the `x-amz-grant-` headers; None without them."""
     canned = headers.get("x-amz-acl")
-    named = {name: headers[name] for name in _GRANT_HEADERS if name in headers}
-    if canned is not None and named:
+    grant_headers = {name: headers[name] for name in _GRANT_HEADERS if name in headers}
+    if canned is not None and grant_headers:
         message = "Specifying both Canned ACLs and Header Grants is not allowed"
         raise S3Error("InvalidRequest", message)
     if canned is not None:
         return canned_acl(canned.strip(), owner=owner, bucket_owner=bucket_owner)
-    if not named:
+    if not grant_headers:
         return None
     grants = tuple(
         Grant(grantee, _GRANT_HEADERS[name])
-        for name, value in named.items()
+        for name, value in grant_headers.items()
         for grantee in _header_grantees(value, directory)
     )
-    return Acl(owner, check_grants(grants, directory.known))
+    return _checked_acl(owner, grants, directory)
+
+
+def _checked_acl(owner: str, grants: tuple[Grant, ...], directory: Directory) -> Acl:
+    """Refuse too many grants, and grants to unknown accounts."""
+    if len(grants) > GRANTS_MAX:
+        raise _malformed(f"A list has at most {GRANTS_MAX} grants.")
+    if not all(map(directory.known, {grant.grantee for grant in grants} - GROUPS)):
+        raise S3Error("InvalidArgument", "Invalid id")
+    return Acl(owner, grants)
 
 
 def _header_grantees(value: str, directory: Directory) -> Iterator[str]:
     """Yield the grantees of one header: `id="...", uri="...", emailAddress="..."`."""
     if len(value) > HEADER_CHARS_MAX:
         raise S3Error("InvalidArgument", "A header of grants is too long.")
-    place = 0
-    while place < len(value):
-        found = _GRANTEE.match(value, place)
-        if found is None:
+    position = 0
+    while position < len(value):
+        match = _GRANTEE.match(value, position)
+        if match is None:
             raise S3Error("InvalidArgument", "Argument format not recognized")
-        yield _grantee(_KINDS[found[1].lower()], found[2] or found[3] or "", directory)
-        place = found.end()
+        yield _grantee(_KINDS[match[1].lower()], match[2] or match[3] or "", directory)
+        position = match.end()
     if not value.strip():
         raise S3Error("InvalidArgument", "Argument format not recognized")
 
@@ -83,11 +83,11 @@ def _grantee(kind: str, value: str, directory: Directory) -> str:
             raise S3Error("InvalidArgument", "Invalid group uri")
         return value
     if kind == "EmailAddress":
-        found = directory.resolve(value)
-        if found is None:
+        account = directory.resolve(value)
+        if account is None:
             message = "The e-mail address you provided does not match any account on record."
             raise S3Error("UnresolvableGrantByEmailAddress", message)
-        return found
+        return account
     # A group must be named by `uri`.
     if value in GROUPS:
         raise S3Error("InvalidArgument", "Invalid id")
@@ -98,15 +98,15 @@ def parse_acl(body: bytes, directory: Directory) -> Acl:
     try:
         root = xml.parse(body)
     except S3Error as error:
-        raise S3Error("MalformedACLError", str(error)) from None
+        raise _malformed(str(error)) from None
     owner, grants = root.find("Owner"), root.find("AccessControlList")
     if root.tag != "AccessControlPolicy" or owner is None or grants is None:
         raise _malformed("An AccessControlPolicy has an Owner and an AccessControlList.")
     items = grants.findall("Grant")
     if len(items) != len(grants) or len(items) > GRANTS_MAX:
         raise _malformed(f"An AccessControlList has up to {GRANTS_MAX} Grants.")
-    found = (_grant(item, directory) for item in items)
-    return Acl(_only_text(owner, "ID"), check_grants(found, directory.known))
+    owner_id = _only_text(owner, "ID")
+    return _checked_acl(owner_id, tuple(_grant(item, directory) for item in items), directory)
 
 
 def _malformed(message: str) -> S3Error:
@@ -114,10 +114,10 @@ def _malformed(message: str) -> S3Error:
 
 
 def _only_text(element: Element, name: str) -> str:
-    found = element.findall(name)
-    if len(found) != 1 or not (found[0].text or "").strip():
+    children = element.findall(name)
+    if len(children) != 1 or not (children[0].text or "").strip():
         raise _malformed(f"A {element.tag} has one {name}.")
-    return (found[0].text or "").strip()
+    return (children[0].text or "").strip()
 
 
 def _grant(item: Element, directory: Directory) -> Grant:

@@ -14,12 +14,13 @@ from rs3gw.s3.core.policies.acl import Acl, allows, without_public
 from rs3gw.s3.core.policies.model import Ask, Decision, Policy, Principal, is_public
 from rs3gw.s3.core.policies.ownership import Ownership, PublicAccessBlock
 
-_OWNER_KEEPS = frozenset({"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"})
+# The account that owns a bucket may always do these, so it cannot lock itself out.
+_POLICY_ACTIONS = frozenset({"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"})
 # Actions without a bucket.
-_OF_ACCOUNT = frozenset({"s3:CreateBucket", "s3:ListAllMyBuckets"})
-_OF_INITIATOR = frozenset({"s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"})
+_ACCOUNT_ACTIONS = frozenset({"s3:CreateBucket", "s3:ListAllMyBuckets"})
+_INITIATOR_ACTIONS = frozenset({"s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"})
 # Actions on a key that the bucket owner grants, whoever owns the stored object.
-_OF_BUCKET = _OF_INITIATOR | {
+_BUCKET_OWNER_ACTIONS = _INITIATOR_ACTIONS | {
     "s3:BypassGovernanceRetention",
     "s3:DeleteObject",
     "s3:DeleteObjectVersion",
@@ -53,9 +54,9 @@ OBJECT_PERMISSIONS: Mapping[str, str] = {
 
 @dataclass(frozen=True, slots=True)
 class Rights:
-    """Who a caller is for policies, and the policies that come with its credentials.
+    """A caller's principal, and the policies that come with its credentials.
 
-    Args:
+    Attributes:
         limits: Sets of policies that only narrow: each set must allow a request too.
         context: Condition keys that come with the credentials, such as "jwt:sub".
     """
@@ -70,14 +71,14 @@ class Rights:
 class Question:
     """An action of a principal, and everything that decides about it.
 
-    Args:
-        action: "s3:GetObject".
+    Attributes:
+        action: Such as "s3:GetObject".
         resource: The ARN.
         bucket_owner: "" only for listing and creating buckets.
         user_policies: Ignored when the account itself asks.
         limits: See `Rights`; they bind an account too.
         context: Values by lower-case key, e.g. "aws:sourceip".
-        object_owner: Also who began a multipart upload; "" for none.
+        object_owner: Or the account that started a multipart upload; "" for none.
         public_access_block: The stricter of the bucket's and its account's.
         is_implied: The action only accompanies an allowed one, so only a Deny refuses it.
     """
@@ -101,23 +102,25 @@ class Question:
     def is_inside(self) -> bool:
         """Whether the caller belongs to the account of the bucket."""
         owner, account = self.bucket_owner, self.principal.account
-        return bool(account) and (owner == account or (not owner and self.action in _OF_ACCOUNT))
+        return bool(account) and (
+            owner == account or (not owner and self.action in _ACCOUNT_ACTIONS)
+        )
 
     @property
     def is_of_bucket_owner(self) -> bool:
         """Whether the bucket owner grants the action, rather than the owner of the object."""
-        if self.ownership == "BucketOwnerEnforced" or self.action in _OF_BUCKET:
+        if self.ownership == "BucketOwnerEnforced" or self.action in _BUCKET_OWNER_ACTIONS:
             return True
         return self.object_owner in ("", self.bucket_owner)
 
 
 def decide(question: Question) -> bool:
     principal, action = question.principal, question.action
-    if question.limits and any(_by(limit, question) != "allow" for limit in question.limits):
+    if question.limits and any(_by_all(limit, question) != "allow" for limit in question.limits):
         return False
-    if question.is_inside and not principal.is_user and action in _OWNER_KEEPS:
+    if question.is_inside and not principal.is_user and action in _POLICY_ACTIONS:
         return True
-    by_user = _by(question.user_policies, question) if principal.is_user else "none"
+    by_user = _by_all(question.user_policies, question) if principal.is_user else "none"
     by_bucket = _by_bucket(question)
     if "deny" in (by_user, by_bucket) or _is_restricted(question):
         return False
@@ -125,18 +128,18 @@ def decide(question: Question) -> bool:
         return True
     by_identity = by_user == "allow" if principal.is_user else not principal.is_anonymous
     owns_object = bool(principal.account) and principal.account == question.object_owner
-    in_object_list = _is_granted(question.object_acl, OBJECT_PERMISSIONS, question)
+    by_object_acl = _is_granted(question.object_acl, OBJECT_PERMISSIONS, question)
     if not question.is_of_bucket_owner:
-        return (principal.is_anonymous or by_identity) and (owns_object or in_object_list)
+        return (principal.is_anonymous or by_identity) and (owns_object or by_object_acl)
     if question.is_inside:
         is_write = BUCKET_PERMISSIONS.get(action) == "WRITE"
         is_stopped = is_write and is_closed(question.bucket_acl, question.ownership)
         return by_bucket == "allow" or (by_identity and not is_stopped)
     return (principal.is_anonymous or by_identity) and (
         by_bucket == "allow"
-        or (owns_object and action in _OF_INITIATOR)
+        or (owns_object and action in _INITIATOR_ACTIONS)
         or _is_granted(question.bucket_acl, BUCKET_PERMISSIONS, question)
-        or in_object_list
+        or by_object_acl
     )
 
 
@@ -147,12 +150,12 @@ def _ask(question: Question, *, by_name: bool = False) -> Ask:
     return Ask(question.principal, question.action, question.resource, context, by_name)
 
 
-def _by(policies: tuple[Policy, ...], question: Question) -> Decision:
+def _by_all(policies: tuple[Policy, ...], question: Question) -> Decision:
     ask = _ask(question)
-    found = {policy.decide(ask) for policy in policies}
-    if "deny" in found:
+    decisions = {policy.decide(ask) for policy in policies}
+    if "deny" in decisions:
         return "deny"
-    return "allow" if "allow" in found else "none"
+    return "allow" if "allow" in decisions else "none"
 
 
 def _by_bucket(question: Question) -> Decision:

@@ -43,10 +43,10 @@ def _refuse(reason: str) -> NoReturn:
 
 
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    found = dict(pairs)
-    if len(found) != len(pairs):
+    members = dict(pairs)
+    if len(members) != len(pairs):
         _refuse("Policies must be valid JSON without a name twice in one object.")
-    return found
+    return members
 
 
 def _load(text: str | bytes) -> dict[str, Any]:
@@ -63,14 +63,14 @@ def _load(text: str | bytes) -> dict[str, Any]:
             parse_constant=_refuse,
         )
     except (ValueError, RecursionError):
-        _refuse("Policies must be valid JSON and the first byte must be '{'")
+        document = None
     if not isinstance(document, dict):
         _refuse("Policies must be valid JSON and the first byte must be '{'")
     return document
 
 
-def _check_fields(found: Mapping[str, Any], allowed: frozenset[str]) -> None:
-    unknown = sorted(set(found) - allowed)
+def _check_fields(element: Mapping[str, Any], allowed: frozenset[str]) -> None:
+    unknown = sorted(set(element) - allowed)
     if unknown:
         _refuse(f"Unknown field {unknown[0][:100]!a}")
 
@@ -84,44 +84,44 @@ def _policy(document: dict[str, Any], *, bucket: str | None) -> Policy:
         _refuse("The Id of a policy is a text.")
     if "Statement" not in document:
         _refuse("Missing required field Statement")
-    found = document["Statement"]
-    statements = found if isinstance(found, list) else [found]
+    given = document["Statement"]
+    statements = given if isinstance(given, list) else [given]
     if not statements:
         _refuse("Could not parse the policy: Statement is empty!")
     variables = version == VERSIONS[1]
     return Policy(tuple(_statement(s, bucket=bucket, variables=variables) for s in statements))
 
 
-def _statement(found: Any, *, bucket: str | None, variables: bool) -> Statement:
-    if not isinstance(found, dict):
+def _statement(statement: Any, *, bucket: str | None, variables: bool) -> Statement:
+    if not isinstance(statement, dict):
         _refuse("Invalid policy syntax: a statement is an object.")
-    _check_fields(found, _STATEMENT if bucket is None else _BUCKET_STATEMENT)
-    if not isinstance(found.get("Sid", ""), str):
+    _check_fields(statement, _STATEMENT if bucket is None else _BUCKET_STATEMENT)
+    if not isinstance(statement.get("Sid", ""), str):
         _refuse("The Sid of a statement is a text.")
-    effect = found.get("Effect")
+    effect = statement.get("Effect")
     if effect is None:
         _refuse("Missing required field Effect")
     if effect not in ("Allow", "Deny"):
         _refuse(f"Invalid effect: {str(effect)[:100]!a}")
-    principals, not_principals = _principals(found) if bucket is not None else (None, False)
+    principals, not_principals = _principals(statement) if bucket is not None else (None, False)
     if not_principals and effect == "Allow":
         _refuse("Allow with NotPrincipal is not supported: it would allow everybody else.")
-    action, resource = _one_of(found, "Action"), _one_of(found, "Resource")
+    action, resource = _one_of(statement, "Action"), _one_of(statement, "Resource")
     return Statement(
         allows=effect == "Allow",
-        actions=_actions(found[action], bucket=bucket),
-        resources=_resources(found[resource], bucket=bucket, variables=variables),
+        actions=_actions(statement[action], bucket=bucket),
+        resources=_resources(statement[resource], bucket=bucket, variables=variables),
         principals=principals,
-        conditions=_conditions(found.get("Condition", {}), variables=variables),
+        conditions=_conditions(statement.get("Condition", {}), variables=variables),
         not_actions=action == "NotAction",
         not_resources=resource == "NotResource",
         not_principals=not_principals,
     )
 
 
-def _one_of(found: Mapping[str, Any], name: str) -> str:
+def _one_of(statement: Mapping[str, Any], name: str) -> str:
     """Return `name` or `NotName`, whichever the statement has."""
-    names = [known for known in (name, f"Not{name}") if known in found]
+    names = [known for known in (name, f"Not{name}") if known in statement]
     if not names:
         _refuse(f"Missing required field {name}")
     if len(names) > 1:
@@ -130,10 +130,10 @@ def _one_of(found: Mapping[str, Any], name: str) -> str:
 
 
 def _texts(value: Any, reason: str) -> list[str]:
-    found = value if isinstance(value, list) else [value]
-    if not found or not all(isinstance(text, str) and text for text in found):
+    texts = value if isinstance(value, list) else [value]
+    if not texts or not all(isinstance(text, str) and text for text in texts):
         _refuse(reason)
-    return found
+    return texts
 
 
 def _actions(value: Any, *, bucket: str | None) -> tuple[Pattern, ...]:
@@ -145,14 +145,14 @@ def _actions(value: Any, *, bucket: str | None) -> tuple[Pattern, ...]:
 
 
 def _resources(value: Any, *, bucket: str | None, variables: bool) -> tuple[Pattern, ...]:
-    found = _texts(value, "Policy has invalid resource")
+    texts = _texts(value, "Policy has invalid resource")
     if bucket is None:
-        bad = any(text != "*" and not text.startswith("arn:") for text in found)
+        bad = any(text != "*" and not text.startswith("arn:") for text in texts)
     else:
-        bad = not all(_in_bucket(text, bucket) for text in found)
+        bad = not all(_in_bucket(text, bucket) for text in texts)
     if bad:
         _refuse("Policy has invalid resource")
-    return tuple(_resource(text, variables=variables) for text in found)
+    return tuple(_resource(text, variables=variables) for text in texts)
 
 
 def _resource(text: str, *, variables: bool) -> Pattern:
@@ -169,9 +169,9 @@ def _in_bucket(text: str, bucket: str) -> bool:
     return pattern.matches(bucket, no_variables)
 
 
-def _principals(found: Mapping[str, Any]) -> tuple[tuple[PrincipalRef, ...], bool]:
-    name = _one_of(found, "Principal")
-    value = found[name]
+def _principals(statement: Mapping[str, Any]) -> tuple[tuple[PrincipalRef, ...], bool]:
+    name = _one_of(statement, "Principal")
+    value = statement[name]
     if value == "*":
         return (PrincipalRef("anyone"),), name == "NotPrincipal"
     if not isinstance(value, dict) or not value or set(value) - _PRINCIPAL_TYPES:
@@ -215,11 +215,11 @@ def _condition_text(value: Any) -> str:
 def _conditions(value: Any, *, variables: bool) -> tuple[Condition, ...]:
     if not isinstance(value, dict) or not all(isinstance(keys, dict) for keys in value.values()):
         _refuse("Condition is an object of operators, each an object of keys.")
-    found = []
+    conditions = []
     for operator, keys in value.items():
         if not keys:
             _refuse("A condition needs a key and at least one value.")
         for key, values in keys.items():
             texts = tuple(map(_condition_text, values if isinstance(values, list) else [values]))
-            found.append(compile_condition(operator, key, texts, variables=variables))
-    return tuple(found)
+            conditions.append(compile_condition(operator, key, texts, variables=variables))
+    return tuple(conditions)

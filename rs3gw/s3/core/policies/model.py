@@ -3,7 +3,6 @@
 `decision` combines the answers of all policies and access control lists.
 """
 
-import ipaddress
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal
@@ -62,15 +61,15 @@ def identity_context(principal: Principal) -> dict[str, tuple[str, ...]]:
     """Return the condition keys that describe a principal."""
     if principal.is_anonymous:
         return {"aws:principaltype": ("Anonymous",), "aws:userid": ("anonymous",)}
-    found: dict[str, tuple[str, ...]] = {
+    context: dict[str, tuple[str, ...]] = {
         "aws:principaltype": ("User" if principal.is_user else "Account",),
         "aws:principalaccount": (principal.account,),
         "aws:principalarn": (principal.arn,),
         "aws:userid": (principal.user_id or principal.account,),
     }
     if principal.is_user and principal.user_name:
-        found["aws:username"] = (principal.user_name,)
-    return found
+        context["aws:username"] = (principal.user_name,)
+    return context
 
 
 _IDENTITY_KEYS = frozenset(
@@ -85,9 +84,9 @@ _IDENTITY_KEYS = frozenset(
 class Ask:
     """One question to a policy.
 
-    Args:
-        principal: Gives the values of keys such as aws:username, never `context`.
-        action: "s3:GetObject".
+    Attributes:
+        principal: The only source of keys such as aws:username; `context` cannot set them.
+        action: Such as "s3:GetObject".
         context: Values by lower-case key, e.g. "aws:sourceip".
         by_name: Whether an Allow must name a user, as inside the account: there, an Allow for the
             account leaves the decision to the user's own policies.
@@ -114,7 +113,7 @@ class Ask:
 class PrincipalRef:
     """A principal that a statement names.
 
-    Args:
+    Attributes:
         kind: "other" for kinds that do not exist here.
         account: "" for a user without one.
     """
@@ -144,15 +143,15 @@ class PrincipalRef:
         if self.name == (principal.user_id or principal.account):
             return True
         # Without an account, a user name means a user of the bucket's owner.
-        own = ask.values("aws:resourceaccount") == (principal.account,)
-        return own and principal.is_user and self.name == principal.user_name
+        is_owner_account = ask.values("aws:resourceaccount") == (principal.account,)
+        return is_owner_account and principal.is_user and self.name == principal.user_name
 
 
 @dataclass(frozen=True, slots=True)
 class Statement:
     """One statement; `not_actions` and the like invert what it names.
 
-    Args:
+    Attributes:
         actions: Lower-case patterns.
         principals: None in a user's policy.
     """
@@ -168,35 +167,30 @@ class Statement:
 
     def applies(self, ask: Ask) -> bool:
         return (
-            self._means_action(ask.action)
-            and self._means_principal(ask)
-            and self._means_resource(ask)
+            self._matches_action(ask.action)
+            and self._matches_principal(ask)
+            and self._matches_resource(ask)
             and all(c.holds(ask.values(c.key), ask.lookup) for c in self.conditions)
         )
 
-    def _means_action(self, action: str) -> bool:
+    def _matches_action(self, action: str) -> bool:
         name = action.lower()
         return any(p.matches(name, no_variables) for p in self.actions) is not self.not_actions
 
-    def _means_resource(self, ask: Ask) -> bool:
-        found = any(p.matches(ask.resource, ask.lookup) for p in self.resources)
-        return found is not self.not_resources
+    def _matches_resource(self, ask: Ask) -> bool:
+        matches = any(p.matches(ask.resource, ask.lookup) for p in self.resources)
+        return matches is not self.not_resources
 
-    def _means_principal(self, ask: Ask) -> bool:
+    def _matches_principal(self, ask: Ask) -> bool:
         if self.principals is None:
             return True
         # NotPrincipal with an account exempts the account itself, not its users.
         cover = not self.not_principals and not (self.allows and ask.by_name)
-        found = any(ref.matches(ask, accounts_cover_users=cover) for ref in self.principals)
-        return found is not self.not_principals
+        matches = any(ref.matches(ask, accounts_cover_users=cover) for ref in self.principals)
+        return matches is not self.not_principals
 
     @property
     def is_public(self) -> bool:
-        """Return whether a bucket policy is public in the sense of Block Public Access.
-
-        It is when a statement allows anything to anyone, without a condition that restricts callers
-        or networks to fixed values. Deny statements do not count.
-        """
         if not self.allows or self.principals is None:
             return False
         anyone = self.not_principals or any(ref.kind == "anyone" for ref in self.principals)
@@ -209,15 +203,15 @@ class Policy:
 
     def decide(self, ask: Ask) -> Decision:
         """Return the answer of the policy: "deny" when any statement denies."""
-        found: Decision = "none"
+        decision: Decision = "none"
         for statement in self.statements:
-            if statement.allows and found == "allow":
+            if statement.allows and decision == "allow":
                 continue
             if statement.applies(ask):
                 if not statement.allows:
                     return "deny"
-                found = "allow"
-        return found
+                decision = "allow"
+        return decision
 
 
 def is_public(policy: Policy) -> bool:
@@ -236,21 +230,14 @@ def _restricts(condition: Condition) -> bool:
     if condition.negated or condition.if_exists or condition.qualifier == "ForAllValues":
         return False
     if not all(check.is_fixed for check in condition.checks):
-        return condition.key == "s3:dataaccesspointarn" and _fixes_account(condition)
+        is_access_point = condition.key == "s3:dataaccesspointarn"
+        return is_access_point and all(map(_has_fixed_account, condition.checks))
     networks = [check.network for check in condition.checks if isinstance(check, Network)]
-    return all(_is_narrow(network) for network in networks)
+    return all(network.prefixlen >= PUBLIC_PREFIX_BITS[network.version] for network in networks)
 
 
-def _is_narrow(network: ipaddress.IPv4Network | ipaddress.IPv6Network) -> bool:
-    return network.prefixlen >= PUBLIC_PREFIX_BITS[network.version]
-
-
-def _fixes_account(condition: Condition) -> bool:
-    """Return whether all access points are of named accounts."""
-    return all(_fixes_account_of(check) for check in condition.checks)
-
-
-def _fixes_account_of(check: Check) -> bool:
+def _has_fixed_account(check: Check) -> bool:
+    """Return whether a pattern for the ARN of an access point names one account."""
     if isinstance(check, Arn):
         return bool(check.parts[4].text) and check.parts[4].is_fixed
     if not isinstance(check, Text):

@@ -33,11 +33,11 @@ def parse_ownership(text: str) -> Ownership:
 
 def parse_ownership_controls(body: bytes) -> Ownership:
     root = xml.parse(body)
-    found = [(rule.findtext("ObjectOwnership") or "").strip() for rule in root.findall("Rule")]
-    if root.tag != "OwnershipControls" or len(found) != 1 or found[0] not in OWNERSHIPS:
+    values = [(rule.findtext("ObjectOwnership") or "").strip() for rule in root.findall("Rule")]
+    if root.tag != "OwnershipControls" or len(values) != 1 or values[0] not in OWNERSHIPS:
         message = f"OwnershipControls has one Rule with one of {', '.join(OWNERSHIPS)}."
         raise S3Error("MalformedXML", message)
-    return parse_ownership(found[0])
+    return parse_ownership(values[0])
 
 
 def ownership_controls_xml(ownership: Ownership) -> bytes:
@@ -77,10 +77,10 @@ def check_acl_accepted(
     if ownership != "BucketOwnerEnforced":
         return
     if canned is not None:
-        says_nothing = canned.strip() == "bucket-owner-full-control"
+        changes_nothing = canned.strip() == "bucket-owner-full-control"
     else:
-        says_nothing = set(acl.grants) == {Grant(bucket_owner, "FULL_CONTROL")}
-    if not says_nothing:
+        changes_nothing = set(acl.grants) == {Grant(bucket_owner, "FULL_CONTROL")}
+    if not changes_nothing:
         raise S3Error("AccessControlListNotSupported", "The bucket does not allow ACLs")
 
 
@@ -102,18 +102,16 @@ def new_object_acl(acl: Acl | None, *, writer: str, bucket_owner: str, ownership
         writer: The account that writes; "" for anonymous, whose objects the bucket owner gets.
     """
     to_bucket_owner = Grant(bucket_owner, "FULL_CONTROL")
-    handed_over = acl is not None and to_bucket_owner in acl.grants
-    if writer in ("", bucket_owner):
-        if acl is None or ownership == "BucketOwnerEnforced":
-            return Acl(bucket_owner, (to_bucket_owner,))
-        return Acl(bucket_owner, tuple(_for(bucket_owner, grant) for grant in acl.grants))
+    private = Acl(bucket_owner, (to_bucket_owner,))
     if ownership == "BucketOwnerEnforced":
-        return Acl(bucket_owner, (to_bucket_owner,))
-    if ownership == "BucketOwnerPreferred" and handed_over:
-        return Acl(bucket_owner, (to_bucket_owner,))
-    return acl or Acl(writer, (Grant(writer, "FULL_CONTROL"),))
-
-
-def _for(owner: str, grant: Grant) -> Grant:
-    """Return a grant; one to an anonymous writer goes to the owner."""
-    return grant if grant.grantee else Grant(owner, grant.permission)
+        return private
+    if writer in ("", bucket_owner):
+        if acl is None:
+            return private
+        # A grant to an anonymous writer goes to the bucket owner.
+        grants = (Grant(grant.grantee or bucket_owner, grant.permission) for grant in acl.grants)
+        return Acl(bucket_owner, tuple(grants))
+    if acl is None:
+        return Acl(writer, (Grant(writer, "FULL_CONTROL"),))
+    is_handed_over = ownership == "BucketOwnerPreferred" and to_bucket_owner in acl.grants
+    return private if is_handed_over else acl

@@ -54,9 +54,9 @@ BUCKET_TEMPLATES: Mapping[str, Mapping[str, object]] = {
 def bucket_policy_text(template: str, bucket: str, former: str = "") -> str:
     """Return a bucket's policy with one more statement."""
     policy = json.loads(former or '{"Version": "2012-10-17", "Statement": []}')
-    known = policy["Statement"]
+    old = policy["Statement"]
     added = {**BUCKET_TEMPLATES[template], "Resource": [_ARN + bucket, f"{_ARN}{bucket}/*"]}
-    policy["Statement"] = [*known, added] if isinstance(known, list) else [known, added]
+    policy["Statement"] = [*old, added] if isinstance(old, list) else [old, added]
     return json.dumps(policy, indent=2, ensure_ascii=False)
 
 
@@ -84,10 +84,10 @@ def _allow(actions: tuple[str, ...], resource: str) -> dict[str, object]:
 
 def describe(text: str) -> str:
     """Return in words what a policy allows; "" when it comes from no template."""
+    bucket = text.partition(_ARN)[2].partition('"')[0]
     for kind, template in TEMPLATES.items():
         if text == policy_text(kind, ""):
             return f"{template.label}: all buckets"
-        bucket = _first_bucket(text)
         if bucket and text == policy_text(kind, bucket):
             return f"{template.label}: {bucket}"
         if bucket and text == policy_text(kind, bucket, sees_names=True):
@@ -97,17 +97,12 @@ def describe(text: str) -> str:
 
 def summarize(text: str) -> str:
     """Return the effects, actions and resources of a valid policy on one line."""
-    found, lines = json.loads(text)["Statement"], []
+    statements, lines = json.loads(text)["Statement"], []
     leads = {"Action": "", "NotAction": "all but ", "Resource": "on ", "NotResource": "outside "}
-    for statement in found if isinstance(found, list) else [found]:
-        words = [statement["Effect"]]
+    for statement in statements if isinstance(statements, list) else [statements]:
+        parts = [statement["Effect"]]
         for name, lead in leads.items():
             if value := statement.get(name):
-                words.append(lead + (value if isinstance(value, str) else ", ".join(value)))
-        lines.append(" ".join(words) + (" under conditions" if statement.get("Condition") else ""))
+                parts.append(lead + (value if isinstance(value, str) else ", ".join(value)))
+        lines.append(" ".join(parts) + (" under conditions" if statement.get("Condition") else ""))
     return "; ".join(lines).replace(_ARN, "").encode(errors="replace").decode()
-
-
-def _first_bucket(text: str) -> str:
-    _, _, rest = text.partition(_ARN)
-    return rest.partition('"')[0]

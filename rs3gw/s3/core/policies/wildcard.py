@@ -9,7 +9,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 Lookup = Callable[[str], str | None]
-_SPECIAL = {"*": "*", "?": "?", "$": "$"}
+# `${*}` stands for the character itself.
+_ESCAPED = frozenset("*?$")
 _VARIABLE = re.compile(r"\$\{([^{}]*)\}")
 _DEFAULTED = re.compile(r"\s*([^\s,]+)\s*,\s*'(.*)'\s*", re.DOTALL)
 
@@ -23,12 +24,11 @@ class Variable:
 
 
 @dataclass(frozen=True, slots=True)
-class One:
-    pass
+class AnyChar:
+    """The wildcard `?`."""
 
 
-Token = str | One | Variable
-_ONE = One()
+Token = str | AnyChar | Variable
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,20 +37,20 @@ class Piece:
 
     tokens: tuple[Token, ...]
     literal: str | None
-    shape: re.Pattern[str] | None
+    regex: re.Pattern[str] | None
     size: int
 
     def at(self, text: str, start: int) -> bool:
         if self.literal is not None:
             return text.startswith(self.literal, start)
-        return self.shape is not None and self.shape.match(text, start) is not None
+        return self.regex is not None and self.regex.match(text, start) is not None
 
     def find(self, text: str, start: int, end: int) -> int:
         """Return the first position between `start` and `end`; -1 for none."""
         if self.literal is not None:
             return text.find(self.literal, start, end)
-        found = self.shape.search(text, start, end) if self.shape else None
-        return found.start() if found else -1
+        match = self.regex.search(text, start, end) if self.regex else None
+        return match.start() if match else -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,10 +63,6 @@ class Pattern:
         """Whether the pattern has no wildcards and no variables."""
         return len(self.pieces) == 1 and self.pieces[0].literal is not None
 
-    @property
-    def is_bound(self) -> bool:
-        return not any(isinstance(t, Variable) for piece in self.pieces for t in piece.tokens)
-
     def matches(self, text: str, lookup: Lookup) -> bool:
         """Return whether the whole text matches; a variable without a value matches nothing."""
         pieces = _bind(self.pieces, lookup)
@@ -75,14 +71,14 @@ class Pattern:
         first, last = pieces[0], pieces[-1]
         if len(pieces) == 1:
             return len(text) == first.size and first.at(text, 0)
-        place, end = first.size, len(text) - last.size
-        if place > end or not first.at(text, 0) or not last.at(text, end):
+        position, end = first.size, len(text) - last.size
+        if position > end or not first.at(text, 0) or not last.at(text, end):
             return False
         for piece in pieces[1:-1]:
-            found = piece.find(text, place, end)
-            if found < 0:
+            index = piece.find(text, position, end)
+            if index < 0:
                 return False
-            place = found + piece.size
+            position = index + piece.size
         return True
 
 
@@ -92,8 +88,10 @@ def _piece(tokens: tuple[Token, ...]) -> Piece:
     if all(isinstance(token, str) for token in tokens):
         literal = "".join(str(token) for token in tokens)
         return Piece(tokens, literal, None, len(literal))
-    source = "".join("." if isinstance(token, One) else re.escape(str(token)) for token in tokens)
-    size = sum(1 if isinstance(token, One) else len(str(token)) for token in tokens)
+    source = "".join(
+        "." if isinstance(token, AnyChar) else re.escape(str(token)) for token in tokens
+    )
+    size = sum(1 if isinstance(token, AnyChar) else len(str(token)) for token in tokens)
     return Piece(tokens, None, re.compile(source, re.DOTALL), size)
 
 
@@ -101,7 +99,7 @@ def _bind(pieces: tuple[Piece, ...], lookup: Lookup) -> tuple[Piece, ...] | None
     """Replace variables by their values, in which wildcards have no meaning."""
     bound: list[Piece] = []
     for piece in pieces:
-        if piece.literal is not None or piece.shape is not None:
+        if piece.literal is not None or piece.regex is not None:
             bound.append(piece)
             continue
         tokens = tuple(_value(token, lookup) for token in piece.tokens)
@@ -114,13 +112,13 @@ def _bind(pieces: tuple[Piece, ...], lookup: Lookup) -> tuple[Piece, ...] | None
 def _value(token: Token, lookup: Lookup) -> Token | None:
     if not isinstance(token, Variable):
         return token
-    found = lookup(token.key)
-    return token.default if found is None else found
+    value = lookup(token.key)
+    return token.default if value is None else value
 
 
 def _variable(inside: str) -> Token:
-    if inside.strip() in _SPECIAL:
-        return _SPECIAL[inside.strip()]
+    if inside.strip() in _ESCAPED:
+        return inside.strip()
     defaulted = _DEFAULTED.fullmatch(inside)
     if defaulted:
         return Variable(defaulted[1].lower(), defaulted[2])
@@ -137,20 +135,20 @@ def _plain(text: str, *, wildcards: bool) -> Iterator[Token | None]:
         if part == "*":
             yield None
         elif part == "?":
-            yield _ONE
+            yield AnyChar()
         elif part:
             yield part
 
 
 def _tokens(text: str, *, wildcards: bool, variables: bool) -> Iterator[Token | None]:
-    place = 0
-    for found in _VARIABLE.finditer(text) if variables else ():
-        if not found[1].strip():
+    position = 0
+    for match in _VARIABLE.finditer(text) if variables else ():
+        if not match[1].strip():
             continue
-        yield from _plain(text[place : found.start()], wildcards=wildcards)
-        yield _variable(found[1])
-        place = found.end()
-    yield from _plain(text[place:], wildcards=wildcards)
+        yield from _plain(text[position : match.start()], wildcards=wildcards)
+        yield _variable(match[1])
+        position = match.end()
+    yield from _plain(text[position:], wildcards=wildcards)
 
 
 def compile_pattern(text: str, *, variables: bool, wildcards: bool = True) -> Pattern:
@@ -171,4 +169,3 @@ def compile_pattern(text: str, *, variables: bool, wildcards: bool = True) -> Pa
 
 def no_variables(_: str) -> None:
     """The lookup for patterns without variables."""
-    return

@@ -21,7 +21,7 @@ FILES_MAX = 10_000
 PIECE_BYTES = 256 * 1024
 # Header of one file, with its name.
 HEADER_BYTES_MAX = 2**20
-_PACKED: dict[bytes, Callable[[Any], Any]] = {
+_DECOMPRESSORS: dict[bytes, Callable[[Any], Any]] = {
     b"\x1f\x8b": lambda file: gzip.GzipFile(fileobj=file),
     b"BZ": bz2.BZ2File,
     b"\xfd7": lzma.LZMAFile,
@@ -61,28 +61,28 @@ class _Chunks(io.RawIOBase):
         return size
 
 
-class _Forward:
+class _ForwardFile:
     """A file for `tarfile` that only moves forward, and never reads much at once."""
 
     def __init__(self, file: IO[bytes]) -> None:
-        self._file, self._place = file, 0
+        self._file, self._position = file, 0
 
     def tell(self) -> int:
-        return self._place
+        return self._position
 
     def read(self, size: int) -> bytes:
         if size > HEADER_BYTES_MAX:
             raise tarfile.ReadError("a header is too long")
         data = self._file.read(size)
-        self._place += len(data)
+        self._position += len(data)
         return data
 
-    def seek(self, place: int) -> int:
-        if place < self._place:
+    def seek(self, position: int) -> int:
+        if position < self._position:
             raise tarfile.ReadError("its files are out of order")
-        while self._place < place and self.read(min(PIECE_BYTES, place - self._place)):
+        while self._position < position and self.read(min(PIECE_BYTES, position - self._position)):
             pass
-        return self._place
+        return self._position
 
 
 def members(
@@ -139,9 +139,9 @@ def _as_s3_errors() -> Iterator[None]:
 
 def _open(pieces: Iterator[bytes]) -> tarfile.TarFile:
     file = io.BufferedReader(_Chunks(pieces), PIECE_BYTES)
-    unpack = _PACKED.get(file.peek(2)[:2])
+    unpack = _DECOMPRESSORS.get(file.peek(2)[:2])
     unpacked = file if unpack is None else unpack(file)
-    return tarfile.open(fileobj=cast(IO[bytes], _Forward(unpacked)), mode="r:")
+    return tarfile.open(fileobj=cast(IO[bytes], _ForwardFile(unpacked)), mode="r:")
 
 
 def _key(name: str, prefix: str) -> str:

@@ -53,11 +53,7 @@ def boundary_of(content_type: str) -> bytes:
 
 
 def read_form(read: Read, boundary: bytes) -> Form:
-    """Read a form up to the beginning of its file.
-
-    Args:
-        read: Returns up to so many bytes of the body; b"" at its end.
-    """
+    """Read a form up to the beginning of its file; `read` returns b"" at the end of the body."""
     source = _Source(read, boundary)
     source.skip_preamble()
     form = Form()
@@ -74,12 +70,12 @@ def read_form(read: Read, boundary: bytes) -> Form:
         value = source.value(limit)
         size_bytes += 0 if name == "policy" else len(value) + len(name)
         if size_bytes > FIELDS_BYTES_MAX or len(form.fields) >= FIELDS_MAX:
-            raise _too_much()
+            raise _fields_too_large()
         form.fields.setdefault(name, _text(value))
     return form
 
 
-def _too_much() -> S3Error:
+def _fields_too_large() -> S3Error:
     return S3Error(
         "MaxPostPreDataLengthExceeded",
         f"Your POST request fields preceding the upload file exceeded {FIELDS_BYTES_MAX} bytes.",
@@ -103,11 +99,11 @@ def _parameters(head: str) -> dict[str, str]:
     """Return the raw parameters of a part's Content-Disposition by lower-case name."""
     for line in head.split("\r\n"):
         if line.lower().startswith("content-disposition:"):
-            found: dict[str, str] = {}
+            parameters: dict[str, str] = {}
             for match in _PARAMETER.finditer(line):
                 value = match[2] if match[2] is not None else match[3]
-                found.setdefault(match[1].lower(), value)
-            return found
+                parameters.setdefault(match[1].lower(), value)
+            return parameters
     return {}
 
 
@@ -135,7 +131,6 @@ class _Source:
         self._delimiter = b"\r\n--" + boundary
         # The body may start with a boundary, without a line end before it.
         self._buffer = b"\r\n"
-        self._is_over = False
 
     def _fill(self) -> None:
         more = self._read(READ_BYTES)
@@ -162,11 +157,11 @@ class _Source:
         return True
 
     def _find(self, mark: bytes, limit_bytes: int) -> int:
-        while (place := self._buffer.find(mark)) < 0:
+        while (position := self._buffer.find(mark)) < 0:
             if len(self._buffer) > limit_bytes:
                 raise _malformed("a header is too long")
             self._fill()
-        return place
+        return position
 
     def head(self) -> str:
         self._buffer = b"\r\n" + self._buffer
@@ -176,31 +171,31 @@ class _Source:
 
     def value(self, limit_bytes: int) -> bytes:
         """Return the content of a small part."""
-        found = bytearray()
+        content = bytearray()
         for piece in self.content():
-            found += piece
-            if len(found) > limit_bytes:
-                raise _too_much()
-        return bytes(found)
+            content += piece
+            if len(content) > limit_bytes:
+                raise _fields_too_large()
+        return bytes(content)
 
     def content(self) -> Iterator[bytes]:
         """Yield the bytes before the next boundary, and continue behind it."""
         keep = len(self._delimiter) - 1
         start = 0
         while True:
-            place = self._buffer.find(self._delimiter, start)
-            if place < 0:
+            position = self._buffer.find(self._delimiter, start)
+            if position < 0:
                 cut = max(0, len(self._buffer) - keep)
-            elif self._ends_at(place):
-                piece = self._buffer[:place]
-                self._buffer = self._buffer[place + len(self._delimiter) :]
+            elif self._ends_at(position):
+                piece = self._buffer[:position]
+                self._buffer = self._buffer[position + len(self._delimiter) :]
                 if piece:
                     yield piece
                 return
-            elif self._is_undecided(place):
-                cut = place
+            elif self._is_undecided(position):
+                cut = position
             else:
-                start = place + 1
+                start = position + 1
                 continue
             if cut:
                 piece, self._buffer = self._buffer[:cut], self._buffer[cut:]
@@ -208,12 +203,12 @@ class _Source:
             start = 0
             self._fill()
 
-    def _ends_at(self, place: int) -> bool:
-        return bool(_DELIMITER_END.match(self._buffer, place + len(self._delimiter)))
+    def _ends_at(self, position: int) -> bool:
+        return bool(_DELIMITER_END.match(self._buffer, position + len(self._delimiter)))
 
-    def _is_undecided(self, place: int) -> bool:
+    def _is_undecided(self, position: int) -> bool:
         """Return whether more bytes are needed to tell whether this is a boundary."""
-        tail = self._buffer[place + len(self._delimiter) :][: PADDING_BYTES_MAX + 2]
+        tail = self._buffer[position + len(self._delimiter) :][: PADDING_BYTES_MAX + 2]
         return tail in (b"", b"-") or (
             len(tail) <= PADDING_BYTES_MAX + 1 and not tail.rstrip(b"\r").strip(b" \t")
         )

@@ -1,7 +1,6 @@
 """The policy of an upload form: what a signed form allows its sender to store, and until when."""
 
 import base64
-import binascii
 import json
 import re
 from collections.abc import Mapping
@@ -23,7 +22,7 @@ _DATE = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)
 _NUMBER = re.compile(r"[0-9]{1,18}")
 # Escapes of S3 that JSON does not have; others are left alone.
 _ESCAPE = re.compile(r"\\(.)", re.DOTALL)
-_OWN_ESCAPES = {"$": "$", "v": r"\u000b"}
+_S3_ESCAPES = {"$": "$", "v": r"\u000b"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,8 +108,8 @@ def _invalid(reason: str) -> S3Error:
 def parse_post_policy(encoded: str) -> PostPolicy:
     try:
         text = base64.b64decode("".join(encoded.split()), validate=True).decode("utf-8-sig")
-        document = json.loads(_ESCAPE.sub(lambda m: _OWN_ESCAPES.get(m[1], m[0]), text))
-    except (binascii.Error, ValueError, RecursionError):
+        document = json.loads(_ESCAPE.sub(lambda m: _S3_ESCAPES.get(m[1], m[0]), text))
+    except (ValueError, RecursionError):
         raise _invalid("it is not base64 of JSON.") from None
     if not isinstance(document, dict):
         raise _invalid("it is not an object.")
@@ -122,15 +121,15 @@ def parse_post_policy(encoded: str) -> PostPolicy:
         raise _invalid("Policy missing conditions.")
     if not isinstance(conditions, list) or len(conditions) > CONDITIONS_MAX:
         raise _invalid("Policy conditions must be a list.")
-    found: list[FieldCondition] = []
+    field_conditions: list[FieldCondition] = []
     sizes: list[tuple[int, int]] = []
     for condition in conditions:
         if isinstance(condition, list) and condition and str(condition[0]).lower() == _SIZE_RANGE:
             sizes.append(_range(condition))
         else:
-            found += _condition(condition)
+            field_conditions += _condition(condition)
     size_range = (max(s[0] for s in sizes), min(s[1] for s in sizes)) if sizes else None
-    return PostPolicy(expires_at, tuple(found), size_range)
+    return PostPolicy(expires_at, tuple(field_conditions), size_range)
 
 
 def _date(value: Any) -> datetime:

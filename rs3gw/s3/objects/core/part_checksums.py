@@ -10,8 +10,6 @@ from collections.abc import Mapping, Sequence
 from rs3gw.common.units import parse_count
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.storage.core import checksums
-from rs3gw.storage.core.checksums import CRC_ALGORITHMS as COMBINABLE
-from rs3gw.storage.core.checksums import combine_all
 from rs3gw.storage.core.objects import PartInfo
 
 FULL_OBJECT = "FULL_OBJECT"
@@ -19,7 +17,7 @@ COMPOSITE = "COMPOSITE"
 PREFIX = "x-amz-checksum-"
 
 
-def wanted(headers: Mapping[str, str]) -> tuple[str, str]:
+def requested(headers: Mapping[str, str]) -> tuple[str, str]:
     """Return algorithm and type that a CreateMultipartUpload asks for; "" and "" for none."""
     algorithm = headers.get("x-amz-checksum-algorithm", "").lower()
     kind = headers.get("x-amz-checksum-type", "").upper()
@@ -35,7 +33,8 @@ def wanted(headers: Mapping[str, str]) -> tuple[str, str]:
         raise S3Error("InvalidRequest", "Checksum algorithm provided is unsupported.")
     if kind not in ("", FULL_OBJECT, COMPOSITE):
         raise S3Error("InvalidRequest", "Value for x-amz-checksum-type header is invalid.")
-    is_full_only, is_parts_only = algorithm == "crc64nvme", algorithm not in COMBINABLE
+    is_full_only = algorithm == "crc64nvme"
+    is_parts_only = algorithm not in checksums.CRC_ALGORITHMS
     kind = kind or (FULL_OBJECT if is_full_only else COMPOSITE)
     if (kind == COMPOSITE and is_full_only) or (kind == FULL_OBJECT and is_parts_only):
         raise S3Error(
@@ -111,7 +110,7 @@ def of_whole(
         return {}, ""
     if kind == FULL_OBJECT:
         sizes = [part.size_bytes for part in parts]
-        whole = combine_all(algorithm, zip(values, sizes, strict=True))
+        whole = checksums.combine_all(algorithm, zip(values, sizes, strict=True))
     else:
         joined = b"".join(map(base64.b64decode, values))
         whole = f"{checksums.checksum_of(algorithm, joined)}-{len(values)}"
