@@ -27,8 +27,8 @@ PULSE = "pulse"
 IDLE_SECONDS_MAX = 30.0
 
 
-class _Tick:
-    """An entry of the schedule: what it runs, and when it is due."""
+class _ScheduledTask:
+    """An entry of the schedule: its task, and when it is due."""
 
     def __init__(self, application: Celery, entry: Mapping[str, Any]) -> None:
         self.queue: str = entry["options"]["queue"]
@@ -87,12 +87,12 @@ class Beat:
 
     def __init__(self, application: Celery, threads_max: int) -> None:
         schedule: Mapping[str, Mapping[str, Any]] = application.conf.beat_schedule
-        self._ticks = [_Tick(application, entry) for entry in schedule.values()]
+        self._tasks = [_ScheduledTask(application, entry) for entry in schedule.values()]
         self._threads = {
             queue: ThreadPoolExecutor(
                 count if queue == PULSE else min(count, threads_max), thread_name_prefix=queue
             )
-            for queue, count in Counter(tick.queue for tick in self._ticks).items()
+            for queue, count in Counter(task.queue for task in self._tasks).items()
         }
         self._stopping = threading.Event()
 
@@ -108,10 +108,10 @@ class Beat:
     def turn(self) -> float:
         """Start the due tasks; return the seconds until the next one is due."""
         now = clock.monotonic()
-        for tick in self._ticks:
-            if tick.due_at <= now:
-                tick.begin(self._threads[tick.queue], now)
-        return max(0.0, min(tick.due_at for tick in self._ticks) - clock.monotonic())
+        for task in self._tasks:
+            if task.due_at <= now:
+                task.begin(self._threads[task.queue], now)
+        return max(0.0, min(task.due_at for task in self._tasks) - clock.monotonic())
 
     def _run(self) -> None:
         while not self._stopping.wait(self.turn()):

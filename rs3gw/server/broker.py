@@ -71,7 +71,7 @@ class EmbeddedBroker:
         # The parent-death signal is bound to a thread, so the watchdog starts every process.
         threading.Thread(target=self._watch, name="broker-watch", daemon=True).start()
         deadline = clock.monotonic() + START_SECONDS
-        while not self._answers() and clock.monotonic() < deadline:
+        while not self._is_listening() and clock.monotonic() < deadline:
             clock.sleep(0.01)
 
     def stop(self) -> None:
@@ -79,12 +79,12 @@ class EmbeddedBroker:
         if self._process is not None:
             self._process.terminate()
 
-    def _answers(self) -> bool:
+    def _is_listening(self) -> bool:
         with socket.socket(socket.AF_UNIX) as probe:
             probe.settimeout(1.0)
             return probe.connect_ex(str(self._socket)) == 0
 
-    def _launch(self) -> None:
+    def _launch(self) -> "subprocess.Popen[bytes]":
         self._socket.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         self._pid_file.parent.mkdir(parents=True, exist_ok=True)
         self._socket.unlink(missing_ok=True)
@@ -96,6 +96,7 @@ class EmbeddedBroker:
             command, stdin=subprocess.DEVNULL, preexec_fn=die_with_parent
         )
         self._pid_file.write_text(str(self._process.pid))
+        return self._process
 
     def _wait_for(self, process: "subprocess.Popen[bytes]") -> None:
         """Wait until the broker exits; terminate it if its socket file was deleted."""
@@ -111,21 +112,16 @@ class EmbeddedBroker:
     def _watch(self) -> None:
         backoff_seconds = 0.0
         while not self._stopping.is_set():
-            if self._answers():
+            if self._is_listening():
                 # Another worker of this node has started one.
                 self._stopping.wait(WATCH_SECONDS)
                 continue
             started = clock.monotonic()
-            self._launch()
-            assert self._process is not None
-            self._wait_for(self._process)
+            self._wait_for(self._launch())
             if self._stopping.is_set():
                 return
             logger.warning("the embedded broker ended; it is started again")
-            lived_seconds = clock.monotonic() - started
-            backoff_seconds = (
-                WATCH_SECONDS
-                if lived_seconds > 10
-                else min(BACKOFF_SECONDS_MAX, max(WATCH_SECONDS, backoff_seconds * 2))
-            )
+            if clock.monotonic() - started > 10:
+                backoff_seconds = 0.0
+            backoff_seconds = min(BACKOFF_SECONDS_MAX, max(WATCH_SECONDS, backoff_seconds * 2))
             self._stopping.wait(backoff_seconds)

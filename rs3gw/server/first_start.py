@@ -63,18 +63,18 @@ def prepare() -> FirstStart:
     node = identity.ensure()
     clock_shards.init_clock()
     admin_user, admin_password = _ensure_admin()
-    made = FirstStart(node_id=node.node_id, admin_user=admin_user, admin_password=admin_password)
+    created = FirstStart(node_id=node.node_id, admin_user=admin_user, admin_password=admin_password)
     if _has_access_key():
         _warn_of_changed_secret()
-        return made
+        return created
     if keys_of_region := _keys_of_region():
-        return replace(made, keys_of_region=keys_of_region)
+        return replace(created, keys_of_region=keys_of_region)
     key, secret = access_keys.create_access_key(
         name="first",
         access_key_id=settings.RS3GW_INIT_ACCESS_KEY or None,
         secret_key=settings.RS3GW_INIT_SECRET_KEY or None,
     )
-    return replace(made, access_key=key.access_key_id, secret_key=secret)
+    return replace(created, access_key=key.access_key_id, secret_key=secret)
 
 
 def _refuse_accidental_standalone() -> None:
@@ -98,21 +98,21 @@ def _refuse_accidental_standalone() -> None:
 
 
 def _ensure_admin() -> tuple[str, str]:
-    """Make the admin that the settings name; with nothing set, one with a random password.
+    """Create the admin that the settings name; by default, one with a random password.
 
-    Returns the name, "" when none was made, and the password if it was made here.
+    Returns the name ("" if no admin was created), and the password if it was generated.
     """
     name, password = settings.RS3GW_INIT_ADMIN_USER, settings.RS3GW_INIT_ADMIN_PASSWORD
     users = get_user_model().objects
-    made = ""
+    generated = ""
     # A node that has joined by token gets the admin users of its region.
     has_people = users.exists() or grant.is_kept(settings.RS3GW_DATA_DIR)
     if not name and settings.RS3GW_HAS_OWN_KEY and not has_people:
-        name, password = ADMIN_USER, (made := secrets.token_urlsafe(12))
+        name, password = ADMIN_USER, (generated := secrets.token_urlsafe(12))
     if not name or not password:
         return "", ""
-    if known := users.filter(username=name).first():
-        if not known.check_password(password):
+    if existing := users.filter(username=name).first():
+        if not existing.check_password(password):
             logger.info(
                 "%s has another password than RS3GW_INIT_ADMIN_PASSWORD, which only counts for a "
                 "new user; `rs3gw changepassword %s` sets one",
@@ -125,7 +125,7 @@ def _ensure_admin() -> tuple[str, str]:
     salt = secretbox.derive_key(secret, f"first-admin/{name}").hex()[:32] if secret else None
     hashed = make_password(password, salt)
     users.create(username=name, password=hashed, is_staff=True, is_superuser=True)
-    return str(name), made
+    return str(name), generated
 
 
 def _has_access_key() -> bool:
@@ -152,7 +152,7 @@ def _warn_of_changed_secret() -> None:
 def _keys_of_region() -> str:
     """Return a message about the region's access keys; "" if this node creates the first key.
 
-    Nodes of a new region that start together may all find no key. They all create a configured key,
+    Nodes of a new region that start together may all find no key. They all create a named key,
     but only the node with the lowest address creates a random one.
     """
     config = cluster_conf.cluster_config()
@@ -162,8 +162,8 @@ def _keys_of_region() -> str:
     region = settings.RS3GW_REGION
     known = dict(AccessKey.objects.values_list("access_key_id", "is_enabled"))
     if not known:
-        found = backfill.registers_of_region(accounts_users.KEY_SCOPE, seeds)
-        known = {name: bool(value and value["is_enabled"]) for name, value in found.items()}
+        registers = backfill.registers_of_region(accounts_users.KEY_SCOPE, seeds)
+        known = {name: bool(value and value["is_enabled"]) for name, value in registers.items()}
     if known:
         usable = [name for name, is_enabled in known.items() if is_enabled]
         shown = ", ".join(sorted(usable)[:KEYS_SHOWN_MAX]) or "none is enabled"
@@ -201,13 +201,13 @@ def check(*, has_tables: bool = False) -> None:
 
 def _check_body_endpoint() -> None:
     """Fail if the S3 endpoint rejects the settings; only warn if it is down."""
-    place = settings.RS3GW_BODY_ENDPOINT
-    if place is None:
+    config = settings.RS3GW_BODY_ENDPOINT
+    if config is None:
         return
     try:
         s3_bodies.endpoint()
     except BodyStoreRefused as error:
-        raise SettingError("RS3GW_BODY_STORE_URL", f"s3://{place.bucket}", error.reason) from None
+        raise SettingError("RS3GW_BODY_STORE_URL", f"s3://{config.bucket}", error.reason) from None
     except BodyStoreDown:
         logger.warning("large objects can be neither read nor written until the endpoint answers")
 

@@ -29,7 +29,7 @@ _is_stopping = shared.numbers()
 
 
 def die_with_parent() -> None:
-    """Have this process killed when the thread that started it ends; also for `preexec_fn`."""
+    """Make the kernel kill this process when its parent thread ends; also for `preexec_fn`."""
     _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
@@ -46,7 +46,7 @@ def fork() -> int:
 
 
 def accept_signals() -> None:
-    """Call it in a child that has set its handlers; signals wait until then."""
+    """Unblock signals; a child calls this after it has set its handlers."""
     signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
 
 
@@ -118,7 +118,7 @@ class Supervisor:
         theirs.close()
 
     def _wait(self, seconds: float | None) -> None:
-        """Answer the next signals and calls."""
+        """Wait for signals and for calls of the children, and handle them."""
         ready = wait([self._signals, *(c.pipe for c in self._children if c.pipe)], seconds)
         for child in self._children:
             if child.pipe is not None and child.pipe in ready:

@@ -20,7 +20,7 @@ from rs3gw.server.protocol import BadRequestError, ClientGoneError
 
 logger = logging.getLogger(__name__)
 PROTOCOL = "http/1.1"
-# For TLS 1.2; those of 1.3 are all good.
+# For TLS 1.2; all ciphers of TLS 1.3 are safe.
 CIPHERS = "ECDHE+AESGCM:ECDHE+CHACHA20"
 # OpenSSL keeps memory of this size, both ways, for as long as a connection is open.
 SEND_BYTES = RECEIVE_BYTES = 32 * 1024
@@ -42,16 +42,10 @@ class Certificate:
     def __init__(self, cert_file: str, key_file: str) -> None:
         """Read both files, or raise `SettingError`."""
         self._files = (cert_file, key_file)
-        self._context = self._read()
+        self.reload()
 
     def reload(self) -> None:
         """Read the files again for new connections; on a `SettingError` the old ones stay."""
-        self._context = self._read()
-
-    def channel(self, sock: socket.socket, send_timeout_seconds: float) -> "TlsChannel":
-        return TlsChannel(sock, send_timeout_seconds, self._context)
-
-    def _read(self) -> ssl.SSLContext:
         cert_file, key_file = self._files
         for name, path in (("RS3GW_TLS_CERT", cert_file), ("RS3GW_TLS_KEY", key_file)):
             try:
@@ -71,7 +65,10 @@ class Certificate:
                 key_file,
                 f"it must be the PEM private key, without passphrase, of {cert_file} ({error})",
             ) from None
-        return context
+        self._context = context
+
+    def channel(self, sock: socket.socket, send_timeout_seconds: float) -> "TlsChannel":
+        return TlsChannel(sock, send_timeout_seconds, self._context)
 
 
 class _PassphraseError(Exception):
@@ -125,8 +122,8 @@ class TlsChannel(Channel):
         Raises:
             IncompleteRecordError: What has arrived is not yet readable.
             BlockingIOError: Nothing came in time.
-            BadRequestError: The client speaks something else than TLS.
-            HandshakeError: The client breaks the protocol, or speaks none that we do.
+            BadRequestError: The client does not speak TLS.
+            HandshakeError: The client breaks the protocol, or shares no version or cipher with us.
         """
         if self.is_ended:
             return buffers.view[:0]
