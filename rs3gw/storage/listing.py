@@ -122,7 +122,7 @@ class _Scan(Generic[E]):
     def read(self, position: str, limit: int, *, is_inclusive: bool) -> list[E]:
         end = successor(self.prefix)
         upper = "" if end is None else "AND key < %s"
-        bounds = [position] if end is None else [position, end]
+        bounds: list[str] = [position] if end is None else [position, end]
         op = ">=" if is_inclusive else ">"
         statement = self.template.format(columns=self.columns, op=op, upper=upper)
         with _sqlite_turn if database.own_connection().vendor == "sqlite" else nullcontext():

@@ -271,7 +271,7 @@ def test_a_body_that_breaks_off_is_read_on(at_endpoint, put, monkeypatch):
 def test_a_damaged_body_is_set_aside_and_asked_for(at_endpoint, put, place):
     entry = put()
     bodies.peer_memory.clear()
-    client_of(place.url).put_object(**at_endpoint._named(SHA256), Body=b"something else")
+    client_of(place.url).put_object(**at_endpoint._location(SHA256), Body=b"something else")
     with pytest.raises(BodyMissing):
         read(entry)
     assert HealingItem.objects.get(sha256=SHA256).kind == "check"
