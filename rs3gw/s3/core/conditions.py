@@ -82,11 +82,8 @@ def _has_etag(header: str, etag: str | None, *, is_strong: bool) -> bool:
 
 
 def _failed(header: str) -> S3Error:
-    return S3Error(
-        "PreconditionFailed",
-        f"The condition The condition {header} does not hold.",
-        details={"Condition": header},
-    )
+    message = f"The condition {header} does not hold."
+    return S3Error("PreconditionFailed", message, details={"Condition": header})
 
 
 def check_read(

@@ -162,3 +162,9 @@ def test_a_delete_reads_both_kinds_of_dates():
     with pytest.raises(S3Error):
         late = WRITTEN + timedelta(seconds=1)
         conditions.check_delete(wanted, etag="abc", last_modified=late, size_bytes=0)
+
+
+def test_a_failed_condition_is_named_in_the_error():
+    with pytest.raises(S3Error) as caught:
+        conditions.check_write({"if-none-match": "*"}, current_etag="abc")
+    assert caught.value.message == "The condition If-None-Match does not hold."
