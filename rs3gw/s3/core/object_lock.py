@@ -100,9 +100,9 @@ def parse_retention(body: bytes) -> tuple[str, datetime | None]:
 def parse_date(text: str) -> datetime | None:
     try:
         date = datetime.fromisoformat(text.strip())
-    except ValueError:
+        return date.replace(tzinfo=UTC) if date.tzinfo is None else date.astimezone(UTC)
+    except (ValueError, OverflowError):
         return None
-    return date.replace(tzinfo=UTC) if date.tzinfo is None else date.astimezone(UTC)
 
 
 def date_text(date: datetime) -> str:
