@@ -169,9 +169,9 @@ def _keys_of_region() -> str:
         shown = ", ".join(sorted(usable)[:KEYS_SHOWN_MAX]) or "none is enabled"
         more = f" and {len(usable) - KEYS_SHOWN_MAX} more" if len(usable) > KEYS_SHOWN_MAX else ""
         return f"The access keys of the region {region} work on this node too: {shown}{more}."
-    if grant.is_kept(settings.RS3GW_DATA_DIR):
+    if grant.is_kept(settings.RS3GW_DATA_DIR) or not (seeds or settings.RS3GW_INIT_ACCESS_KEY):
         return f"The access keys of the region {region} work on this node too."
-    first = min(config.advertise_addr, *seeds)
+    first = min([config.advertise_addr, *seeds])
     if settings.RS3GW_INIT_ACCESS_KEY or first == config.advertise_addr:
         return ""
     return f"The first access key of the region {region} is made by its node at {first}."

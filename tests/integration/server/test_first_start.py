@@ -7,7 +7,7 @@ import pytest
 from cluster import conf, selectors
 from cluster.models import Node
 from cluster.transport import PeerClient, PeerResponse, PeerUnreachable
-from rs3gw.common import identity
+from rs3gw.common import clock, identity
 from rs3gw.common.errors import SettingError
 from rs3gw.s3.models import AccessKey
 from rs3gw.server import first_start
@@ -81,6 +81,17 @@ def test_a_node_without_others_makes_its_key(seeds, settings):
     conf.forget()
 
     assert first_start.prepare().access_key
+
+
+def test_a_member_without_seeds_and_keys_refers_to_its_region(seeds, settings):
+    settings.RS3GW_CLUSTER_SEED_NODES = []
+    conf.forget()
+    now = clock.utcnow()
+    Node.objects.create(node_id="other", address="c:9001", last_seen=now, state_changed_at=now)
+    made = first_start.prepare()
+
+    assert made.keys_of_region.endswith("work on this node too.")
+    assert not made.access_key
 
 
 def test_a_node_of_a_region_does_not_start_by_itself_on_an_empty_disk(
