@@ -17,11 +17,10 @@ from replication.regions.core import delete_guard as guards
 from rs3gw.config.core.document import Fields, Kind, typed
 from rs3gw.config.core.plan import Action, Change
 from rs3gw.config.sections.section import Section, rest_defaults, text_of, without_defaults
-from rs3gw.console.api.bucket_settings import ResolutionSerializer
-from rs3gw.console.api.buckets import ConsistencySerializer
+from rs3gw.console.api.bucket_settings import ConsistencySerializer, ResolutionSerializer
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts.core.checks import ROOT
-from rs3gw.s3.api.history import BucketHistorySerializer
+from rs3gw.s3.api.settings import BucketHistorySerializer
 from rs3gw.s3.core.policies.documents import parse_bucket_policy
 from rs3gw.storage import selectors
 from rs3gw.storage.core.names import check_bucket_name
