@@ -344,8 +344,12 @@ class Flow:
             Lane.objects.filter(pk=self.lane.pk).update(
                 last_success_at=clock.utcnow(), **rates.unsaved(self.lane)
             )
-            if is_stopped(self.lane.pk, self._rule.name if self._rule else ""):
+            if self._is_stopped():
                 raise Halted
+
+    def _is_stopped(self) -> bool:
+        """Return whether the lane or the rule is paused; the flows of jobs override this."""
+        return is_stopped(self.lane.pk, self._rule.name if self._rule else "")
 
 
 _current: ContextVar[Flow | None] = ContextVar("flow", default=None)

@@ -1,6 +1,7 @@
 """Limits as an operator sets them, and as transfers keep them; the clock is the test's own."""
 
 import subprocess
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,8 +11,9 @@ from replication.log.core.traffic_classes import Bound, Traffic
 from replication.log.errors import ControlError
 from replication.log.flow_control import Meter
 from replication.manager import AdvancedReplicationManager
-from replication.models import BandwidthLimit, Lane
+from replication.models import BandwidthLimit, Lane, LaneState
 from replication.regions import region_writes
+from replication.regions.copying import sending as job_sending
 from rs3gw.common import clock
 from rs3gw.server.broker import redis_program
 
@@ -116,6 +118,20 @@ def test_a_limit_that_cannot_be_is_refused(lane, asked, why):
 def test_a_rule_with_a_schedule_that_cannot_be_is_refused(rule):
     with pytest.raises(ControlError, match="Window 1 of the schedule"):
         rule(schedule=({"days": ["mon"]},))
+
+
+def test_a_paused_lane_stops_its_own_transfers_but_not_those_of_a_job(lane, monkeypatch):
+    Lane.objects.update(state=LaneState.PAUSED)
+    monkeypatch.setattr(flow_control.rates, "is_due", lambda _: True)
+    with pytest.raises(flow_control.Halted):
+        seconds_for(lane, None, KIB)
+
+    def send(_):
+        return sum(map(len, flow_control.paced([bytes(KIB)]))), []
+
+    job = SimpleNamespace(region="eu")
+    turn = SimpleNamespace(job=job, is_over=lambda: False)
+    assert job_sending._within_limits(turn, SimpleNamespace(send=send), []) == (KIB, [])
 
 
 def test_processes_share_a_limit_through_redis_and_go_on_without_it(db, settings, tmp_path):
