@@ -1,9 +1,6 @@
 """Database models of replication."""
 
 from replication.models.bandwidth import BandwidthLimit, LimitScope
-from replication.models.config import BucketReplicationConfig
-from replication.models.foreign import ForeignPart, ForeignUpload, RegionTest, UnconfirmedKey
-from replication.models.guard import DeleteHold, HeldDelete, HoldState
 from replication.models.healing import (
     DamagedBody,
     DropMark,
@@ -11,7 +8,7 @@ from replication.models.healing import (
     HealingItem,
     ItemKind,
 )
-from replication.models.history import LinkSample, NodeSample, Span, ToldLinks
+from replication.models.held_deletes import DeleteHold, HeldDelete, HoldState
 from replication.models.index_sums import IndexChange, IndexSum, IndexSumState
 from replication.models.jobs import (
     OPEN_STATES,
@@ -25,6 +22,7 @@ from replication.models.jobs import (
     JobState,
 )
 from replication.models.link import LinkCanary, LinkState, LinkTraffic, PeerLink
+from replication.models.link_history import LinkSample, NodeSample, Span, ToldLinks
 from replication.models.log import (
     AppliedActor,
     Delivery,
@@ -44,15 +42,20 @@ from replication.models.members import (
     ToldArrival,
     UpkeepCount,
 )
-from replication.models.pairing import PairingInvite, RegionPairing
-from replication.models.pauses import RulePause
-from replication.models.region import Addressing, RegionKind, ReplicationRegion
+from replication.models.regions import (
+    Addressing,
+    PairingInvite,
+    RegionKind,
+    RegionPairing,
+    ReplicationRegion,
+    SiteReport,
+)
 from replication.models.register import Register, RegisterRevision
-from replication.models.site_reports import SiteReport
-from replication.models.tiers import StorageClass, UnusedCopy
+from replication.models.rules import BucketReplicationConfig, RulePause
+from replication.models.s3_endpoints import ForeignPart, ForeignUpload, RegionTest, UnconfirmedKey
+from replication.models.storage_classes import StorageClass, UnusedCopy
 
 __all__ = [
-    "OPEN_STATES",
     "Addressing",
     "AppliedActor",
     "BandwidthLimit",
@@ -61,21 +64,21 @@ __all__ = [
     "Comparison",
     "CopyJob",
     "CopyKind",
-    "DeleteHold",
     "DamagedBody",
+    "DeleteHold",
     "Delivery",
     "DeliveryState",
     "DestinationKind",
     "DifferingKeys",
+    "DropMark",
     "Eviction",
     "ForeignPart",
     "ForeignUpload",
-    "DropMark",
     "HealingCount",
-    "HeldDelete",
-    "HoldState",
     "HealingItem",
     "HealingJob",
+    "HeldDelete",
+    "HoldState",
     "IndexChange",
     "IndexSum",
     "IndexSumState",
@@ -86,17 +89,17 @@ __all__ = [
     "Lane",
     "LaneState",
     "LimitScope",
-    "MemberFrontier",
-    "QuarantineOutcome",
-    "QuarantinedVersion",
-    "LinkSample",
-    "NodeSample",
-    "Span",
     "LinkCanary",
+    "LinkSample",
     "LinkState",
     "LinkTraffic",
+    "MemberFrontier",
+    "NodeSample",
+    "OPEN_STATES",
     "PairingInvite",
     "PeerLink",
+    "QuarantineOutcome",
+    "QuarantinedVersion",
     "RegionKind",
     "RegionPairing",
     "RegionTest",
@@ -107,6 +110,7 @@ __all__ = [
     "RulePause",
     "SiteReport",
     "SkippedEvent",
+    "Span",
     "StorageClass",
     "ToldArrival",
     "ToldLinks",

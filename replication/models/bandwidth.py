@@ -1,7 +1,5 @@
 """Bandwidth limits for traffic to other regions, as operators set them."""
 
-from datetime import datetime
-
 from django.db import models
 
 from replication.core.schedule import Limit, parse_schedule
@@ -44,9 +42,5 @@ class BandwidthLimit(models.Model):
         return Limit(
             bytes_per_second=self.bytes_per_second,
             schedule=parse_schedule(self.schedule),
-            lifted_until=_seconds(self.lifted_until),
+            lifted_until=self.lifted_until.timestamp() if self.lifted_until else 0.0,
         )
-
-
-def _seconds(at: datetime | None) -> float:
-    return 0.0 if at is None else at.timestamp()

@@ -211,9 +211,9 @@ class CopyKind(models.TextChoices):
 class CopyJob(DifferingKeys, Job):
     """A job of the whole region, such as copying a bucket to another one.
 
-    Every node has the row, and one of them works on it. What operators ask for and how far the job
-    is travel as two registers of its name. The same order again begins the same job anew, and `run`
-    counts how often that happened.
+    Every node has the row, and one of them works on it. Two registers of its name replicate the
+    operators' request and the progress. Repeating an order restarts the job, and `run` counts how
+    often that happened.
 
     `cursor_*` is the last bucket and key that was done. `differing` keys differed, `repaired` of
     them were settled, `left` could not be, or were only looked for. `former` are the rules whose
@@ -221,7 +221,7 @@ class CopyJob(DifferingKeys, Job):
     imports. `compared_at` and `is_equal` stay from the last run that was completed.
     """
 
-    # These also travel between nodes, so an earlier release must know them.
+    # These are also sent to other nodes, so an earlier release must know them.
     PROGRESS = (
         *("node", "phase", "cursor_bucket", "cursor_key", "total_objects", "total_bytes"),
         *("done_objects", "done_bytes", "sent_objects", "sent_bytes", "differing", "repaired"),

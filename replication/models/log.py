@@ -119,8 +119,8 @@ class Delivery(models.Model):
     """An event that was not delivered when its lane passed it.
 
     After a failure, the lane itself sends it again. An event with a large body, or whose rule has
-    no bandwidth left, has a `stream`: it is sent beside the lane, in log order with the others of
-    its stream. `cause` is one of `replication.core.failures`, empty if nothing has failed.
+    no bandwidth left, has a `stream`: it is sent apart from the lane, in log order with the others
+    of its stream. `cause` is one of `replication.core.failures`, empty if nothing has failed.
     """
 
     lane = models.ForeignKey(Lane, on_delete=models.CASCADE, related_name="deliveries")

@@ -47,8 +47,8 @@ class ToldArrival(models.Model):
 class Eviction(models.Model):
     """A member that was down for longer than its changes were kept; ended when it has joined again.
 
-    The member's own row says that it was told so. It has the progress of its writers and its log at
-    that time, because later changes are not outdated.
+    The member gets a row of its own when it learns of it, with the progress of its writers and its
+    log at that time, because later changes are not outdated.
     """
 
     node_id = models.CharField("node", max_length=63)

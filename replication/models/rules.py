@@ -1,11 +1,14 @@
 """Replication rules: which objects of a bucket go to which region, and how."""
 
+from dataclasses import fields
+
 from django.core.validators import MaxValueValidator, MinValueValidator
 from django.db import models
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import PRIORITY_MAX, OnExit, PriorityClass, Rule
-from replication.models.region import ReplicationRegion
+from replication.models.log import Lane
+from replication.models.regions import ReplicationRegion
 
 
 class BucketReplicationConfig(models.Model):
@@ -109,32 +112,37 @@ class BucketReplicationConfig(models.Model):
         return self.name
 
     def to_rule(self) -> Rule:
-        return Rule(
-            name=self.name,
-            bucket=self.bucket,
+        values = {field.name: getattr(self, field.name) for field in fields(Rule)}
+        values.update(
             region=self.region.name,
-            destination_bucket=self.destination_bucket,
-            priority=self.priority,
-            is_enabled=self.is_enabled,
-            is_paused=self.is_paused,
             filter=ReplicationFilter.from_json(self.filter),
-            delete_markers=self.delete_markers,
-            version_deletes=self.version_deletes,
-            replica_changes=self.replica_changes,
-            forwards=self.forwards,
             on_exit=OnExit(self.on_exit),
-            storage_class=self.storage_class,
             transforms=tuple(self.transforms),
-            compression=self.compression,
-            compression_level=self.compression_level,
-            encryption=self.encryption,
-            bandwidth_bytes_per_second=self.bandwidth_bytes_per_second,
             schedule=tuple(self.schedule),
             priority_class=PriorityClass(self.priority_class),
-            rpo_seconds=self.rpo_seconds,
-            read_through=self.read_through,
-            since_hlc=self.since_hlc,
-            revision=self.revision,
-            selects_since_ms=self.selects_since_ms,
-            places_since_ms=self.places_since_ms,
         )
+        return Rule(**values)
+
+
+class RulePause(models.Model):
+    """The position of a lane when a rule was paused; its log is kept from there.
+
+    `is_outgrown` says that more waited than may be kept. Then the log is not kept any more, and the
+    rule's objects are compared when it is resumed.
+    """
+
+    rule = models.ForeignKey(
+        BucketReplicationConfig, on_delete=models.CASCADE, related_name="pauses"
+    )
+    lane = models.ForeignKey(Lane, on_delete=models.CASCADE, related_name="pauses")
+    position = models.BigIntegerField()
+    is_outgrown = models.BooleanField(default=False)
+    created_at = models.DateTimeField()
+
+    class Meta:
+        constraints = [
+            models.UniqueConstraint(fields=["rule", "lane"], name="replication_one_pause_a_lane"),
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.rule_id} from {self.position}"

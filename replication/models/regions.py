@@ -1,4 +1,4 @@
-"""Other regions."""
+"""Other regions, the pairings with them, and their reports for fail-over."""
 
 from django.core.validators import MinValueValidator, RegexValidator
 from django.db import models
@@ -83,3 +83,54 @@ class ReplicationRegion(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+class PairingInvite(models.Model):
+    """An invitation to another region, on the node that made it; its token is shown once."""
+
+    invite_id = models.CharField(primary_key=True, max_length=32)
+    sealed_secret = models.TextField()
+    created_by = models.CharField(max_length=150, blank=True, default="")
+    created_at = models.DateTimeField()
+    expires_at = models.DateTimeField()
+    used_by = models.CharField(
+        max_length=63, blank=True, default="", help_text="The region that was paired with it."
+    )
+
+    class Meta:
+        ordering = ["-created_at"]
+
+    def __str__(self) -> str:
+        return self.invite_id
+
+
+class RegionPairing(models.Model):
+    """What two regions have agreed on after pairing: the next key, and the settings they share.
+
+    `shares` and `their_shares` say since when each region wants to share them, in milliseconds
+    since 1970.
+    """
+
+    region = models.CharField(primary_key=True, max_length=63)
+    sealed_next_key = models.TextField(blank=True, default="")
+    next_from_ms = models.BigIntegerField(default=0)
+    shares = models.JSONField(default=dict)
+    their_shares = models.JSONField(default=dict)
+
+    def __str__(self) -> str:
+        return self.region
+
+
+class SiteReport(models.Model):
+    """A region's last report of its buckets: all that is known of them once it is cut off.
+
+    `error` says why the latest attempt to get a new one failed.
+    """
+
+    region = models.CharField(max_length=63, unique=True)
+    buckets = models.JSONField(default=list)
+    heard_at = models.DateTimeField(null=True)
+    error = models.TextField(blank=True, default="")
+
+    def __str__(self) -> str:
+        return self.region

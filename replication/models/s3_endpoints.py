@@ -2,7 +2,7 @@
 
 from django.db import models
 
-from replication.models.region import ReplicationRegion
+from replication.models.regions import ReplicationRegion
 from rs3gw.storage.fields import KeyField
 
 
