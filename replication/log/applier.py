@@ -76,11 +76,7 @@ _NOTE_SETTLED = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sender:
-    """The node that signed a batch.
-
-    Attributes:
-        region: Its region; for another region, the name under which it is paired.
-    """
+    """The node that signed a batch; another `region` has the name under which it is paired."""
 
     node_id: str
     region: str
@@ -100,7 +96,6 @@ class _BatchState:
         newer: For events that readers do not see: what they see instead, by dot.
         logged: Dots of events from another region that this node's log has already.
         written: Dots of events that were written together, before the others.
-        places: The buckets of the batch.
         sent_through: The numbers up to which a node of another region has sent all its changes.
     """
 
@@ -174,10 +169,10 @@ def _screen(batch: Batch, sender: Sender) -> tuple[list[ReplicationEvent], dict[
         if result is not None:
             refused[event.actor, event.seq] = result
     if not is_member:
-        accepted, kept = bucket_history.screen(accepted)
-        refused |= kept
-        accepted, held = regions.screen_deletes(accepted, sender.region)
-        for event in held:
+        accepted, against_history = bucket_history.screen(accepted)
+        refused |= against_history
+        accepted, held_deletes = regions.screen_deletes(accepted, sender.region)
+        for event in held_deletes:
             # This delete waits for a decision here; the sender has delivered it.
             refused[event.actor, event.seq] = _result(event, "applied", "held for a decision")
     return accepted, refused
@@ -188,15 +183,15 @@ def _refused_clock(event: ReplicationEvent) -> ItemResult | None:
     ahead_ms = hlc.drift_ms(newest, clock.now_ms())
     if ahead_ms <= settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000:
         return None
-    words = f"its clock is {ahead_ms / 1000:.0f} s ahead"
-    return _result(event, "parked", tell(Cause.CLOCK_SKEW, words))
+    message = f"its clock is {ahead_ms / 1000:.0f} s ahead"
+    return _result(event, "parked", tell(Cause.CLOCK_SKEW, message))
 
 
 def _refused_register(event: ReplicationEvent, sender: Sender) -> ItemResult | None:
     scope = str(event.payload.get("scope", ""))
     if not registers.is_defined(scope):
-        words = f"it knows no settings of kind {scope!r}"
-        return _result(event, "parked", tell(Cause.NEEDS_UPGRADE, words))
+        message = f"it knows no settings of kind {scope!r}"
+        return _result(event, "parked", tell(Cause.NEEDS_UPGRADE, message))
     if sender.is_member():
         return None
     code, reason = other_regions.known().refusal(event, sender.region)
@@ -257,7 +252,7 @@ def _apply_all(
         is_copy = entries.is_copy(event)
         is_known = event.seq in new[event.actor] or ranges[event.actor].contains(event.seq)
         if is_known and not is_copy:
-            results.append(_repeated(event, state))
+            results.append(_duplicate(event, state))
             continue
         try:
             with transaction.atomic() if has_savepoints else nullcontext():
@@ -301,7 +296,7 @@ def _failure(event: ReplicationEvent, error: Exception) -> ItemResult:
     return _result(event, "parked", tell(Cause.CANNOT_APPLY, f"{type(error).__name__}: {error}"))
 
 
-def _repeated(event: ReplicationEvent, state: _BatchState) -> ItemResult:
+def _duplicate(event: ReplicationEvent, state: _BatchState) -> ItemResult:
     """Return the result of an event that was applied before.
 
     A writer may wait for it only now, so it learns what readers see instead.
@@ -321,8 +316,8 @@ def _apply(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None
     Members send their changes to all others themselves. An event of another region reaches one
     node, which logs it for its own region under the event's own dot.
     """
-    is_own = event.origin_region == settings.RS3GW_REGION
-    if not is_own and why_it_stays(event.kind, event.payload):
+    is_from_here = event.origin_region == settings.RS3GW_REGION
+    if not is_from_here and why_it_stays(event.kind, event.payload):
         # It is not passed on either: members of an earlier release would carry it out.
         return "superseded", None
     code = _HANDLERS[event.kind](event, state)
@@ -463,12 +458,8 @@ def write_new_keys(
 ) -> frozenset[Dot]:
     """Write the objects whose keys hold nothing here, in the caller's transaction.
 
-    Args:
-        events: At most a few hundred, of any kind.
-        inline: The small bodies of the batch, by hash.
-
-    Returns:
-        The dots of what was written; the other events have to be merged one by one.
+    `events` are at most a few hundred, of any kind; `inline` has their small bodies by hash.
+    Return the dots of what was written: the other events have to be merged one by one.
     """
     wanted = [e for e in events if e.kind in entries.OBJECT_KINDS and "changes" not in e.payload]
     for event in {event.bucket_incarnation: event for event in wanted}.values():
@@ -481,12 +472,12 @@ def write_new_keys(
         if place is not None and not place.depends_on_objects():
             placed.append((event, place.bucket))
     free = versions.keys_without_versions([(bucket.pk, event.key) for event, bucket in placed])
-    found = [
+    new_entries = [
         entries.event_entry(event, bucket)
         for event, bucket in placed
         if (bucket.pk, event.key) in free
     ]
-    return versions.write_new_keys(found, inline) if found else frozenset()
+    return versions.write_new_keys(new_entries, inline) if new_entries else frozenset()
 
 
 def _load_ranges(actors: set[int]) -> dict[int, AppliedRanges]:
@@ -496,22 +487,18 @@ def _load_ranges(actors: set[int]) -> dict[int, AppliedRanges]:
     statement = _LOAD.format(marks=", ".join(["%s"] * len(actors)))
     # SQLite has one writer at a time anyway.
     lock = " FOR UPDATE" if connection.features.has_select_for_update else ""
-    found = dict.fromkeys(actors, AppliedRanges())
+    ranges = dict.fromkeys(actors, AppliedRanges())
     for actor, frontier, islands in database.fetch_all(statement + lock, sorted(actors)):
-        found[actor] = AppliedRanges(frontier, tuple(map(tuple, json.loads(islands))))
-    return found
+        ranges[actor] = AppliedRanges(frontier, tuple(map(tuple, json.loads(islands))))
+    return ranges
 
 
 def _save_ranges(
     ranges: Mapping[int, AppliedRanges], new: Mapping[int, set[int]], regions: Mapping[int, str]
 ) -> None:
-    """Save which events are applied now.
+    """Add the `new` numbers of each writer to the `ranges` that were applied before, and save them.
 
     A writer of another region gets a row even if nothing of it was applied: its region may ask.
-
-    Args:
-        ranges: What was applied of each writer before.
-        new: The numbers of the events that were applied now.
     """
     now = clock.utcnow()
     for actor, before in ranges.items():

@@ -23,7 +23,7 @@ from replication.log import applier, bodies, bucket_state, entries, registers, s
 from replication.log.bucket_state import Places
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.envelope import Batch, decode_batch, encode_batch
-from replication.log.transport import bucket_records
+from replication.log.transport import bucket_records, creation_record
 from replication.models import AppliedActor, Register
 from rs3gw.common import clock, database, identity
 from rs3gw.common.database import release_connections
@@ -38,7 +38,7 @@ logger = logging.getLogger(__name__)
 PAGE_ROWS = 200
 JOIN_ROWS = 50
 PAGE_TIMEOUT_SECONDS = 30.0
-LOOK_TIMEOUT_SECONDS = 5.0
+ASK_TIMEOUT_SECONDS = 5.0
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE id > %s ORDER BY id LIMIT %s"
@@ -60,9 +60,7 @@ def encode_page(after_row_id: int) -> bytes:
 def encode_written(actor: int, after_seq: int, after_row_id: int) -> bytes:
     """Return a page of the changes of one writer that are left here, as `encode_page` does.
 
-    Args:
-        after_seq: Only its changes after this one.
-        after_row_id: Where the previous page ended; 0 for the first page.
+    `after_row_id` is where the previous page ended; 0 for the first page.
     """
     parameters = (after_row_id, actor, after_seq, actor, after_seq, PAGE_ROWS)
     return _encode_rows(database.fetch_all(_WRITTEN, parameters))
@@ -73,17 +71,17 @@ def encode_dots(dots: Sequence[tuple[int, int]]) -> bytes:
     return _encode_rows([row for dot in dots for row in database.fetch_all(_BY_DOT, dot)])
 
 
-def _encode_rows(found: Sequence[database.Row]) -> bytes:
+def _encode_rows(page: Sequence[database.Row]) -> bytes:
     """Return rows as a batch without the damaged ones; the next page begins behind all of them."""
-    batch = batch_of(rows.intact_entries(found))
-    through = {0: int(found[-1][0])} if found else {}
+    batch = batch_of(rows.intact_entries(page))
+    through = {0: int(page[-1][0])} if page else {}
     return encode_batch(replace(batch, through=through), compression="zstd")
 
 
-def batch_of(found: Sequence[Entry]) -> Batch:
+def batch_of(page: Sequence[Entry]) -> Batch:
     """Return entries with their changed attributes as a batch that another node can merge."""
-    buckets = Bucket.objects.in_bulk({entry.bucket_id for entry in found})
-    changed = attributes.changed((entry.actor, entry.seq) for entry in found)
+    buckets = Bucket.objects.in_bulk({entry.bucket_id for entry in page})
+    changed = attributes.changed((entry.actor, entry.seq) for entry in page)
     events = tuple(
         entries.entry_event(
             entry,
@@ -93,7 +91,7 @@ def batch_of(found: Sequence[Entry]) -> Batch:
             if (entry.actor, entry.seq) in changed
             else (),
         )
-        for entry in found
+        for entry in page
     )
     return Batch(
         sender_node=identity.load().node_id,
@@ -101,7 +99,7 @@ def batch_of(found: Sequence[Entry]) -> Batch:
         cluster_id=conf.cluster_id(),
         events=events,
         inline_bodies=inline_of(events),
-        through={0: found[-1].row_id or 0} if found else {},
+        through={0: page[-1].row_id or 0} if page else {},
         bucket_records=bucket_records({event.bucket_incarnation for event in events}),
     )
 
@@ -123,13 +121,8 @@ def control_snapshot(bucket_name: str = "") -> dict[str, Any]:
         "frontiers": {str(actor): seq for actor, seq in selectors.frontiers().items()},
         "buckets": [
             {
-                "name": bucket.name,
+                **creation_record(bucket),
                 "incarnation": str(bucket.incarnation),
-                "owner": bucket.owner,
-                "region": bucket.region,
-                "actor": bucket.create_actor,
-                "seq": bucket.create_seq,
-                "hlc": bucket.create_hlc,
                 "delete_hlc": bucket.delete_hlc,
                 "delete_context": bucket.delete_context,
             }
@@ -170,12 +163,9 @@ def _copy_entries(client: transport.PeerClient) -> int:
 
 
 def registers_of_region(scope: str, addresses: Sequence[str]) -> dict[str, Any]:
-    """Return the registers of a scope by name, from other nodes of this region.
+    """Ask nodes of this region at once, by `host:port`, for the registers of a scope by name.
 
     The value of a deleted register is None. The result is empty if no node answers.
-
-    Args:
-        addresses: `host:port` of the nodes to ask, all at once.
     """
     with ThreadPoolExecutor(max(1, len(addresses)), thread_name_prefix="registers") as pool:
         answers = list(pool.map(_registers_at, addresses))
@@ -190,7 +180,7 @@ def registers_of_region(scope: str, addresses: Sequence[str]) -> dict[str, Any]:
 def _registers_at(address: str) -> list[Any]:
     try:
         client = transport.PeerClient(address)
-        answer = client.request("GET", "/_cluster/registers", timeout_seconds=LOOK_TIMEOUT_SECONDS)
+        answer = client.request("GET", "/_cluster/registers", timeout_seconds=ASK_TIMEOUT_SECONDS)
         return list(json.loads(answer.body)["registers"])
     except (transport.PeerError, ValueError, LookupError, TypeError) as error:
         logger.info("%s does not return its settings: %s", address, error)
@@ -244,14 +234,7 @@ def _apply_snapshot(snapshot: Mapping[str, Any]) -> None:
         unnamed = AppliedActor.objects.filter(actor=int(actor), region="")
         unnamed.update(is_remote=True, region=str(region))
     for record in snapshot["buckets"]:
-        stamp = Stamp(record["actor"], record["seq"], record["hlc"])
-        bucket_state.apply_create(
-            name=record["name"],
-            incarnation=record["incarnation"],
-            owner=record["owner"],
-            region=record["region"],
-            stamp=stamp,
-        )
+        bucket_state.create_from_record(record["incarnation"], record)
         if record["delete_hlc"]:
             bucket_state.apply_known_delete(
                 record["incarnation"],
@@ -265,18 +248,18 @@ def _apply_snapshot(snapshot: Mapping[str, Any]) -> None:
 
 def _join_register(record: Mapping[str, Any]) -> None:
     stamp = Stamp(record["actor"], record["seq"], record["hlc"])
-    known = Register.objects.filter(scope=record["scope"], name=record["name"]).first()
-    if known is not None and (known.actor, known.seq) == (stamp.actor, stamp.seq):
+    row = Register.objects.filter(scope=record["scope"], name=record["name"]).first()
+    if row is not None and (row.actor, row.seq) == (stamp.actor, stamp.seq):
         return
     value = None if record["is_deleted"] else record["value"]
     registers.write(record["scope"], record["name"], value, stamp=stamp, author=record["author"])
 
 
 def _take_frontiers(frontiers: Mapping[str, int]) -> None:
-    own = {identity.load().actor | shard for shard in range(clock_shards.shard_count())}
+    own_writers = {identity.load().actor | shard for shard in range(clock_shards.shard_count())}
     for text, frontier in frontiers.items():
         actor = int(text)
-        if actor in own or frontier <= 0:
+        if actor in own_writers or frontier <= 0:
             continue
         row, _ = AppliedActor.objects.get_or_create(actor=actor)
         ranges = AppliedRanges.from_json({"frontier": row.frontier, "islands": row.islands})

@@ -34,7 +34,10 @@ from rs3gw.storage.core.objects import NULL_VERSION
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket, BucketState, ObjectState, ObjectVersion
 
-_EARLIER = "SELECT 1 FROM storage_bucket WHERE name = %s AND delete_hlc < %s"
+_HAS_EARLIER = (
+    "SELECT 1 FROM storage_bucket b JOIN storage_bucket earlier "
+    "ON earlier.name = b.name AND earlier.delete_hlc < b.create_hlc WHERE b.incarnation = %s"
+)
 _UNKNOWN = Stamp(0, 0, 0)
 SHARD_MASK = 0xFF
 _SERVED = frozenset({BucketStanding.LIVE, BucketStanding.DELETE_CONFLICT})
@@ -46,11 +49,7 @@ _STATES_DEPENDING_ON_OBJECTS = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """The bucket that the objects of an incarnation belong to.
-
-    Attributes:
-        seen: The changes that deletes of the bucket covered; they are dropped if they arrive.
-    """
+    """The bucket of an incarnation's objects; changes that its deletes had `seen` are dropped."""
 
     bucket: Bucket
     seen: VectorClock
@@ -66,18 +65,29 @@ class Place:
 
 def apply_create(*, name: str, incarnation: str, owner: str, region: str, stamp: Stamp) -> Bucket:
     """Apply the creation of a bucket on any node; return its home row."""
-    known = Bucket.objects.filter(incarnation=incarnation).first()
-    if known is None:
+    row = Bucket.objects.filter(incarnation=incarnation).first()
+    if row is None:
         _insert(name, incarnation, owner, region, stamp)
-    elif known.create_seq == 0 and stamp.seq:
-        known.name, known.owner, known.region = _base_name(name, incarnation), owner, region
-        known.create_actor, known.create_seq = stamp.actor, stamp.seq
-        known.create_hlc, known.created_at = stamp.hlc, clock.from_ms(hlc.physical_ms(stamp.hlc))
-        known.save()
+    elif row.create_seq == 0 and stamp.seq:
+        row.name, row.owner, row.region = _base_name(name, incarnation), owner, region
+        row.create_actor, row.create_seq = stamp.actor, stamp.seq
+        row.create_hlc, row.created_at = stamp.hlc, clock.from_ms(hlc.physical_ms(stamp.hlc))
+        row.save()
     else:
         return _home(incarnation)
     settle(_base_name(name, incarnation))
     return _home(incarnation)
+
+
+def create_from_record(incarnation: str, record: Mapping[str, object]) -> None:
+    """Apply the creation of a bucket as `transport.creation_record` describes it."""
+    apply_create(
+        name=str(record["name"]),
+        incarnation=incarnation,
+        owner=str(record["owner"]),
+        region=str(record["region"]),
+        stamp=Stamp(*(int(str(record[field])) for field in ("actor", "seq", "hlc"))),
+    )
 
 
 def mark_deleted(bucket: Bucket, *, stamp: Stamp, seen: VectorClock) -> list[str]:
@@ -91,24 +101,24 @@ def mark_deleted(bucket: Bucket, *, stamp: Stamp, seen: VectorClock) -> list[str
 
 def context_of_delete(bucket: Bucket) -> VectorClock | None:
     """Return what a delete of this bucket has seen, None while changes are on their way here."""
-    known = selectors.frontiers()
+    frontiers = selectors.frontiers()
     members = {node.actor for node in cluster_selectors.members()}
     contents = list(buckets.bucket_histories(bucket))
     writers = {actor for history in contents for actor in history}
-    ours = {a: known.get(a, 0) for a in writers if a & ~SHARD_MASK in members}
-    return delete_context(contents, ours)
+    of_members = {a: frontiers.get(a, 0) for a in writers if a & ~SHARD_MASK in members}
+    return delete_context(contents, of_members)
 
 
 def apply_delete(event: ReplicationEvent, incarnations: Sequence[str], seen: VectorClock) -> None:
     """Apply the deletion of a bucket on another node, which had seen `seen` of it."""
     names: set[str] = set()
     for incarnation in incarnations:
-        known = Bucket.objects.filter(incarnation=incarnation).first()
-        if known is None:
+        row = Bucket.objects.filter(incarnation=incarnation).first()
+        if row is None:
             # The delete arrived before the create. The row makes late events find a deleted bucket.
-            known = _insert(event.bucket, incarnation, "", event.origin_region, _UNKNOWN)
-        _record_delete(known, event.hlc, seen)
-        names.add(base_name(known))
+            row = _insert(event.bucket, incarnation, "", event.origin_region, _UNKNOWN)
+        _record_delete(row, event.hlc, seen)
+        names.add(base_name(row))
     for name in names:
         settle(name)
 
@@ -128,17 +138,11 @@ def place_for(event: ReplicationEvent, record: Mapping[str, object] | None) -> P
     life = storage_selectors.find_life(event.bucket_incarnation, only=True)
     if life is not None:
         return Place(life, VectorClock.from_json(life.delete_context))
-    known = Bucket.objects.filter(incarnation=event.bucket_incarnation).first()
-    if known is None or known.create_seq == 0:
+    row = Bucket.objects.filter(incarnation=event.bucket_incarnation).first()
+    if row is None or row.create_seq == 0:
         if record is None:
             return None
-        apply_create(
-            name=str(record["name"]),
-            incarnation=event.bucket_incarnation,
-            owner=str(record["owner"]),
-            region=str(record["region"]),
-            stamp=Stamp(*(int(str(record[field])) for field in ("actor", "seq", "hlc"))),
-        )
+        create_from_record(event.bucket_incarnation, record)
     return known_place(event.bucket_incarnation)
 
 
@@ -153,11 +157,11 @@ def known_place(incarnation: str) -> Place | None:
 
 def seen_of_earlier_buckets(incarnation: str) -> VectorClock:
     """Return what this region wrote to earlier buckets of the same name that were deleted here."""
+    # Each batch to another region asks, and few names had an earlier bucket.
+    if fetch_one(_HAS_EARLIER, (UUID(incarnation).hex,)) is None:
+        return VectorClock()
     life = storage_selectors.find_life(incarnation)
     if life is None or life.delete_hlc is not None:
-        return VectorClock()
-    # Each batch to another region asks, and few names had an earlier bucket.
-    if fetch_one(_EARLIER, (life.name, life.create_hlc)) is None:
         return VectorClock()
     seen = _seen_by_deletes(Bucket.objects.filter(name=life.name, delete_hlc__lt=life.create_hlc))
     remote = AppliedActor.objects.filter(actor__in=list(seen), is_remote=True)
@@ -173,11 +177,7 @@ def _seen_by_deletes(lives: Iterable[Bucket]) -> VectorClock:
 
 
 class Places:
-    """The buckets of a batch; each is looked up once.
-
-    Args:
-        records: How the sender describes them, by incarnation.
-    """
+    """The buckets of a batch, each looked up once; missing ones are created from `records`."""
 
     def __init__(self, records: Mapping[str, Mapping[str, object]]) -> None:
         self._records = records
@@ -191,14 +191,15 @@ class Places:
         place = self._known.get(incarnation)
         if place is None:
             place = place_for(event, self._records.get(incarnation))
-            if place is not None:
-                # It may have been merged with others of its name.
-                others = self._known.items()
-                self._known = {i: p for i, p in others if p.bucket.name != place.bucket.name}
-                self._known[incarnation] = place
-                if place.bucket.notification:
-                    self.notifying[incarnation] = place.bucket
-        return None if place is None or place.is_too_late(event) else place
+            if place is None:
+                return None
+            # It may have been merged with others of its name.
+            name = place.bucket.name
+            self._known = {i: p for i, p in self._known.items() if p.bucket.name != name}
+            self._known[incarnation] = place
+            if place.bucket.notification:
+                self.notifying[incarnation] = place.bucket
+        return None if place.is_too_late(event) else place
 
     def settle(self, place: Place) -> None:
         """Settle a bucket after an object came or went, if that may change whether it is served."""
@@ -224,14 +225,12 @@ def served_since_hlc(bucket: Bucket) -> int:
 
 def settle(name: str) -> None:
     """Compute the rows of a name from all that is known of it."""
-    found = Bucket.objects.filter(Q(name=name) | Q(name__startswith=conflict_name(name, "")))
-    rows = {str(row.incarnation): row for row in found if base_name(row) == name}
+    similar = Bucket.objects.filter(Q(name=name) | Q(name__startswith=conflict_name(name, "")))
+    rows = {str(row.incarnation): row for row in similar if base_name(row) == name}
     lives = [_life(row, name) for row in rows.values()]
-    gathered = families(lives, ())
-    showing = [(name, family.owner) for family in gathered if _gather(family, rows)]
-    decided = families(lives, showing)
+    with_objects = [(name, one.owner) for one in families(lives, ()) if _gather(one, rows)]
     # Rows that lose the name go first: two rows must never be served under one name.
-    for family in sorted(decided, key=lambda f: f.standing in _SERVED):
+    for family in sorted(families(lives, with_objects), key=lambda f: f.standing in _SERVED):
         _write_family(family, rows, name)
 
 
@@ -261,6 +260,7 @@ def _write_family(family: BucketFamily, rows: Mapping[str, Bucket], name: str) -
             Bucket.objects.filter(incarnation=incarnation).update(
                 name=name, state=BucketState.DELETED, alias_of=home
             )
+    undeleted = [life for life in family.incarnations if not rows[life].delete_hlc]
     shown_name = family.name if family.standing == BucketStanding.RENAMED else name
     # The settings may change with the lives that count.
     Bucket.objects.filter(pk=home.pk).update(
@@ -269,13 +269,8 @@ def _write_family(family: BucketFamily, rows: Mapping[str, Bucket], name: str) -
         alias_of=None,
         settings_revision=F("settings_revision") + 1,
         writes_held_for=write_holds.held_for(shown_name),
-        **_settings_in_row(family, rows),
+        **registers.in_bucket_row([f"bucket:{life}" for life in undeleted or [family.home]]),
     )
-
-
-def _settings_in_row(family: BucketFamily, rows: Mapping[str, Bucket]) -> dict[str, str]:
-    alive = [life for life in family.incarnations if not rows[life].delete_hlc]
-    return registers.in_bucket_row([f"bucket:{life}" for life in alive or [family.home]])
 
 
 def _life(row: Bucket, name: str) -> BucketLife:

@@ -7,7 +7,6 @@ made them. Events that were not delivered get lines of their own with the reason
 import logging
 import random
 import threading
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -18,13 +17,14 @@ from replication.core import failures
 from replication.core.events import ReplicationEvent
 from replication.log import lanes, links, rates
 from replication.log.core import lanes as core
+from replication.log.core import pacing
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.core.envelope import ItemResult, names_of
 from replication.log.core.lanes import UNFINISHED_CODE, Settlement
-from replication.log.core.pacing import RampLimits, Window, after_batch, after_busy, recovering
+from replication.log.core.pacing import RampLimits, Window
 from replication.log.links import LinkKey
 from replication.log.outbox import LogEntry
-from replication.log.senders import Parcel, Route, Sender
+from replication.log.senders import Parcel, Retries, Route, Sender
 from replication.models import Delivery, DeliveryState, Lane
 from rs3gw.common import access_log, clock, log_lines, spans
 from rs3gw.common.log_lines import fields
@@ -55,38 +55,61 @@ def begin_trial(link: LinkKey) -> None:
         _windows[link] = Window(share=_limits().floor_share, moved_at=clock.monotonic())
 
 
-def begin_small(link: LinkKey) -> None:
-    """Begin with small batches after a failure has ended."""
-    with _lock:
-        _windows[link] = recovering(now=clock.monotonic(), limits=_limits())
-
-
-def _widen(link: LinkKey, took_seconds: float) -> None:
-    with _lock:
-        grown = after_batch(
-            window(link), took_seconds=took_seconds, now=clock.monotonic(), limits=_limits()
-        )
-        _windows[link] = grown
-        if grown.is_full:
-            del _windows[link]
-
-
-def _narrow(link: LinkKey) -> None:
-    with _lock:
-        _windows[link] = after_busy(window(link), now=clock.monotonic(), limits=_limits())
-
-
 def forget_windows() -> None:
     """For tests."""
     with _lock:
         _windows.clear()
 
 
+def connect(link: LinkKey, route: Route) -> Sender | None:
+    """Open a connection to a destination; return None while its link is open or being probed.
+
+    Raises:
+        PeerError: The destination does not answer.
+    """
+    permission = links.permission(link)
+    if permission is Permission.WAIT:
+        return None
+    sender = route.connect()
+    if permission is Permission.PROBE:
+        begin_trial(link)
+        sender.ping()
+    return sender
+
+
+def note_success(link: LinkKey, took_seconds: float = 0.0) -> None:
+    """Note that a destination took a batch, and how long that took."""
+    if link in _windows:
+        with _lock:
+            _windows[link] = pacing.after_batch(
+                window(link), took_seconds=took_seconds, now=clock.monotonic(), limits=_limits()
+            )
+            if _windows[link].is_full:
+                del _windows[link]
+    if links.record(link, Outcome.OK):
+        with _lock:
+            _windows[link] = pacing.recovering(now=clock.monotonic(), limits=_limits())
+        lanes.wake_lanes(link.destination, kind=link.kind)
+
+
+def note_failure(link: LinkKey, error: cluster_transport.PeerError) -> float | None:
+    """Note that a request failed; return how many seconds a busy destination asks to wait."""
+    outcome = links.outcome_of(error)
+    links.record(link, outcome, error.message)
+    if isinstance(error, cluster_transport.PeerRefused) and outcome is Outcome.BUSY:
+        with _lock:
+            _windows[link] = pacing.after_busy(
+                window(link), now=clock.monotonic(), limits=_limits()
+            )
+        return core.busy_wait_seconds(error.retry_after_seconds, _RNG)
+    return None
+
+
 def record(
     lane: Lane,
     parcels: Sequence[Parcel],
     results: Sequence[ItemResult],
-    retries: Sequence[tuple[Delivery, Parcel]],
+    retries: Retries,
     started: float,
 ) -> tuple[set[int], float]:
     """Record the results of a batch that began at `started`, by `clock.monotonic`.
@@ -109,150 +132,15 @@ def record(
     return set(outcome.acked), max([0.0, *ages.values()])
 
 
-def log_sent(
-    lane: Lane, by_position: Mapping[int, LogEntry], settlement: Settlement, started: float
-) -> None:
-    """Log the outcome of a batch."""
-    place = {"destination": lane.destination, "kind": str(lane.destination_kind)}
-    delivered = [by_position[position].event for position in settlement.acked]
-    _write("delivered", delivered, started, **place, lane=f"{lane.destination}/{lane.shard}")
-    if settlement.parked:
-        parked = [(by_position[plan.position].event, plan.reason) for plan in settlement.parked]
-        _write_failures(parked, place | {"outcome": "parked"})
-    if not settlement.retry:
-        return
-    # Only the first failure is logged; the page of events counts the attempts.
-    retried = [
-        (by_position[plan.position].event, plan.reason)
-        for plan in settlement.retry
-        if plan.attempts == 1 and not plan.reason.startswith(UNFINISHED_CODE)
-    ]
-    _write_failures(retried, place | {"outcome": "retry"})
-
-
-def log_pushed(node_id: str, confirmed: Sequence[ReplicationEvent], started: float) -> None:
-    """Log the events that a member confirmed while their writers waited for it."""
-    place = {"destination": node_id, "kind": "member"}
-    _write("delivered", confirmed, started, **place, lane="direct")
-
-
-def log_arrived(
-    events: Sequence[ReplicationEvent],
-    results: Sequence[ItemResult],
-    *,
-    node_id: str,
-    region: str,
-    started: float,
-) -> None:
-    """Log a batch that another node sent.
-
-    Args:
-        results: Their results, and those of events that could not be read.
-        started: When it was begun, by `clock.monotonic`.
-    """
-    _write(
-        "arrived",
-        events,
-        started,
-        sender=node_id,
-        sender_region=region,
-        outcomes=dict(Counter(result.code for result in results)),
-    )
-
-
-def _write(message: str, events: Sequence[ReplicationEvent], started: float, **known: Any) -> None:
-    if not events:
-        return
-    if spans.exporter() is not None:
-        spans.of_batch(f"changes {message}", [event.event_id for event in events], started, known)
-    if not access_log.has_changes() or not logger.isEnabledFor(logging.INFO):
-        return
-    known["duration_ms"] = round((clock.monotonic() - started) * 1000, 2)
-    for first in range(0, len(events), EVENTS_PER_LINE):
-        some = events[first : first + EVENTS_PER_LINE]
-        log_lines.write(logger, logging.INFO, message, _names(some) | known)
-
-
-def _write_failures(failed: Sequence[tuple[ReplicationEvent, str]], known: dict[str, str]) -> None:
-    """Log failures by cause: one cause may concern every object of a bucket."""
-    by_cause: dict[str, list[tuple[ReplicationEvent, str]]] = {}
-    for event, answer in failed:
-        cause, words = failures.read(answer)
-        by_cause.setdefault(cause.value, []).append((event, words))
-    level = logging.WARNING if known["outcome"] == "parked" else logging.INFO
-    for name, some in by_cause.items():
-        first, words = some[0]
-        about = {"cause": name, "reason": words, "bucket": first.bucket, "key": first.key}
-        for begin in range(0, len(some), EVENTS_PER_LINE):
-            events = [event for event, _ in some[begin : begin + EVENTS_PER_LINE]]
-            logger.log(level, "not delivered", extra=fields(**_names(events), **known, **about))
-
-
-def _names(events: Sequence[ReplicationEvent]) -> dict[str, Any]:
-    return {
-        "count": len(events),
-        "dots": names_of([(event.actor, event.seq) for event in events]),
-        "requests": list(dict.fromkeys([request_of(event.event_id) for event in events])),
-    }
-
-
-def connect(link: LinkKey, route: Route) -> Sender | None:
-    """Open a connection to a destination; return None while its link is open or being probed.
-
-    Raises:
-        PeerError: The destination does not answer.
-    """
-    permission = links.permission(link)
-    if permission is Permission.WAIT:
-        return None
-    sender = route.connect()
-    if permission is Permission.PROBE:
-        begin_trial(link)
-        sender.ping()
-    return sender
-
-
-def note_success(link: LinkKey, took_seconds: float = 0.0) -> None:
-    """Note that a destination took a batch, and how long that took."""
-    if link in _windows:
-        _widen(link, took_seconds)
-    if links.record(link, Outcome.OK):
-        begin_small(link)
-        lanes.wake_lanes(link.destination, kind=link.kind)
-
-
-def note_failure(link: LinkKey, error: cluster_transport.PeerError) -> float | None:
-    """Note that a request failed; return how many seconds a busy destination asks to wait."""
-    outcome = links.outcome_of(error)
-    links.record(link, outcome, error.message)
-    if isinstance(error, cluster_transport.PeerRefused) and outcome is Outcome.BUSY:
-        _narrow(link)
-        return core.busy_wait_seconds(error.retry_after_seconds, _RNG)
-    return None
-
-
 def _save_failures(lane: Lane, by_position: Mapping[int, LogEntry], settlement: Settlement) -> None:
     now = clock.utcnow()
-    failed: list[tuple[int, dict[str, object]]] = [
-        (
-            plan.position,
-            {
-                "state": DeliveryState.RETRY,
-                "attempts": plan.attempts,
-                "next_attempt_at": clock.from_ms(int(plan.next_at * 1000)),
-                **_cause_columns(plan.reason),
-            },
-        )
-        for plan in settlement.retry
-    ]
-    failed += [
-        (
-            parked.position,
-            {"state": DeliveryState.PARKED, "settled_at": now, **_cause_columns(parked.reason)},
-        )
-        for parked in settlement.parked
-    ]
-    for position, columns in failed:
+
+    def save(position: int, answer: str, **columns: object) -> None:
+        if answer.startswith(UNFINISHED_CODE):
+            columns |= {"cause": "", "reason": answer.removeprefix(UNFINISHED_CODE).strip()}
+        else:
+            cause, message = failures.read(answer)
+            columns |= {"cause": cause.value, "reason": message}
         Delivery.objects.update_or_create(
             lane=lane,
             event_id=by_position[position].row_id,
@@ -260,9 +148,74 @@ def _save_failures(lane: Lane, by_position: Mapping[int, LogEntry], settlement: 
             create_defaults={**columns, "created_at": now},
         )
 
+    for plan in settlement.retry:
+        save(
+            plan.position,
+            plan.reason,
+            state=DeliveryState.RETRY,
+            attempts=plan.attempts,
+            next_attempt_at=clock.from_ms(int(plan.next_at * 1000)),
+        )
+    for parked in settlement.parked:
+        save(parked.position, parked.reason, state=DeliveryState.PARKED, settled_at=now)
 
-def _cause_columns(answer: str) -> dict[str, object]:
-    if answer.startswith(core.UNFINISHED_CODE):
-        return {"cause": "", "reason": answer.removeprefix(core.UNFINISHED_CODE).strip()}
-    cause, words = failures.read(answer)
-    return {"cause": cause.value, "reason": words}
+
+def log_sent(
+    lane: Lane, by_position: Mapping[int, LogEntry], settlement: Settlement, started: float
+) -> None:
+    """Log the outcome of a batch."""
+    where = {"destination": lane.destination, "kind": str(lane.destination_kind)}
+    delivered = [by_position[position].event for position in settlement.acked]
+    log_batch("delivered", delivered, started, **where, lane=f"{lane.destination}/{lane.shard}")
+    if not settlement.parked and not settlement.retry:
+        return
+    parked = [(by_position[plan.position].event, plan.reason) for plan in settlement.parked]
+    _log_failures(logging.WARNING, parked, **where, outcome="parked")
+    # Only the first failure is logged; the page of events counts the attempts.
+    retried = [
+        (by_position[plan.position].event, plan.reason)
+        for plan in settlement.retry
+        if plan.attempts == 1 and not plan.reason.startswith(UNFINISHED_CODE)
+    ]
+    _log_failures(logging.INFO, retried, **where, outcome="retry")
+
+
+def log_batch(
+    message: str, events: Sequence[ReplicationEvent], started: float, **details: Any
+) -> None:
+    """Log and trace the events of a batch that began at `started`, by `clock.monotonic`."""
+    if not events:
+        return
+    if spans.exporter() is not None:
+        spans.of_batch(f"changes {message}", [event.event_id for event in events], started, details)
+    if not access_log.has_changes() or not logger.isEnabledFor(logging.INFO):
+        return
+    details["duration_ms"] = round((clock.monotonic() - started) * 1000, 2)
+    for names in _names_by_line(events):
+        log_lines.write(logger, logging.INFO, message, names | details)
+
+
+def _log_failures(
+    level: int, failed: Sequence[tuple[ReplicationEvent, str]], **details: str
+) -> None:
+    """Log failures by cause: one cause may concern every object of a bucket."""
+    by_cause: dict[str, list[tuple[ReplicationEvent, str]]] = {}
+    for event, answer in failed:
+        cause, message = failures.read(answer)
+        by_cause.setdefault(cause.value, []).append((event, message))
+    for name, group in by_cause.items():
+        first, message = group[0]
+        example = {"cause": name, "reason": message, "bucket": first.bucket, "key": first.key}
+        for names in _names_by_line([event for event, _ in group]):
+            logger.log(level, "not delivered", extra=fields(**names, **details, **example))
+
+
+def _names_by_line(events: Sequence[ReplicationEvent]) -> list[dict[str, Any]]:
+    """Return the fields that name these events and their requests, for each log line."""
+    lines = []
+    for first in range(0, len(events), EVENTS_PER_LINE):
+        some = events[first : first + EVENTS_PER_LINE]
+        dots = names_of([(event.actor, event.seq) for event in some])
+        requests = list(dict.fromkeys([request_of(event.event_id) for event in some]))
+        lines.append({"count": len(some), "dots": dots, "requests": requests})
+    return lines

@@ -5,6 +5,7 @@ request. A write waits until enough members have confirmed it, or cannot any mor
 member is skipped for a moment, so a dead one slows nobody down. Its lane delivers what is missing.
 """
 
+import contextlib
 import logging
 import queue
 import threading
@@ -29,7 +30,7 @@ logger = logging.getLogger(__name__)
 BATCH_EVENTS_MAX = 200
 QUEUE_MAX = 2000
 IDLE_SECONDS = 60.0
-COOL_DOWN_SECONDS = 1.0
+SKIP_SECONDS = 1.0
 CONFIRMED_CODES = frozenset({"applied", "duplicate", "superseded"})
 
 
@@ -64,12 +65,12 @@ class PendingWrite:
     _changed: threading.Condition = field(default_factory=threading.Condition)
     failed_members: set[str] = field(default_factory=set)
     _confirmed: set[str] = field(default_factory=set)
-    _overtook: set[str] = field(default_factory=set)
-    _lost: set[str] = field(default_factory=set)
+    _showing_newer: set[str] = field(default_factory=set)
+    _with_new_disk: set[str] = field(default_factory=set)
 
     def confirm(self, node_id: str) -> None:
         with self._changed:
-            if node_id in self._lost:
+            if node_id in self._with_new_disk:
                 return
             self._confirmed.add(node_id)
             for tracker in self.trackers:
@@ -90,18 +91,18 @@ class PendingWrite:
                 tracker = AckTracker(needed=majority(len(members)), members=members)
                 for node_id in self._confirmed:
                     tracker.ack(node_id)
-                for node_id in self.failed_members | self._lost:
+                for node_id in self.failed_members | self._with_new_disk:
                     tracker.fail(node_id)
                 self.trackers.append(tracker)
 
     def take_back(self, joining: Iterable[str]) -> None:
         """Cancel the confirmations of members with a new disk: the write was on the old one."""
         with self._changed:
-            self._lost.update(joining)
+            self._with_new_disk.update(joining)
             for node_id in joining:
                 for tracker in self.trackers:
                     tracker.take_back(node_id)
-            self._confirmed.difference_update(self._lost)
+            self._confirmed.difference_update(self._with_new_disk)
             self._changed.notify_all()
 
     def overtake(self, node_id: str, newer: Newer) -> None:
@@ -110,17 +111,17 @@ class PendingWrite:
             self.confirm(node_id)
             return
         with self._changed:
-            self._overtook.add(node_id)
-            known = self.newer or newer
-            hlc = max(known.hlc, newer.hlc)
-            self.newer = Newer(hlc, known.context.merge(newer.context))
+            self._showing_newer.add(node_id)
+            before = self.newer or newer
+            hlc = max(before.hlc, newer.hlc)
+            self.newer = Newer(hlc, before.context.merge(newer.context))
             self._changed.notify_all()
 
     def accept_newer(self) -> None:
         """Count members that show something newer as confirmations from now on."""
         with self._changed:
             self.can_be_overtaken, self.newer = False, None
-        for node_id in self._overtook:
+        for node_id in self._showing_newer:
             self.confirm(node_id)
 
     def fail(self, node_id: str) -> None:
@@ -131,11 +132,7 @@ class PendingWrite:
             self._changed.notify_all()
 
     def wait(self, timeout_seconds: float) -> str:
-        """Wait until the write is decided or the time is over.
-
-        Returns:
-            `reached`, `impossible`, `overtaken`, or `pending` if the time was over first.
-        """
+        """Wait for `reached`, `impossible` or `overtaken`; return `pending` if time runs out."""
         with self._changed:
             self._changed.wait_for(lambda: self._state() != "pending", timeout_seconds)
             return self._state()
@@ -150,20 +147,22 @@ class PendingWrite:
 
 
 class PeerPusher:
+    """The queue and the thread of one member."""
+
     def __init__(self, node_id: str) -> None:
         self.node_id = node_id
         self._queue: queue.Queue[PendingWrite] = queue.Queue(maxsize=QUEUE_MAX)
-        self._cool_until = 0.0
+        self._skipped_until = 0.0
         self._thread: threading.Thread | None = None
         self._lock = threading.Lock()
 
     def is_skipped(self) -> bool:
         """Return whether the member has just failed and is skipped."""
-        return clock.monotonic() < self._cool_until or links.is_avoided(self.node_id)
+        return clock.monotonic() < self._skipped_until or links.is_avoided(self.node_id)
 
     def forgive(self) -> None:
         """Stop skipping the member: it has reported that it is back."""
-        self._cool_until = 0.0
+        self._skipped_until = 0.0
 
     def submit(self, write: PendingWrite) -> None:
         """Queue a write for this member, or fail it at once if the member is skipped."""
@@ -184,7 +183,7 @@ class PeerPusher:
     def _loop(self) -> None:
         try:
             while True:
-                batch = self._take()
+                batch = self._next_batch()
                 if not batch:
                     with self._lock:
                         if self._queue.empty():
@@ -195,16 +194,12 @@ class PeerPusher:
         finally:
             connection.close()
 
-    def _take(self) -> list[PendingWrite]:
-        try:
-            batch = [self._queue.get(timeout=IDLE_SECONDS)]
-        except queue.Empty:
-            return []
-        while len(batch) < BATCH_EVENTS_MAX:
-            try:
+    def _next_batch(self) -> list[PendingWrite]:
+        batch = []
+        with contextlib.suppress(queue.Empty):
+            batch.append(self._queue.get(timeout=IDLE_SECONDS))
+            while len(batch) < BATCH_EVENTS_MAX:
                 batch.append(self._queue.get_nowait())
-            except queue.Empty:
-                break
         return batch
 
     def _deliver(self, batch: list[PendingWrite]) -> None:
@@ -215,7 +210,7 @@ class PeerPusher:
                 logger.exception("a push to %s failed", self.node_id)
             outcome = links.outcome_of(error)
             if outcome is not Outcome.BUSY:
-                self._cool_until = clock.monotonic() + COOL_DOWN_SECONDS
+                self._skipped_until = clock.monotonic() + SKIP_SECONDS
             for write in batch:
                 write.fail(self.node_id)
             links.record(links.of_member(self.node_id), outcome, str(error))
@@ -251,7 +246,9 @@ class PeerPusher:
                 write.overtake(self.node_id, result.newer)
             else:
                 write.confirm(self.node_id)
-        deliveries.log_pushed(self.node_id, confirmed, started)
+        deliveries.log_batch(
+            "delivered", confirmed, started, destination=self.node_id, kind="member", lane="direct"
+        )
 
 
 class Pusher:
@@ -267,11 +264,8 @@ class Pusher:
             return self._peers[node_id]
 
     def push(self, write: PendingWrite, node_ids: list[str]) -> None:
-        large = [
-            (sha256, size)
-            for sha256, size in entries.event_bodies(write.event)
-            if not is_inline(size)
-        ]
+        bodies = entries.event_bodies(write.event)
+        large = [(sha256, size) for sha256, size in bodies if not is_inline(size)]
         for node_id in node_ids:
             peer = self.peer(node_id)
             if large and not peer.is_skipped():

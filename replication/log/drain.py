@@ -45,7 +45,7 @@ from replication.log.core.envelope import ItemResult
 from replication.log.errors import ControlError
 from replication.log.outbox import LogEntry
 from replication.log.routes import route_of
-from replication.log.senders import Parcel, Route, Sender
+from replication.log.senders import Parcel, Retries, Route, Send, Sender
 from replication.log.transport import PeerSender
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane
 from rs3gw.common import clock, database, identity, request_ids, stopping
@@ -53,8 +53,14 @@ from rs3gw.common.database import release_connections
 from rs3gw.common.log_lines import fields
 from rs3gw.storage import commit
 
+logger = logging.getLogger(__name__)
 SAVE_SECONDS = 0.25
 WATCH_SECONDS = 0.5
+DRAIN_SECONDS_MAX = 50.0
+LIMIT_SLEEP_SECONDS_MAX = 0.25
+FINISH_STALL_SECONDS_MAX = 600.0
+FINISH_TURN_SECONDS = 1.0
+FINISH_PAUSE_SECONDS = 0.2
 # Half of the threads, so that lanes with changes never wait for a thread that only watches.
 _watching = threading.BoundedSemaphore(max(1, settings.RS3GW_WORKER_THREADS // 2))
 _writer = ThreadPoolExecutor(max_workers=1, thread_name_prefix="lane-rows")
@@ -65,16 +71,8 @@ _ANY_RETRY = (
     "SELECT 1 FROM replication_delivery WHERE lane_id = %s AND state = 'retry' AND stream = '' "
     "LIMIT 1"
 )
+LEASE_LOST = "The lane's lease was lost to another worker."
 NOT_MEANT = "It is not meant for this destination any more."
-Retries = Sequence[tuple[Delivery, Parcel]]
-# Sends a batch; returns the bytes sent and the result of each event.
-Send = Callable[[], tuple[int, list[ItemResult]]]
-logger = logging.getLogger(__name__)
-DRAIN_SECONDS_MAX = 50.0
-FINISH_STALL_SECONDS_MAX = 600.0
-FINISH_TURN_SECONDS = 1.0
-FINISH_PAUSE_SECONDS = 0.2
-LIMIT_SLEEP_SECONDS_MAX = 0.25
 
 
 class LeasedLane:
@@ -91,11 +89,7 @@ class LeasedLane:
         self._writing: Future[bool] | None = None
 
     def advance(self, cursor: int, events: int, lag_seconds: float = 0.0) -> None:
-        """Note that the destination has all events up to a position.
-
-        Args:
-            events: How many events it took now.
-            lag_seconds: Age of the oldest of them.
+        """Move the cursor: the destination took so many `events`, the oldest `lag_seconds` old.
 
         Raises:
             NotTried: Another worker has taken the lane; noticed when the row is saved.
@@ -104,8 +98,13 @@ class LeasedLane:
         self._events += events
         self._lag_seconds = lag_seconds
         self._is_changed = True
-        if clock.monotonic() - self._saved_at >= SAVE_SECONDS:
-            self._save_in_background()
+        if clock.monotonic() - self._saved_at < SAVE_SECONDS:
+            return
+        if connection.in_atomic_block:
+            self.save()
+        elif self._writing is None or self._writing.done():
+            self._finish_writing()
+            self._writing = _writer.submit(_write_in_thread, self.lane, self._take_progress())
 
     def save(self) -> None:
         """Save the progress and renew the lease.
@@ -114,40 +113,37 @@ class LeasedLane:
             NotTried: Another worker has taken the lane.
         """
         self._finish_writing()
-        if self._is_changed and not _write(self.lane, self._progress()):
-            raise _lease_lost()
-
-    def _save_in_background(self) -> None:
-        if connection.in_atomic_block:
-            self.save()
-        elif self._writing is None or self._writing.done():
-            self._finish_writing()
-            self._writing = _writer.submit(_write_in_thread, self.lane, self._progress())
+        if self._is_changed and not _write(self.lane, self._take_progress()):
+            raise links.NotTried(LEASE_LOST)
 
     def _finish_writing(self) -> None:
         """Wait for the save under way, so that an older cursor never replaces a newer one."""
         writing, self._writing = self._writing, None
         if writing is not None and not writing.result(lanes.LEASE_SECONDS):
-            raise _lease_lost()
+            raise links.NotTried(LEASE_LOST)
 
     def close(self) -> None:
         if self._writing is not None:
             wait([self._writing], lanes.LEASE_SECONDS)
-        lanes.release(self.lane, **(self._progress() if self._is_changed else {}))
+        lanes.release(self.lane, **(self._take_progress() if self._is_changed else {}))
 
     def wait_for_more(self) -> bool:
         """Wait a moment for new changes; return whether there are any and the lease still holds."""
-        lane = self.lane
+        is_leased = False
+
+        def has_grown() -> bool:
+            nonlocal is_leased
+            log_end, is_leased = lanes.log_end_and_lease(self.lane)
+            return log_end > self.lane.cursor
+
         if not _watching.acquire(blocking=False):
             return False
         try:
-            return doorbell.wait_until(
-                lambda: outbox.last_position(lane.shard) > lane.cursor, lane.shard, WATCH_SECONDS
-            ) and lanes.is_leased(lane)
+            return doorbell.wait_until(has_grown, self.lane.shard, WATCH_SECONDS) and is_leased
         finally:
             _watching.release()
 
-    def _progress(self) -> dict[str, object]:
+    def _take_progress(self) -> dict[str, object]:
         """Return the changes to the lane's row; they count as saved."""
         events, self._events, self._is_changed = self._events, 0, False
         # The row is not read again during the lease, so this copy must forget old errors too.
@@ -179,25 +175,21 @@ def _write_in_thread(lane: Lane, progress: dict[str, object]) -> bool:
         release_connections()
 
 
-def _lease_lost() -> links.NotTried:
-    return links.NotTried("The lane's lease was lost to another worker.")
-
-
 @dataclass(slots=True)
 class Batch:
     """What is sent over a lane at once.
 
     Attributes:
         retries: The retries among `parcels`, with their rows.
-        aside: New events that are left to streams, with their streams.
+        for_streams: New events that are left to streams, with their streams.
         end: The log position up to which the batch reaches.
-        is_last: Whether nothing behind it can be sent now.
+        is_last: Whether nothing after it can be sent now.
     """
 
     parcels: Sequence[Parcel]
     send: Send
     retries: Retries
-    aside: Sequence[tuple[Parcel, str]]
+    for_streams: Sequence[tuple[Parcel, str]]
     end: int
     is_last: bool
 
@@ -211,7 +203,7 @@ class BatchPipeline:
         self._is_to_region = leased.lane.destination_kind == DestinationKind.REGION
         self._flow = flow_control.Flow(leased.lane, None, stopping.is_stopping, is_small=True)
         self._next: Batch | None = None
-        self._record: Callable[[], None] | None = None
+        self._pending_record: Callable[[], None] | None = None
 
     def is_current(self) -> bool:
         """Return whether rules and link still allow this connection; members get everything."""
@@ -232,7 +224,7 @@ class BatchPipeline:
             while clock.monotonic() < deadline and not stopping.is_stopping():
                 batch, self._next = self._next, None
                 if batch is None:
-                    self._record_last()
+                    self._record_answered()
                     batch = self._prepare(self._lane.cursor)
                 if batch is None:
                     # The probe may have been the only request, so record its success.
@@ -245,45 +237,44 @@ class BatchPipeline:
                 if self._must_wait_for_limits():
                     return False
         finally:
-            self._record_last()
+            self._record_answered()
         return True
 
-    def _prepare(self, after: int, under_way: Collection[int] = ()) -> Batch | None:
-        """Return what to send next, None if there is nothing.
+    def _prepare(self, after: int, in_flight: Collection[int] = ()) -> Batch | None:
+        """Return the batch that follows the log position `after`, None if there is nothing.
 
-        Args:
-            after: The log position behind which new events begin.
-            under_way: Ids of retries that are being sent at the moment.
+        `in_flight` has the ids of the retries that are being sent at the moment.
         """
         lane, route, sender = self._lane, self._route, self._sender
         window = deliveries.window(self._leased.link)
         events_max = window.of(route.events_max)
-        retries = self._due_retries(max(1, events_max // 5), under_way)
-        fresh_max = max(1, events_max - len(retries))
-        read = outbox.read_after(lane.shard, after, fresh_max)
+        retries = self._due_retries(max(1, events_max // 5), in_flight)
+        new_max = max(1, events_max - len(retries))
+        read = outbox.read_after(lane.shard, after, new_max)
         small_bytes_max = route.small_bytes_max or settings.RS3GW_INLINE_BODY_MAX_BYTES
         bytes_max = window.of(max(BATCH_BODY_BYTES_MAX, small_bytes_max))
         if self._is_to_region:
             bytes_max = flow_control.batch_bytes(lane, None, bytes_max)
-        fresh = _fitting(read, route.head_start_seconds, small_bytes_max, bytes_max)
-        if not fresh and not retries:
+        new = _fitting(read, route.head_start_seconds, small_bytes_max, bytes_max)
+        if not new and not retries:
             return None
-        selected = filter(None, map(route.select, fresh))
-        going, aside = large_transfers.split(lane, selected, small_bytes_max)
-        parcels = [parcel for _, parcel in retries] + going if retries else going
+        selected = filter(None, map(route.select, new))
+        for_lane, for_streams = large_transfers.split(lane, selected, small_bytes_max)
+        parcels = [parcel for _, parcel in retries] + for_lane
+        send: Send = partial(sender.send, parcels)
+        if parcels and isinstance(sender, PeerSender):
+            send = sender.prepare(parcels)
         return Batch(
             parcels=parcels,
-            send=sender.prepare(parcels)
-            if parcels and isinstance(sender, PeerSender)
-            else partial(sender.send, parcels),
+            send=send,
             retries=retries,
-            aside=aside,
-            end=fresh[-1].position if fresh else after,
-            is_last=not fresh or len(fresh) == len(read) < fresh_max,
+            for_streams=for_streams,
+            end=new[-1].position if new else after,
+            is_last=not new or len(new) == len(read) < new_max,
         )
 
-    def _due_retries(self, count_max: int, under_way: Collection[int]) -> Retries:
-        """Return what to send once more; settle what is no longer meant for the destination."""
+    def _due_retries(self, count_max: int, in_flight: Collection[int]) -> Retries:
+        """Return the retries that are due, and skip those that no rule selects any more."""
         if database.fetch_one(_ANY_RETRY, (self._lane.pk,)) is None:
             return ()
         due = Delivery.objects.filter(
@@ -291,19 +282,20 @@ class BatchPipeline:
             state=DeliveryState.RETRY,
             stream="",
             next_attempt_at__lte=clock.utcnow(),
-        ).exclude(pk__in=under_way)
+        ).exclude(pk__in=in_flight)
         by_event = {d.event_id: d for d in due.order_by("next_attempt_at")[:count_max]}
-        found = [(entry, self._route.select(entry)) for entry in outbox.read_rows(list(by_event))]
-        obsolete = [by_event[entry.row_id].pk for entry, parcel in found if parcel is None]
+        entries = outbox.read_rows(list(by_event))
+        retries = [(by_event[entry.row_id], self._route.select(entry)) for entry in entries]
+        obsolete = [row.pk for row, parcel in retries if parcel is None]
         if obsolete:
             Delivery.objects.filter(pk__in=obsolete).update(
                 state=DeliveryState.SKIPPED, reason=NOT_MEANT, settled_at=clock.utcnow()
             )
-        return [(by_event[entry.row_id], parcel) for entry, parcel in found if parcel is not None]
+        return [(row, parcel) for row, parcel in retries if parcel is not None]
 
     def _send(self, batch: Batch) -> None:
-        if batch.aside:
-            large_transfers.set_aside(self._lane, batch.aside)
+        if batch.for_streams:
+            large_transfers.leave_to_streams(self._lane, batch.for_streams)
         started = clock.monotonic()
         request_ids.begin_batch()
         # The outcome is logged during the next batch, with the request id of this one.
@@ -315,18 +307,18 @@ class BatchPipeline:
             if self._is_to_region:
                 flow_control.charge_rules(batch.parcels, sent_bytes)
             deliveries.note_success(self._leased.link, clock.monotonic() - started)
-        self._record_last()
-        self._record = partial(context.run, self._record_outcome, batch, results, started)
+        self._record_answered()
+        self._pending_record = partial(context.run, self._record_outcome, batch, results, started)
 
-    def _record_last(self) -> None:
+    def _record_answered(self) -> None:
         """Record the outcome of the batch that was answered last."""
-        record, self._record = self._record, None
+        record, self._pending_record = self._pending_record, None
         if record is not None:
             record()
 
     def _work_meanwhile(self, batch: Batch) -> None:
         """Use the time until the answer arrives; may be called more than once for a batch."""
-        self._record_last()
+        self._record_answered()
         if not batch.is_last and self._next is None:
             self._next = self._prepare(batch.end, {delivery.pk for delivery, _ in batch.retries})
 
@@ -351,7 +343,7 @@ class BatchPipeline:
                 clock.sleep(seconds)
             return False
         rates.sent(lane.pk, 0, seconds)
-        self._record_last()
+        self._record_answered()
         self._leased.save()
         next_at = clock.utcnow() + timedelta(seconds=seconds)
         return lanes.update_leased(lane, next_attempt_at=next_at)
@@ -362,7 +354,7 @@ def _fitting(
 ) -> Sequence[LogEntry]:
     """Return the first entries that are old enough and whose small bodies fit into a request.
 
-    Larger bodies do not count: they are sent beside the lane.
+    Larger bodies do not count: streams send them.
     """
     newest_ms = (clock.now() - head_start_seconds) * 1000
     total_bytes = 0
@@ -379,9 +371,7 @@ def _fitting(
 def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, stays: bool = False) -> int:
     """Send what a lane has, unless another worker does; return the number of delivered events.
 
-    Args:
-        seconds_max: No new batch begins after this time.
-        stays: Wait a moment for more once everything is sent.
+    No batch begins after `seconds_max`. With `stays`, it waits a moment for more at the end.
     """
     delivered = 0
     deadline = clock.monotonic() + seconds_max
@@ -395,7 +385,7 @@ def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, stays: bool =
         finally:
             leased.close()
         delivered += leased.delivered
-        # Nobody was woken for a change that was committed during the lease: look once more.
+        # Nobody was woken for a change that was committed during the lease, so check again.
         if not can_go_on or stopping.is_stopping() or clock.monotonic() > deadline:
             return delivered
         if lane_id not in lanes.grown_lane_ids([lane.shard]):
@@ -448,9 +438,9 @@ def _skip_confirmed(leased: LeasedLane, route: Route, sender: Sender) -> None:
     is_short = outbox.last_position(lane.shard) - lane.cursor <= UNASKED_EVENTS_MAX
     if is_short and not is_pushed and sender.client.address in cluster_transport.spoken:
         return
-    own = identity.load().actor | lane.shard
-    frontier = transport.read_frontiers(sender.client).get(own, 0)
-    confirmed = outbox.position_confirmed(lane.shard, lane.cursor, own, frontier)
+    actor = identity.load().actor | lane.shard
+    frontier = transport.read_frontiers(sender.client).get(actor, 0)
+    confirmed = outbox.position_confirmed(lane.shard, lane.cursor, actor, frontier)
     if confirmed > lane.cursor:
         leased.advance(confirmed, confirmed - lane.cursor)
 

@@ -13,7 +13,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, TypeVar, cast
+from typing import Any, TypeVar
 
 import redis
 from django.conf import settings
@@ -40,7 +40,7 @@ REFRESH_SECONDS = 1.0
 logger = logging.getLogger(__name__)
 KEEP_MS = 3_600_000
 ANSWER_SECONDS_MAX = 0.5
-REST_SECONDS = 5.0
+REDIS_RETRY_SECONDS = 5.0
 CONFLICTS_MAX = 20
 SOCKET_SCHEME = "redis+socket://"
 T = TypeVar("T")
@@ -50,8 +50,8 @@ PIECE_SECONDS = 0.1
 PIECE_BYTES_MIN = 256
 PIECE_BYTES_MAX = 1024 * 1024
 BATCH_BYTES_MIN = 16 * 1024
-# A body that needs more time than this is sent beside its lane.
-PROMPT_SECONDS = 1.0
+# A body that needs more time than this is left to a stream.
+WITH_LANE_SECONDS = 1.0
 # Approximate size of an event without its body, used to divide a batch between rules.
 EVENT_BYTES = 500
 WAIT_SECONDS_MAX = 0.25
@@ -68,7 +68,7 @@ cached_limits = Expiring(_read_limits, REFRESH_SECONDS)
 forget_limits = cached_limits.forget
 
 
-def limit_of_rule(rule: Rule) -> Limit:
+def _limit_set_in(rule: Rule) -> Limit:
     """Return the limit that is set in a rule, unless an operator has lifted it."""
     lifted = cached_limits.get().get((LimitScope.RULE.value, rule.name), Limit())
     try:
@@ -83,43 +83,43 @@ def limit_of_rule(rule: Rule) -> Limit:
     )
 
 
-def shared_limits(region: str) -> tuple[Bound, ...]:
+def region_limits(region: str) -> tuple[Bound, ...]:
     """Return the limits for all traffic to a region: the node's and the region's."""
     names = ((LimitScope.NODE.value, ""), (LimitScope.REGION.value, region))
-    known = cached_limits.get()
-    if not known:
+    limits = cached_limits.get()
+    if not limits:
         return ()
-    return _bounds({"/".join(name): known.get(name, Limit()) for name in names})
+    return _bounds({"/".join(name): limits.get(name, Limit()) for name in names})
 
 
 def tightest_limit(region: str) -> Bound | None:
     """Return the lowest limit of a region, None if there is none; its name is `scope/name`."""
-    return min(shared_limits(region), key=lambda bound: bound.bytes_per_second, default=None)
+    return min(region_limits(region), key=lambda bound: bound.bytes_per_second, default=None)
 
 
 def tightest_rule_limit(region: str) -> Bound | None:
     """Return the limit of the only rule that leads to a region, None if there are several."""
-    found = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
-    rules = list(found.select_related("region")[:2])
-    bounds = own_limits(rules[0].to_rule()) if len(rules) == 1 else ()
+    enabled = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
+    rules = list(enabled.select_related("region")[:2])
+    bounds = rule_limits(rules[0].to_rule()) if len(rules) == 1 else ()
     return min(bounds, key=lambda bound: bound.bytes_per_second, default=None)
 
 
-def own_limits(rule: Rule | None) -> tuple[Bound, ...]:
+def rule_limits(rule: Rule | None) -> tuple[Bound, ...]:
     """Return the limits of a rule and of its bucket."""
-    if rule is None or not (
-        rule.bandwidth_bytes_per_second or rule.schedule or cached_limits.get()
-    ):
+    if rule is None:
         return ()
-    scope = LimitScope.BUCKET.value
-    of_bucket = cached_limits.get().get((scope, rule.bucket), Limit())
-    return _bounds({f"{scope}/{rule.bucket}": of_bucket, f"rule/{rule.name}": limit_of_rule(rule)})
+    limits, scope = cached_limits.get(), LimitScope.BUCKET.value
+    if not (limits or rule.bandwidth_bytes_per_second or rule.schedule):
+        return ()
+    of_bucket = limits.get((scope, rule.bucket), Limit())
+    return _bounds({f"{scope}/{rule.bucket}": of_bucket, f"rule/{rule.name}": _limit_set_in(rule)})
 
 
 def _bounds(limits: dict[str, Limit]) -> tuple[Bound, ...]:
     now = clock.now()
-    rates = {name: limit.rate_at(now) for name, limit in limits.items()}
-    return tuple(Bound(name, float(rate)) for name, rate in rates.items() if rate)
+    allowed = {name: limit.rate_at(now) for name, limit in limits.items()}
+    return tuple(Bound(name, float(rate)) for name, rate in allowed.items() if rate)
 
 
 class Meter:
@@ -143,7 +143,7 @@ class Meter:
         with self._lock:
             shared = self._in_redis(lambda client: _change(client, names, change))
             if shared is not None:
-                return cast("Tickets", shared)
+                return shared
             levels, tickets = change(self._levels)
             self._levels = dict(levels)
             return tickets
@@ -154,15 +154,20 @@ class Meter:
             return 0.0
         with self._lock:
             levels = self._in_redis(lambda client: _read(client, [b.name for b in bounds]))
-            known = self._levels if levels is None else cast("Levels", levels)
-        return traffic_classes.wait_seconds(known, bounds, traffic, tickets, now=clock.monotonic())
+            if levels is None:
+                levels = self._levels
+        return traffic_classes.wait_seconds(levels, bounds, traffic, tickets, now=clock.monotonic())
+
+    def debt_seconds(self, bounds: Sequence[Bound], traffic: Traffic) -> float:
+        """Return how long to wait until the bytes counted so far are within the limits."""
+        return self.wait_seconds(bounds, traffic, self.take(bounds, traffic, 0)) if bounds else 0.0
 
     def forget(self) -> None:
         """For tests."""
         with self._lock:
             self._levels, self._client, self._retry_redis_at = {}, None, 0.0
 
-    def _in_redis(self, work: Callable[[Any], object]) -> object | None:
+    def _in_redis(self, work: Callable[[Any], T]) -> T | None:
         """Return the result of `work`, None if Redis does not answer."""
         now = clock.monotonic()
         if now < self._retry_redis_at:
@@ -176,20 +181,20 @@ class Meter:
             logger.warning(
                 "Redis does not answer; this process counts bandwidth by itself: %s", error
             )
-        self._retry_redis_at = now + REST_SECONDS
+        self._retry_redis_at = now + REDIS_RETRY_SECONDS
         return None
 
 
 def _connect(url: str) -> Any:
     """Return a client of the broker, None if the broker is not Redis."""
-    waits: dict[str, Any] = {
-        "socket_timeout": ANSWER_SECONDS_MAX,
-        "socket_connect_timeout": ANSWER_SECONDS_MAX,
-    }
     if url.startswith(SOCKET_SCHEME):
         path = url.removeprefix(SOCKET_SCHEME).partition("?")[0]
         return redis.Redis(unix_socket_path=path, socket_timeout=ANSWER_SECONDS_MAX)
-    return redis.Redis.from_url(url, **waits) if url.startswith("redis") else None
+    if not url.startswith("redis"):
+        return None
+    return redis.Redis.from_url(
+        url, socket_timeout=ANSWER_SECONDS_MAX, socket_connect_timeout=ANSWER_SECONDS_MAX
+    )
 
 
 def _key(name: str) -> str:
@@ -197,8 +202,8 @@ def _key(name: str) -> str:
 
 
 def _read(client: Any, names: Sequence[str]) -> Levels:
-    found = client.mget([_key(name) for name in names])
-    return {name: _decode(text) for name, text in zip(names, found, strict=True) if text}
+    texts = client.mget([_key(name) for name in names])
+    return {name: _decode(text) for name, text in zip(names, texts, strict=True) if text}
 
 
 def _change(client: Any, names: Sequence[str], change: Change) -> Tickets:
@@ -286,32 +291,21 @@ class Flow:
         """Run a function that sends for this flow and returns its bytes and its results."""
         with begin(self):
             sent_bytes, results = send()
-        self.settle(sent_bytes)
-        return sent_bytes, results
-
-    def settle(self, sent_bytes: int) -> None:
-        """Count the bytes that were sent without `paced`; `sent_bytes` includes the paced ones."""
+        # `paced` has counted its bytes already.
         with self._counting:
             rest_bytes = max(0, sent_bytes - self._paced_bytes)
             self._paced_bytes = 0
         rates.sent(self.lane.pk, rest_bytes)
         if bounds := bounds_of(self.lane, self._rule):
             meter.take(bounds, self._traffic, rest_bytes)
+        return sent_bytes, results
 
     def debt_seconds(self) -> float:
         """Return how long to wait until the bytes sent so far are within the limits."""
-        bounds = bounds_of(self.lane, self._rule)
-        if not bounds:
-            return 0.0
-        tickets = meter.take(bounds, self._traffic, 0)
-        return meter.wait_seconds(bounds, self._traffic, tickets)
+        return meter.debt_seconds(bounds_of(self.lane, self._rule), self._traffic)
 
     def pay(self) -> None:
-        """Wait until the bytes sent so far are within the limits.
-
-        Raises:
-            Halted: The transfer must end before.
-        """
+        """Wait until the bytes sent so far are within the limits, or raise `Halted`."""
         began = clock.monotonic()
         while seconds := self.debt_seconds():
             if self.must_end():
@@ -407,19 +401,21 @@ def bounds_of(lane: Lane, rule: Rule | None) -> tuple[Bound, ...]:
     """Return the limits that hold now; traffic between members has none."""
     if lane.destination_kind != DestinationKind.REGION:
         return ()
-    return shared_limits(lane.destination) + own_limits(rule)
+    return region_limits(lane.destination) + rule_limits(rule)
 
 
-def batch_bytes(lane: Lane, rule: Rule | None, most: int) -> int:
+def batch_bytes(lane: Lane, rule: Rule | None, bytes_max: int) -> int:
     """Return how many bytes to send in one request: what the limits allow in a second."""
-    least = min((bound.bytes_per_second for bound in bounds_of(lane, rule)), default=most)
-    return int(max(BATCH_BYTES_MIN, min(most, least)))
+    lowest_rate = min(
+        (bound.bytes_per_second for bound in bounds_of(lane, rule)), default=bytes_max
+    )
+    return int(max(BATCH_BYTES_MIN, min(bytes_max, lowest_rate)))
 
 
-def prompt_bytes(lane: Lane, rule: Rule | None, most: int) -> int:
+def with_lane_bytes(lane: Lane, rule: Rule | None, bytes_max: int) -> int:
     """Return up to which size a body is sent with its lane, because it delays nothing there."""
-    rates_now = [bound.bytes_per_second for bound in bounds_of(lane, rule)]
-    return min([most, *(max(BATCH_BYTES_MIN, int(r * PROMPT_SECONDS)) for r in rates_now)])
+    allowed = [int(bound.bytes_per_second * WITH_LANE_SECONDS) for bound in bounds_of(lane, rule)]
+    return min([bytes_max, *(max(BATCH_BYTES_MIN, size_bytes) for size_bytes in allowed)])
 
 
 def charge_rules(parcels: Sequence[Parcel], sent_bytes: int) -> None:
@@ -433,11 +429,11 @@ def charge_rules(parcels: Sequence[Parcel], sent_bytes: int) -> None:
             sizes[rule.name] = sizes.get(rule.name, 0) + size_bytes + EVENT_BYTES
     for name, size_bytes in sizes.items():
         part_bytes = sent_bytes * size_bytes // sum(sizes.values())
-        meter.take(own_limits(rules[name]), Traffic.CHANGES, part_bytes)
+        meter.take(rule_limits(rules[name]), Traffic.CHANGES, part_bytes)
 
 
 def _piece_bytes(bounds: Sequence[Bound]) -> int:
     if not bounds:
         return PIECE_BYTES_MAX
-    least = min(bound.bytes_per_second for bound in bounds)
-    return int(min(PIECE_BYTES_MAX, max(PIECE_BYTES_MIN, least * PIECE_SECONDS)))
+    lowest_rate = min(bound.bytes_per_second for bound in bounds)
+    return int(min(PIECE_BYTES_MAX, max(PIECE_BYTES_MIN, lowest_rate * PIECE_SECONDS)))

@@ -30,7 +30,7 @@ from rs3gw.storage.models import ClockShard
 
 LEASE_SECONDS = 60
 # How long the database may take to answer a query that compares with the present time.
-LOOK_SECONDS_MAX = 60
+QUERY_SECONDS_MAX = 60
 # Tokens of this process's leases begin with `_PROCESS`; `_in_use` has those that still count.
 _PROCESS = uuid4().hex[:8]
 _in_use: set[str] = set()
@@ -45,9 +45,9 @@ _WAITING = (
     "(SELECT 1 FROM replication_lane l LEFT JOIN storage_clockshard c ON c.shard = l.shard "
     "WHERE l.lease_token <> '' OR (l.state = 'running' AND l.cursor < c.position))"
 )
-_LEASE = (
-    "SELECT lease_until FROM replication_lane "
-    "WHERE id = %s AND lease_token = %s AND state = 'running'"
+_LOG_END_AND_LEASE = (
+    "SELECT c.position, l.lease_until FROM storage_clockshard c LEFT JOIN replication_lane l "
+    "ON l.id = %s AND l.lease_token = %s AND l.state = 'running' WHERE c.shard = %s"
 )
 all_lanes = prepared(Lane.objects.all())
 _first_retry = prepared(Delivery.objects.filter(state=DeliveryState.RETRY).values_list("pk")[:1])
@@ -116,32 +116,27 @@ def restart_region_lanes(region_name: str, bucket: str = "") -> None:
 
 
 def grown_lane_ids(shards: Collection[int], *, for_members: bool = True) -> list[int]:
-    """Return the lanes that have new events and that no worker has leased, with one statement.
-
-    Args:
-        shards: Only lanes of these shards.
-        for_members: Include lanes to members of this region.
-    """
+    """Return the lanes of these shards that have new events and no worker, with one statement."""
     now = clock.utcnow()
     backoff_end, lease_end = _longest_ends(now)
-    found = database.fetch_all(_GROWN, (for_members, identity.load().node_id))
+    grown = database.fetch_all(_GROWN, (for_members, identity.load().node_id))
     return [
         lane_id
-        for lane_id, shard, backoff_until, leased_until in found
+        for lane_id, shard, backoff_until, leased_until in grown
         if shard in shards
         and not _is_within(backoff_until, now, backoff_end)
         and not _is_within(leased_until, now, lease_end)
     ]
 
 
+def _is_within(moment: object, start: datetime, end: datetime) -> bool:
+    return moment is not None and start < database.moment(moment) <= end
+
+
 def is_anything_waiting() -> bool:
     """Return whether any event waits for a destination, or is on its way there."""
     row = database.fetch_one(_WAITING, ())
     return row is not None and bool(row[0])
-
-
-def _is_within(moment: object, start: datetime, end: datetime) -> bool:
-    return moment is not None and start < database.moment(moment) <= end
 
 
 def due_lane_ids() -> list[int]:
@@ -165,20 +160,20 @@ def due_lane_ids() -> list[int]:
 def _is_free(now: datetime) -> Q:
     """Return the condition that a lane is neither leased nor backing off.
 
-    A time that is too far in the future was saved while the clock was wrong, and counts as past.
+    A time that is too far in the future was saved while the clock was wrong, and counts as over.
     """
     backoff_end, lease_end = _longest_ends(now)
     backs_off = Q(next_attempt_at__gt=now, next_attempt_at__lte=backoff_end)
-    is_held = Q(lease_until__gt=now, lease_until__lte=lease_end)
-    return ~backs_off & ~is_held
+    is_leased = Q(lease_until__gt=now, lease_until__lte=lease_end)
+    return ~backs_off & ~is_leased
 
 
 def _longest_ends(now: datetime) -> tuple[datetime, datetime]:
     """Return until when a lane can back off, and until when it can be leased, at most."""
     longest = max(LANE_BACK_OFF_CAP_SECONDS, settings.RS3GW_BREAKER_OPEN_MAX_SECONDS)
     return (
-        now + timedelta(seconds=longest + LOOK_SECONDS_MAX),
-        now + timedelta(seconds=LEASE_SECONDS + LOOK_SECONDS_MAX),
+        now + timedelta(seconds=longest + QUERY_SECONDS_MAX),
+        now + timedelta(seconds=LEASE_SECONDS + QUERY_SECONDS_MAX),
     )
 
 
@@ -197,13 +192,14 @@ def take_lease(lane_id: int, now: datetime) -> Lane | None:
 
 def update_leased(lane: Lane, **fields: object) -> bool:
     """Change a leased lane; return False if the lease was lost."""
-    held = Lane.objects.filter(pk=lane.pk, lease_token=lane.lease_token)
-    return held.update(**fields) == 1
+    return Lane.objects.filter(pk=lane.pk, lease_token=lane.lease_token).update(**fields) == 1
 
 
-def is_leased(lane: Lane) -> bool:
-    row = database.fetch_one(_LEASE, (lane.pk, lane.lease_token))
-    return row is not None and database.moment(row[0]) > clock.utcnow()
+def log_end_and_lease(lane: Lane) -> tuple[int, bool]:
+    """Return the last position of a lane's shard, and whether the lane runs under this lease."""
+    row = database.fetch_one(_LOG_END_AND_LEASE, (lane.pk, lane.lease_token, lane.shard))
+    position, lease_until = row or (0, None)
+    return position, lease_until is not None and database.moment(lease_until) > clock.utcnow()
 
 
 def release(lane: Lane, **fields: object) -> None:
@@ -263,11 +259,11 @@ def unfinished_member_lanes() -> dict[Lane, int]:
     positions = dict(ClockShard.objects.values_list("shard", "position"))
     retrying = Count("deliveries", filter=Q(deliveries__state=DeliveryState.RETRY))
     members = Lane.objects.filter(destination_kind=DestinationKind.MEMBER)
-    found = {
-        lane: max(0, positions.get(lane.shard, 0) - lane.cursor) + count
-        for lane, count in ((lane, lane.retrying) for lane in members.annotate(retrying=retrying))
+    return {
+        lane: left
+        for lane in members.annotate(retrying=retrying)
+        if (left := max(0, positions.get(lane.shard, 0) - lane.cursor) + lane.retrying)
     }
-    return {lane: left for lane, left in found.items() if left}
 
 
 def wake_lanes(name: str, *, kind: str = DestinationKind.MEMBER) -> None:

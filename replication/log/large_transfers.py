@@ -1,4 +1,4 @@
-"""Sends events beside their lane: large bodies, and events whose rule is out of bandwidth.
+"""Sends events that would delay their lane: large bodies, and rules that are out of bandwidth.
 
 The lane passes such an event and leaves a row in `Delivery`, which names a stream. One thread at a
 time sends a stream, for a limited turn. So neither a large body nor a low limit delays other
@@ -25,7 +25,7 @@ from replication.log.core.traffic_classes import Traffic
 from replication.log.doorbell import QUEUE_CARRY, TASK_CARRY
 from replication.log.flow_control import meter
 from replication.log.routes import route_of
-from replication.log.senders import Parcel, Route, Sender
+from replication.log.senders import Parcel, Retries, Route, Sender
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane, LaneState
 from rs3gw.common import clock, request_ids, stopping
 from rs3gw.common.prepared_query import prepared
@@ -47,34 +47,31 @@ _WAITING = (
 )
 _first_stream = prepared(_WAITING.exclude(stream="")[:1])
 
-Portion = Sequence[tuple[Delivery, Parcel]]
-
 
 def split(
     lane: Lane, parcels: Iterable[Parcel], small_bytes_max: int
 ) -> tuple[list[Parcel], list[tuple[Parcel, str]]]:
     """Return the events that are sent with their lane, and the others with their streams.
 
-    Args:
-        small_bytes_max: Size of the largest body that is sent with the lane.
+    `small_bytes_max` is the size of the largest body that is sent with the lane.
     """
-    going: list[Parcel] = []
-    aside: list[tuple[Parcel, str]] = []
-    held: dict[str, bool] = {}
-    at_once_max = min(small_bytes_max, flow_control.BATCH_BYTES_MIN)
+    for_lane: list[Parcel] = []
+    for_streams: list[tuple[Parcel, str]] = []
+    must_wait: dict[str, bool] = {}
+    always_small_bytes = min(small_bytes_max, flow_control.BATCH_BYTES_MIN)
     for parcel in parcels:
         rule, stream = parcel.rule, ""
-        if parcel.entry.event.body_size_bytes > at_once_max:
+        if parcel.entry.event.body_size_bytes > always_small_bytes:
             stream = _stream_of_bodies(lane, parcel, small_bytes_max)
         if rule is not None and not stream:
-            if rule.name not in held:
-                held[rule.name] = _is_used_up(rule)
-            stream = traffic_classes.beside(rule.name) if held[rule.name] else ""
+            if rule.name not in must_wait:
+                must_wait[rule.name] = _is_out_of_bandwidth(rule)
+            stream = traffic_classes.small_stream(rule.name) if must_wait[rule.name] else ""
         if stream:
-            aside.append((parcel, stream))
+            for_streams.append((parcel, stream))
         else:
-            going.append(parcel)
-    return going, aside
+            for_lane.append(parcel)
+    return for_lane, for_streams
 
 
 def _stream_of_bodies(lane: Lane, parcel: Parcel, small_bytes_max: int) -> str:
@@ -86,7 +83,7 @@ def _stream_of_bodies(lane: Lane, parcel: Parcel, small_bytes_max: int) -> str:
         wanted = [body for body in wanted if lane.destination in placement.holder_ids(body[0])]
     sizes = [size for _, size in wanted]
     if max(sizes, default=0) > flow_control.BATCH_BYTES_MIN:
-        small_bytes_max = flow_control.prompt_bytes(lane, parcel.rule, small_bytes_max)
+        small_bytes_max = flow_control.with_lane_bytes(lane, parcel.rule, small_bytes_max)
     return traffic_classes.stream_of(
         sizes,
         parcel.rule.name if parcel.rule else "",
@@ -95,16 +92,12 @@ def _stream_of_bodies(lane: Lane, parcel: Parcel, small_bytes_max: int) -> str:
     )
 
 
-def _is_used_up(rule: Rule) -> bool:
+def _is_out_of_bandwidth(rule: Rule) -> bool:
     """Return whether small changes of a rule have to wait for its bandwidth limits."""
-    bounds = flow_control.own_limits(rule)
-    if not bounds:
-        return False
-    tickets = meter.take(bounds, Traffic.CHANGES, 0)
-    return meter.wait_seconds(bounds, Traffic.CHANGES, tickets) > OWED_SECONDS_MAX
+    return meter.debt_seconds(flow_control.rule_limits(rule), Traffic.CHANGES) > OWED_SECONDS_MAX
 
 
-def set_aside(lane: Lane, parcels: Sequence[tuple[Parcel, str]]) -> None:
+def leave_to_streams(lane: Lane, parcels: Sequence[tuple[Parcel, str]]) -> None:
     """Leave events to their streams, and ask the worker to send those."""
     now = clock.utcnow()
     rows = [
@@ -150,15 +143,15 @@ def due() -> list[tuple[int, str]]:
 
     The rows are read one by one through an index, because there may be very many.
     """
-    found: list[tuple[int, str]] = []
+    waiting: list[tuple[int, str]] = []
     last = next(iter(_first_stream()), None)
     while last is not None:
-        found.append(last)
+        waiting.append(last)
         lane_id, stream = last
         same_lane = _WAITING.filter(lane_id=lane_id, stream__gt=stream)
         others = _WAITING.filter(lane_id__gt=lane_id).exclude(stream="")
         last = same_lane.first() or others.first()
-    return [key for key in found if key not in _sending]
+    return [key for key in waiting if key not in _sending]
 
 
 def carry(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bool:
@@ -172,11 +165,8 @@ def carry(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bo
     try:
         lane = Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).first()
         route = None if lane is None else route_of(lane)
-        if (
-            lane is None
-            or route is None
-            or flow_control.is_stopped(lane_id, traffic_classes.rule_of(stream))
-        ):
+        rule_name = traffic_classes.rule_of(stream)
+        if lane is None or route is None or flow_control.is_stopped(lane_id, rule_name):
             return False
         return _StreamTurn(lane, route, stream, deadline).run()
     finally:
@@ -184,20 +174,19 @@ def carry(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bo
 
 
 def carry_all(lane_id: int, *, seconds_max: float) -> None:
-    for found_id, stream in due():
-        if found_id == lane_id:
+    for due_lane_id, stream in due():
+        if due_lane_id == lane_id:
             carry(lane_id, stream, seconds_max=seconds_max)
 
 
 class _StreamTurn:
-    """One turn of a stream."""
-
     def __init__(self, lane: Lane, route: Route, stream: str, deadline: float) -> None:
         self._lane = lane
+        self._link = links.of_lane(lane)
         self._route = route
         self._stream = stream
         self._deadline = deadline
-        self._portion: Portion = []
+        self._portion: Retries = []
 
     def _must_end(self) -> bool:
         return stopping.is_stopping() or clock.monotonic() > self._deadline
@@ -205,16 +194,14 @@ class _StreamTurn:
     def run(self) -> bool:
         """Send until nothing is left or the turn ends; return whether something is left."""
         try:
-            key = links.of_lane(self._lane)
-            sender = deliveries.connect(key, self._route)
-            is_probe = sender is not None and links.get(key).state is BreakerState.HALF_OPEN
+            sender = deliveries.connect(self._link, self._route)
+            is_probe = sender is not None and links.get(self._link).state is BreakerState.HALF_OPEN
             while sender is not None and not self._must_end():
                 self._portion = self._next_portion()
                 if not self._portion:
                     if is_probe:
-                        # The destination answered the probe. Nobody else may send until that is
-                        # recorded.
-                        deliveries.note_success(key)
+                        # Nobody else may send until the answer to the probe is recorded.
+                        deliveries.note_success(self._link)
                     return False
                 self._send(sender)
         except flow_control.Halted:
@@ -224,7 +211,7 @@ class _StreamTurn:
             return False
         return sender is not None
 
-    def _next_portion(self) -> Portion:
+    def _next_portion(self) -> Retries:
         """Return the next events of the stream that the destination still gets."""
         is_large = self._stream.startswith(traffic_classes.LARGE)
         events_max = 1 if is_large else min(PORTION_EVENTS_MAX, self._route.events_max)
@@ -238,18 +225,16 @@ class _StreamTurn:
             by_event = {row.event_id: row for row in rows}
             if not by_event:
                 return []
-            found = [
+            selected = [
                 (by_event[entry.row_id], self._route.select(entry))
                 for entry in outbox.read_rows(list(by_event))
             ]
-            needed = [
-                (row, parcel) for row, parcel in found if parcel and self._is_still_needed(parcel)
-            ]
-            _drop({row.pk for row in by_event.values()} - {row.pk for row, _ in needed})
+            needed = [(row, one) for row, one in selected if one and self._is_still_needed(one)]
+            _delete_rows({row.pk for row in by_event.values()} - {row.pk for row, _ in needed})
             if needed:
-                return self._cut(needed)
+                return self._first_request(needed)
 
-    def _cut(self, needed: Portion) -> Portion:
+    def _first_request(self, needed: Retries) -> Retries:
         """Return the first of these events that fit into one request and belong to one rule."""
         first = needed[0][1].rule
         same = [(row, parcel) for row, parcel in needed if parcel.rule == first]
@@ -274,23 +259,23 @@ class _StreamTurn:
     def _send(self, sender: Sender) -> None:
         lane, parcels = self._lane, [parcel for _, parcel in self._portion]
         is_small = self._stream.startswith(traffic_classes.SMALL)
-        sending = flow_control.Flow(lane, parcels[0].rule, self._must_end, is_small=is_small)
+        flow = flow_control.Flow(lane, parcels[0].rule, self._must_end, is_small=is_small)
         started = clock.monotonic()
         request_ids.begin_batch()
-        sending.pay()
-        _, results = sending.send(lambda: sender.send(parcels))
+        flow.pay()
+        _, results = flow.send(lambda: sender.send(parcels))
         acked, _ = deliveries.record(lane, parcels, results, self._portion, started)
-        _drop({row.pk for row, parcel in self._portion if parcel.entry.position in acked})
+        _delete_rows({row.pk for row, parcel in self._portion if parcel.entry.position in acked})
         Lane.objects.filter(pk=lane.pk).update(
             events_delivered=F("events_delivered") + len(acked),
             last_success_at=clock.utcnow(),
             **rates.unsaved(lane),
         )
-        deliveries.note_success(links.of_lane(lane))
+        deliveries.note_success(self._link)
 
     def _back_off(self, error: cluster_transport.PeerError) -> None:
         """Try the failed events again later; the destination keeps what it has of a body."""
-        asked_seconds = deliveries.note_failure(links.of_lane(self._lane), error)
+        asked_seconds = deliveries.note_failure(self._link, error)
         wait_seconds = asked_seconds or core.lane_back_off(1, random.Random())
         now = clock.utcnow()
         rows = Delivery.objects.filter(pk__in=[row.pk for row, _ in self._portion])
@@ -306,6 +291,6 @@ class _StreamTurn:
         )
 
 
-def _drop(ids: Collection[int]) -> None:
+def _delete_rows(ids: Collection[int]) -> None:
     if ids:
         Delivery.objects.filter(pk__in=ids).delete()

@@ -7,7 +7,7 @@ import logging
 import random
 import threading
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from operator import itemgetter
 
@@ -69,7 +69,7 @@ def breaker_of(row: PeerLink) -> Breaker:
     )
 
 
-def fields_of(breaker: Breaker) -> dict[str, object]:
+def _columns_of(breaker: Breaker) -> dict[str, object]:
     return {
         "state": breaker.state.value,
         "since": _moment(breaker.since),
@@ -118,7 +118,7 @@ def limits() -> BreakerLimits:
 _all_links = prepared(PeerLink.objects.all())
 
 
-class _Rows:
+class _Breakers:
     """The breakers as this process knows them, with the results that it has counted itself."""
 
     def __init__(self) -> None:
@@ -140,9 +140,9 @@ class _Rows:
                 # Other threads use the old rows instead of reading them too.
                 self._read_at = clock.monotonic()
         if is_old:
-            found = {key_of(row): breaker_of(row) for row in _all_links()}
+            rows = {key_of(row): breaker_of(row) for row in _all_links()}
             with self._lock:
-                self._rows = found
+                self._rows = rows
         with self._lock:
             return self.with_counts(key, self._rows.get(key, Breaker()))
 
@@ -169,18 +169,18 @@ class _Rows:
             self._rows, self._counted, self._steady_until = {}, {}, {}
 
 
-_rows = _Rows()
+_breakers = _Breakers()
 _probing: set[LinkKey] = set()
-forget = _rows.forget
-get = _rows.get
+forget = _breakers.forget
+get = _breakers.get
 
 
 def permission(key: LinkKey) -> Permission:
     """Return what may be sent; with PROBE only the caller may probe, and must `record` it."""
     now = clock.now()
-    asked = get(key).permission(now)
-    if asked is not Permission.PROBE:
-        return asked
+    allowed = get(key).permission(now)
+    if allowed is not Permission.PROBE:
+        return allowed
     return Permission.PROBE if _claim_probe(key, now) else Permission.WAIT
 
 
@@ -202,10 +202,9 @@ def next_try_at(key: LinkKey) -> datetime:
 def record(key: LinkKey, outcome: Outcome | None, reason: str = "") -> bool:
     """Note the result of a request; return whether the destination has come back.
 
-    Args:
-        outcome: None if no request was sent.
+    `outcome` is None if no request was sent.
     """
-    if outcome is None or (outcome is Outcome.OK and _rows.is_steady(key)):
+    if outcome is None or (outcome is Outcome.OK and _breakers.is_steady(key)):
         return False
 
     def change(breaker: Breaker) -> Breaker:
@@ -216,7 +215,7 @@ def record(key: LinkKey, outcome: Outcome | None, reason: str = "") -> bool:
     before = get(key)
     after = change(before)
     if core.is_same_row(before, after):
-        _rows.put(key, after)
+        _breakers.put(key, after)
         return False
     if not _change(key, change):
         return False
@@ -248,10 +247,10 @@ def outcome_of(error: Exception) -> Outcome | None:
 def is_avoided(node_id: str) -> bool:
     """Return whether writers must not wait for a member; start a probe if one is due."""
     key = of_member(node_id)
-    asked = get(key).permission(clock.now())
-    if asked is Permission.PROBE:
+    allowed = get(key).permission(clock.now())
+    if allowed is Permission.PROBE:
         start_probe(key)
-    return asked is not Permission.SEND
+    return allowed is not Permission.SEND
 
 
 def member_failed(node_id: str) -> None:
@@ -276,43 +275,42 @@ def member_failed(node_id: str) -> None:
 
 def member_heard(node_id: str) -> None:
     """Probe an unreachable member soon, because a message from it has arrived."""
-    _probe_member_early(node_id, core.heard_of)
+    _probe_member_early(node_id, core.after_message)
 
 
 def member_returned(node_id: str) -> None:
     """Probe a member soon, because it is active again."""
-    _probe_member_early(node_id, core.hurried)
+    _probe_member_early(node_id, core.with_early_probe)
 
 
-def _probe_member_early(node_id: str, how: Callable[..., Breaker]) -> None:
+def _probe_member_early(node_id: str, reschedule: Callable[..., Breaker]) -> None:
     for traffic in LinkTraffic:
         key = of_member(node_id, traffic)
-        if _probe_early(key, how) and traffic is LinkTraffic.CONTROL:
+        if _probe_early(key, reschedule) and traffic is LinkTraffic.CONTROL:
             start_probe(key)
 
 
 def region_heard(name: str) -> None:
     """Probe an unreachable region soon, because a message from it has arrived."""
-    _probe_early(of_region(name), core.heard_of)
+    _probe_early(of_region(name), core.after_message)
 
 
 def probe_soon(key: LinkKey) -> None:
     """Probe a destination as soon as possible, because its settings have changed."""
-    _probe_early(key, core.hurried)
+    _probe_early(key, core.with_early_probe)
 
 
-def _probe_early(key: LinkKey, how: Callable[..., Breaker]) -> bool:
-    known = get(key)
-    if known.state is not BreakerState.OPEN:
+def _probe_early(key: LinkKey, reschedule: Callable[..., Breaker]) -> bool:
+    before = get(key)
+    if before.state is not BreakerState.OPEN:
         return False
 
     def change(breaker: Breaker) -> Breaker:
-        return how(breaker, now=clock.now(), limits=limits())
+        return reschedule(breaker, now=clock.now(), limits=limits())
 
     # Lanes are also woken for a probe that is due anyway.
-    if core.is_same_row(known, change(known)) and known.permission(clock.now()) is not (
-        Permission.PROBE
-    ):
+    is_same = core.is_same_row(before, change(before))
+    if is_same and before.permission(clock.now()) is not Permission.PROBE:
         return False
     _change(key, change)
     lanes.wake_lanes(key.destination, kind=key.kind)
@@ -320,7 +318,7 @@ def _probe_early(key: LinkKey, how: Callable[..., Breaker]) -> bool:
 
 
 def force(key: LinkKey, state: BreakerState | None, *, until: float, author: str) -> None:
-    """Hold a link open or closed until a time; None ends that."""
+    """Force a link open or closed until a time; None ends that."""
     _change(key, lambda breaker: core.forced(breaker, state, until=until), force_by=author)
     lanes.wake_lanes(key.destination, kind=key.kind)
 
@@ -329,16 +327,13 @@ def ensure_rows() -> None:
     """Create the rows of links that have lanes, and delete those of links that have none."""
     wanted = set()
     for lane in lanes.all_lanes():
-        kind, destination = lane.destination_kind, lane.destination
-        wanted.add(LinkKey(kind, destination, LinkTraffic.DATA.value))
-        if kind == DestinationKind.MEMBER:
-            wanted.add(of_member(destination))
-    known = {key_of(row): row for row in _all_links()}
-    for key in wanted - set(known):
-        PeerLink.objects.get_or_create(
-            kind=key.kind, destination=key.destination, traffic=key.traffic
-        )
-    gone = [row.pk for key, row in known.items() if key not in wanted]
+        wanted.add(of_lane(lane))
+        if lane.destination_kind == DestinationKind.MEMBER:
+            wanted.add(of_member(lane.destination))
+    rows = {key_of(row): row for row in _all_links()}
+    for key in wanted - set(rows):
+        PeerLink.objects.get_or_create(**asdict(key))
+    gone = [row.pk for key, row in rows.items() if key not in wanted]
     if gone:
         PeerLink.objects.filter(pk__in=gone).delete()
 
@@ -355,7 +350,7 @@ def start_probe(key: LinkKey) -> None:
 def _probe(key: LinkKey) -> None:
     try:
         if permission(key) is Permission.PROBE:
-            record(key, *ping(key.destination))
+            record(key, *_ping(key.destination))
     except Exception:
         logger.exception("a probe of %s failed", key.destination)
     finally:
@@ -363,13 +358,13 @@ def _probe(key: LinkKey) -> None:
         release_connections()
 
 
-def ping(node_id: str) -> tuple[Outcome | None, str]:
+def _ping(node_id: str) -> tuple[Outcome | None, str]:
     """Ask a member for an answer; return the outcome and the error message."""
     node = cluster_selectors.member(node_id)
     if node is None:
         return Outcome.UNTRUSTED, f"{node_id} is no longer a member."
     try:
-        transport.ping(cluster_transport.client(node))
+        transport.PeerSender(cluster_transport.client(node)).ping()
     except cluster_transport.PeerError as error:
         return outcome_of(error), error.message
     return Outcome.OK, ""
@@ -378,16 +373,14 @@ def ping(node_id: str) -> tuple[Outcome | None, str]:
 def _change(key: LinkKey, change: Change, **fields: object) -> bool:
     """Change a breaker in its row; return False if the change makes no difference."""
     for _ in range(CHANGE_ATTEMPTS):
-        row, _made = PeerLink.objects.get_or_create(
-            kind=key.kind, destination=key.destination, traffic=key.traffic
-        )
-        before = _rows.with_counts(key, breaker_of(row))
+        row, _ = PeerLink.objects.get_or_create(**asdict(key))
+        before = _breakers.with_counts(key, breaker_of(row))
         after = change(before)
         if core.is_same_row(before, after):
-            _rows.put(key, after)
+            _breakers.put(key, after)
             return False
         changed = PeerLink.objects.filter(pk=row.pk, revision=row.revision)
-        if changed.update(**fields_of(after), **fields, revision=row.revision + 1):
-            _rows.put(key, after)
+        if changed.update(**_columns_of(after), **fields, revision=row.revision + 1):
+            _breakers.put(key, after)
             return True
     return False

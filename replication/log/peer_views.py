@@ -5,10 +5,11 @@ cluster port. So heartbeats are answered under any load. Further batches are ref
 their sender tries again later.
 """
 
+import collections
 import json
 import re
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import lru_cache, partial
 
 from django.conf import settings
@@ -29,45 +30,35 @@ from replication.log import (
     progress,
     transport,
 )
+from replication.log.core import frames
 from replication.log.core.envelope import (
     DECODED_BYTES_MAX,
     MalformedBatch,
     decode_batch,
     encode_results,
 )
-from replication.log.core.frames import BrokenStream
+from replication.log.core.frames import BrokenStream, LinkKey
 from replication.log.transport import MEMBERS_HEADER
 from rs3gw.common import clock
 from rs3gw.common.units import parse_count
 from rs3gw.storage import blobs, commit, rows, selectors
-from rs3gw.storage.blobs import open_held
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing
 from rs3gw.storage.models import UploadOutcome
 
-RETRY_AFTER_SECONDS = 1
+PAIR_PREFIX = "pair:"
+# How long a sender is asked to wait while batches, or the same body, are being received.
+BATCH_RETRY_SECONDS = 1
+BODY_RETRY_SECONDS = 5
+WANTED_MAX = 2000
+LIMIT_MAX = 1000
+READ_BYTES = 256 * 1024
 REFUSED = Counter(
     "rs3gw_batches_refused_total", "Batches of other nodes answered 429: too many came at once."
 )
-View = Callable[[HttpRequest], HttpResponse]
-WANTED_MAX = 2000
-READ_BYTES = 256 * 1024
-BUSY_SECONDS = 5
 _SHA256 = re.compile(r"^[0-9a-f]{64}$")
 _RANGE = re.compile(r"^bytes=([0-9]{1,18})-([0-9]{1,18})$")
-PAIR_PREFIX = "pair:"
-LIMIT_MAX = 1000
-
-
 # Taken by batches that are being applied or wait for the database.
 _apply_slots = threading.BoundedSemaphore(settings.RS3GW_APPLY_QUEUE_MAX)
-
-
-def _busy() -> HttpResponse:
-    REFUSED.inc()
-    message = "This node is applying too many batches. Retry later with smaller ones."
-    response = JsonResponse({"code": "Busy", "message": message}, status=429)
-    response["Retry-After"] = str(RETRY_AFTER_SECONDS)
-    return response
 
 
 def sender_of(request: HttpRequest) -> applier.Sender:
@@ -82,13 +73,21 @@ def refuse(status: int, code: str, message: str) -> JsonResponse:
     return JsonResponse({"code": code, "message": message}, status=status)
 
 
+def _retry_later(code: str, message: str, seconds: int) -> JsonResponse:
+    response = refuse(429, code, message)
+    response["Retry-After"] = str(seconds)
+    return response
+
+
 @signed(body="hash", scopes=("cluster", "pair"))
 def events(request: HttpRequest) -> HttpResponse:
     """Apply a batch of events and answer with the result of each."""
     if request.method != "POST":
         return refuse(405, "MethodNotAllowed", "Send a batch with POST.")
     if not _apply_slots.acquire(blocking=False):
-        return _busy()
+        REFUSED.inc()
+        message = "This node is applying too many batches. Retry later with smaller ones."
+        return _retry_later("Busy", message, BATCH_RETRY_SECONDS)
     try:
         return _apply(request)
     finally:
@@ -101,7 +100,7 @@ def _apply(request: HttpRequest) -> HttpResponse:
     try:
         body: bytes = request.peer_body  # type: ignore[attr-defined]
         if request.content_type == transport.CONTENT_TYPE:
-            body = _decoded(body, sender.region)
+            body = _decode_batch_frames(body, sender.region)
         batch = decode_batch(body)
     except (MalformedBatch, BrokenStream) as error:
         return refuse(400, "MalformedBatch", str(error))
@@ -114,20 +113,42 @@ def _apply(request: HttpRequest) -> HttpResponse:
     started = clock.monotonic()
     results = applier.apply_batch(batch, sender)
     response = HttpResponse(encode_results(results), content_type="application/json")
-    # The log line is written after the answer is sent, because a writer may wait for it.
-    response._resource_closers.append(  # type: ignore[attr-defined]
-        partial(
-            deliveries.log_arrived,
+
+    def log() -> None:
+        deliveries.log_batch(
+            "arrived",
             batch.events,
-            results,
-            node_id=sender.node_id,
-            region=sender.region,
-            started=started,
+            started,
+            sender=sender.node_id,
+            sender_region=sender.region,
+            outcomes=dict(collections.Counter([result.code for result in results])),
         )
-    )
+
+    # The log line is written after the answer is sent, because a writer may wait for it.
+    response._resource_closers.append(log)  # type: ignore[attr-defined]
     if is_member:
         response[MEMBERS_HEADER] = _members_header(cluster_selectors.electorate())
     return response
+
+
+def _decode_batch_frames(body: bytes, region: str) -> bytes:
+    """Decompress and decrypt a batch from another region.
+
+    Raises:
+        BrokenStream: The bytes were changed on the way.
+        MalformedBatch: It is larger than a batch can be.
+    """
+    decoded = bytearray()
+    for chunk in frames.decode([body], about=transport.ABOUT_EVENTS, keys=_keys_of(region)):
+        decoded += chunk
+        if len(decoded) > DECODED_BYTES_MAX:
+            raise MalformedBatch(f"the batch exceeds {DECODED_BYTES_MAX} bytes")
+    return bytes(decoded)
+
+
+def _keys_of(region: str) -> Iterator[LinkKey]:
+    """Yield the keys that a region may use; they are read only if its stream is encrypted."""
+    yield from map(LinkKey.of, other_regions.known().accepted_secrets(region))
 
 
 @lru_cache(maxsize=2)
@@ -153,8 +174,7 @@ def blobs_wanted(request: HttpRequest) -> HttpResponse:
     ]
     for sha256 in set(hashes).difference(wanted):
         if _SHA256.match(sha256):
-            # The upload may take hours. No object refers to this body yet, so keep the collector
-            # away.
+            # The upload may take hours, and until it ends nothing keeps the collector away.
             blobs.renew(sha256)
     begun = {h: size for h in wanted if (size := blobs.received_bytes(h))}
     return JsonResponse({"wanted": wanted, "begun": begun})
@@ -172,34 +192,24 @@ def blob(request: HttpRequest, sha256: str) -> HttpResponseBase:
     return refuse(403, "Forbidden", "Only members of this region may read bodies.")
 
 
-def _decoded(body: bytes, region: str) -> bytes:
-    """Decode a batch from another region.
-
-    Raises:
-        BrokenStream: The bytes were changed on the way.
-        MalformedBatch: It is larger than a batch can be.
-    """
-    decoded = bytearray()
-    accepted = other_regions.known().accepted_secrets(region)
-    for chunk in transport.decode_stream([body], transport.ABOUT_EVENTS, accepted):
-        decoded += chunk
-        if len(decoded) > DECODED_BYTES_MAX:
-            raise MalformedBatch(f"the batch exceeds {DECODED_BYTES_MAX} bytes")
-    return bytes(decoded)
-
-
 def _take_blob(request: HttpRequest, sha256: str) -> HttpResponse:
+    """Store a body, or with `?from=` the rest of one whose transfer was interrupted."""
     start = parse_count(request.GET.get("from", ""))
+    stream = request.environ["wsgi.input"]  # type: ignore[attr-defined]
+    chunks: Iterator[bytes] = iter(partial(stream.read, READ_BYTES), b"")
+    if request.content_type == transport.CONTENT_TYPE:
+        about = transport.about_body(sha256, start or 0)
+        chunks = frames.decode(chunks, about=about, keys=_keys_of(sender_of(request).region))
     try:
-        if start is not None:
-            return _take_rest(request, sha256, start)
-        return _take_whole(request, sha256)
+        if start is None:
+            return _take_whole(sha256, chunks)
+        return _take_rest(sha256, start, chunks)
     except BrokenStream as error:
         return refuse(400, "BrokenStream", str(error))
 
 
-def _take_whole(request: HttpRequest, sha256: str) -> HttpResponse:
-    staged = blobs.stage_stored(_body_chunks(request, sha256, 0))
+def _take_whole(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
+    staged = blobs.stage_stored(chunks)
     if staged.sha256_hex != sha256:
         staged.discard()
         return refuse(422, "BadDigest", "The bytes are not those of the hash in the path.")
@@ -210,48 +220,29 @@ def _take_whole(request: HttpRequest, sha256: str) -> HttpResponse:
     return JsonResponse({"size_bytes": staged.size_bytes})
 
 
-def _take_rest(request: HttpRequest, sha256: str, start: int) -> HttpResponse:
-    """Store the rest of a body after its first `start` bytes; an interrupted transfer can go on."""
+def _take_rest(sha256: str, start: int, chunks: Iterator[bytes]) -> HttpResponse:
     try:
-        size_bytes = blobs.receive_rest(sha256, start, _body_chunks(request, sha256, start))
+        return JsonResponse({"size_bytes": blobs.receive_rest(sha256, start, chunks)})
     except BodyBusy as error:
-        response = refuse(429, error.code, error.message)
-        response["Retry-After"] = str(BUSY_SECONDS)
-        return response
+        return _retry_later(error.code, error.message, BODY_RETRY_SECONDS)
     except BodyMismatch as error:
         return refuse(422, error.code, error.message)
-    return JsonResponse({"size_bytes": size_bytes})
-
-
-def _body_chunks(request: HttpRequest, sha256: str, start: int) -> Iterator[bytes]:
-    """Yield the plain bytes of a body from `start` on."""
-    chunks = _request_chunks(request)
-    if request.content_type != transport.CONTENT_TYPE:
-        return chunks
-    accepted = other_regions.known().accepted_secrets(sender_of(request).region)
-    return transport.decode_stream(chunks, transport.about_body(sha256, start), accepted)
-
-
-def _request_chunks(request: HttpRequest) -> Iterator[bytes]:
-    stream = request.environ["wsgi.input"]  # type: ignore[attr-defined]
-    while chunk := stream.read(READ_BYTES):
-        yield chunk
 
 
 def _give_blob(request: HttpRequest, sha256: str) -> HttpResponseBase:
-    held = open_held(sha256)
-    if held is None:
+    stored = blobs.open_held(sha256)
+    if stored is None:
         return refuse(404, BodyMissing.code, "This node does not hold that body.")
-    size_bytes = held.size_bytes
+    size_bytes = stored.size_bytes
     wanted = parse_count(request.GET.get("size", ""))
     if wanted is not None and wanted != size_bytes:
-        held.close()
+        stored.close()
         bodies.suspect_damage(sha256, wanted, f"it has {size_bytes} bytes instead of {wanted}")
         return refuse(404, BodyMissing.code, "This node's copy of that body is damaged.")
     match = _RANGE.match(request.headers.get("Range", ""))
     start, end = (int(match[1]), int(match[2])) if match else (0, size_bytes - 1)
     length = max(0, min(end, size_bytes - 1) - start + 1)
-    content = held.read(start, length)
+    content = stored.read(start, length)
     response = StreamingHttpResponse(content, content_type="application/octet-stream")
     response.status_code = 206 if match else 200
     response.headers["Content-Length"] = str(length)
@@ -263,10 +254,10 @@ def upload(request: HttpRequest, upload_id: str) -> HttpResponse:
     """Return an upload as this node knows it (GET), or note that it has ended (POST)."""
     if request.method == "POST":
         return _record_ended(request, upload_id)
-    found = multipart_uploads.describe(upload_id)
-    if found is None:
+    description = multipart_uploads.describe(upload_id)
+    if description is None:
         return refuse(404, "NoSuchUpload", "This node knows no such upload.")
-    return JsonResponse(found)
+    return JsonResponse(description)
 
 
 def _record_ended(request: HttpRequest, upload_id: str) -> HttpResponse:

@@ -22,7 +22,7 @@ from replication.models import (
     ReplicationEventRecord,
     SkippedEvent,
 )
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, database, identity
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.models import ClockShard
 
@@ -38,6 +38,7 @@ _remote_writers = prepared(
     AppliedActor.objects.filter(is_remote=True).values_list("actor", "settled", _FIRST_IN_LOG)
 )
 _open_evictions = prepared(Eviction.objects.filter(ended_at__isnull=True))
+_IS_EVICTED = "SELECT 1 FROM replication_eviction WHERE node_id = %s AND ended_at IS NULL"
 
 # Each returns why deletes must not be forgotten now, or "", such as a comparison that is running.
 blockers: list[Callable[[], str]] = []
@@ -67,16 +68,16 @@ def own_progress() -> MemberProgress:
     frontiers = selectors.frontiers()
     settled = own_settled()
     writers = frozenset(settled)
-    settled |= _left_log(_remote_writers())
+    settled |= _below_first_in_log(_remote_writers())
     return MemberProgress(writers=writers, frontiers=frontiers, settled=settled)
 
 
 def own_settled() -> dict[int, int]:
     """Return the number up to which no event of this node's own writers is in its log."""
-    return _left_log(_own_writers())
+    return _below_first_in_log(_own_writers())
 
 
-def _left_log(writers: Iterable[tuple[int, int, int | None]]) -> dict[int, int]:
+def _below_first_in_log(writers: Iterable[tuple[int, int, int | None]]) -> dict[int, int]:
     """Lower each writer's number to just below its first event that is still in the log."""
     return {actor: seq if first is None else min(seq, first - 1) for actor, seq, first in writers}
 
@@ -86,30 +87,30 @@ def of_region() -> RegionProgress:
     snapshot = cluster_selectors.read()
     evicted = evicted_ids()
     others = {
-        node.node_id: _reported_by(node)
+        node.node_id: _progress_of(node)
         for node in snapshot.registered
         if not node.is_self and node.node_id not in evicted
     }
-    found = common_progress(own_progress(), others)
+    common = common_progress(own_progress(), others)
     return RegionProgress(
-        common=found, others=others, blocked_because=_blocked_because(found, snapshot)
+        common=common, others=others, blocked_because=_blocked_because(common, snapshot)
     )
 
 
-def _blocked_because(found: CommonProgress, snapshot: cluster_selectors.Snapshot) -> str:
+def _blocked_because(common: CommonProgress, snapshot: cluster_selectors.Snapshot) -> str:
     if not snapshot.own.is_member or is_rejoining():
         return "this node is joining"
-    on_the_way = [n.node_id for n in snapshot.members if not n.is_member and not n.is_self]
-    if on_the_way:
-        return f"{', '.join(on_the_way)} is joining"
-    if found.silent:
-        return f"{', '.join(found.silent)} has not reported its progress"
-    if found.ahead:
-        return f"changes of {', '.join(found.ahead)} are on their way"
+    joining = [n.node_id for n in snapshot.members if not n.is_member and not n.is_self]
+    if joining:
+        return f"{', '.join(joining)} is joining"
+    if common.silent:
+        return f"{', '.join(common.silent)} has not reported its progress"
+    if common.ahead:
+        return f"changes of {', '.join(common.ahead)} are on their way"
     return next((reason for blocker in blockers if (reason := blocker())), "")
 
 
-def _reported_by(node: NodeInfo) -> MemberProgress | None:
+def _progress_of(node: NodeInfo) -> MemberProgress | None:
     row = MemberFrontier.objects.filter(node_id=node.node_id, actor=node.actor).first()
     if row is None:
         return None
@@ -119,11 +120,7 @@ def _reported_by(node: NodeInfo) -> MemberProgress | None:
 
 
 def _numbers(value: object) -> dict[int, int]:
-    """Return a JSON object of whole numbers.
-
-    Raises:
-        ValueError: It is something else.
-    """
+    """Return a JSON object of whole numbers; raise `ValueError` for anything else."""
     if not isinstance(value, dict):
         raise ValueError("not an object")
     return {int(actor): int(seq) for actor, seq in value.items()}
@@ -135,8 +132,7 @@ def save_reported(node: NodeInfo, section: Mapping[str, object]) -> bool:
     That is done only if something changed, and at most every `STORE_INTERVAL_SECONDS`.
 
     Args:
-        node: The member as this node knows it.
-        section: Its message, with `actor`, `incarnation`, `frontiers` and `settled`.
+        section: The gossip message, with `actor`, `incarnation`, `frontiers` and `settled`.
 
     Raises:
         ValueError: The message has another form.
@@ -147,9 +143,9 @@ def save_reported(node: NodeInfo, section: Mapping[str, object]) -> bool:
     frontiers, settled = _numbers(section.get("frontiers")), _numbers(section.get("settled"))
     report = (node.actor, incarnation, frontiers, settled)
     with _lock:
-        at, known = _saved.get(node.node_id, (float("-inf"), None))
+        saved_at, saved = _saved.get(node.node_id, (float("-inf"), None))
         now = clock.monotonic()
-        if known == report or now - at < STORE_INTERVAL_SECONDS:
+        if saved == report or now - saved_at < STORE_INTERVAL_SECONDS:
             return False
         _saved[node.node_id] = (now, report)
     MemberFrontier.objects.update_or_create(
@@ -179,8 +175,8 @@ def forget_member(node_id: str) -> None:
 
 def forget_former_members() -> int:
     """Delete the progress of nodes that are no registered members, or have another disk now."""
-    known = {(node.node_id, node.actor) for node in cluster_selectors.registered()}
-    gone = [row for row in MemberFrontier.objects.all() if (row.node_id, row.actor) not in known]
+    disks = {(node.node_id, node.actor) for node in cluster_selectors.registered()}
+    gone = [row for row in MemberFrontier.objects.all() if (row.node_id, row.actor) not in disks]
     for row in gone:
         forget_member(row.node_id)
     return len(gone)
@@ -199,7 +195,7 @@ def is_outdated(node_id: str) -> bool:
     """Return whether events of a node must be refused, because it was evicted or removed."""
     row = cluster_selectors.snapshot().rows.get(node_id)
     has_left = row is not None and row.state == Lifecycle.LEFT
-    return has_left or any(eviction.node_id == node_id for eviction in _open_evictions())
+    return has_left or database.fetch_one(_IS_EVICTED, (node_id,)) is not None
 
 
 def own_eviction() -> Eviction | None:

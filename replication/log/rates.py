@@ -48,10 +48,10 @@ def arrived(lane_id: int, ages_seconds: Iterable[float]) -> None:
 def take_ages() -> dict[int, Ages]:
     """Return the ages of delivered events by lane, since the last call."""
     with _lock:
-        found = {lane_id: count.ages for lane_id, count in _counts.items()}
+        ages = {lane_id: count.ages for lane_id, count in _counts.items()}
         for count in _counts.values():
             count.ages = Ages()
-    return found
+    return ages
 
 
 def saved(lane_id: int, size_bytes: int) -> None:

@@ -13,6 +13,7 @@ from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
 from replication.log.core.envelope import ItemResult
 from replication.log.outbox import LogEntry
+from replication.models import Delivery
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,13 +34,15 @@ class Parcel:
         return self.entry.event
 
 
+# Events that are sent after their lane has passed them, with their rows.
+Retries = Sequence[tuple[Delivery, Parcel]]
+# Sends a batch; returns the bytes sent and the result of each event.
+Send = Callable[[], tuple[int, list[ItemResult]]]
+
+
 @dataclass(frozen=True, slots=True)
 class Original:
-    """An object of this region that its copy should match.
-
-    Attributes:
-        item: The object as comparisons see it, under its key in the copy.
-    """
+    """An object of this region that its copy should match; `item` has its key in the copy."""
 
     item: Item
     parcel: Parcel
@@ -49,20 +52,10 @@ class Sender(Protocol):
     """An open connection to a destination."""
 
     def ping(self) -> None:
-        """Send a minimal request.
-
-        Raises:
-            PeerError: The destination does not answer.
-        """
-        ...
+        """Send a minimal request; raise `PeerError` if the destination does not answer."""
 
     def canary(self, data: bytes) -> None:
-        """Write a few bytes there, read them back, and remove them.
-
-        Raises:
-            PeerError: They did not come back unchanged.
-        """
-        ...
+        """Write, read back and remove a few bytes; raise `PeerError` if they have changed."""
 
     def send(self, parcels: Sequence[Parcel]) -> tuple[int, list[ItemResult]]:
         """Send events with their bodies; return the bytes sent and the result of each event.
@@ -73,7 +66,6 @@ class Sender(Protocol):
             PeerError: The destination did not take them; the fate of the events is unknown.
             Halted: The transfer must end; it can go on later from where it stopped.
         """
-        ...
 
 
 # Returns what to send for an event, None if the destination does not get it.
@@ -86,11 +78,10 @@ class Route:
 
     Attributes:
         connect: Opens a connection, or raises PeerError.
-        select: Chooses the events that the destination gets.
         head_start_seconds: Age that an event must have before the lane sends it.
         events_max: Most events in one batch.
         small_bytes_max: Bodies up to this size are sent with the lane, several at once; 0 for the
-            limit of bodies that travel inside their events.
+            limit of bodies that are sent inside their batch.
     """
 
     connect: Callable[[], Sender]

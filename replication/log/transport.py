@@ -7,7 +7,7 @@ import contextlib
 import hashlib
 import json
 import secrets
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain
@@ -27,10 +27,11 @@ from replication.log.core.envelope import Batch, ItemResult, decode_results, enc
 from replication.log.core.frames import SALT_BYTES, LinkKey
 from replication.log.core.traffic_classes import MEDIUM_BYTES_MAX
 from replication.log.errors import DestinationRefused
-from replication.log.senders import Parcel
+from replication.log.senders import Parcel, Send
 from rs3gw.common import identity
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.errors import BodyMissing
+from rs3gw.storage.models import Bucket
 
 CONTENT_TYPE = "application/x-rs3gw-frames"
 ABOUT_EVENTS = "events"
@@ -48,7 +49,7 @@ MEMBERS_HEADER = "X-Rs3gw-Members"
 
 @dataclass(frozen=True, slots=True)
 class Coding:
-    """How a stream is compressed and encrypted.
+    """How a stream to another region is compressed and encrypted.
 
     Attributes:
         level: Level of zstd, 1 to 19; 0 for no compression.
@@ -86,27 +87,9 @@ def about_body(sha256: str, start: int) -> str:
     return f"blob {sha256} {start}"
 
 
-def decode_stream(stream: Iterable[bytes], about: str, accepted: Sequence[str]) -> Iterator[bytes]:
-    """Yield the plain bytes of a stream from another region.
-
-    Args:
-        about: What the sender must have named.
-        accepted: The pairing keys that the other region may have used.
-
-    Raises:
-        BrokenStream: The stream was changed, or encrypted with another key.
-    """
-    return frames.decode(stream, about=about, keys=[LinkKey.of(secret) for secret in accepted])
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Destination:
-    """How to reach another region.
-
-    Attributes:
-        addresses: Cluster addresses of its nodes, tried in order.
-        scope: Signing scope of the pairing.
-    """
+    """Another region: the addresses of its nodes, tried in order, and how to sign for it."""
 
     name: str
     addresses: tuple[str, ...]
@@ -122,8 +105,7 @@ class Sent:
     plain_bytes: int = 0
 
     def plus(self, other: "Sent") -> "Sent":
-        wire_bytes = self.wire_bytes + other.wire_bytes
-        return Sent(wire_bytes, self.plain_bytes + other.plain_bytes)
+        return Sent(self.wire_bytes + other.wire_bytes, self.plain_bytes + other.plain_bytes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,12 +120,7 @@ class Packed:
 
 @dataclass(frozen=True, slots=True)
 class BatchAnswer:
-    """The answer to a batch.
-
-    Attributes:
-        members: The members that the receiver counts, as `cluster.core.electorate` writes them in
-            a header; "" from another region.
-    """
+    """The results of a batch, and the receiver's `Electorate` header; "" from another region."""
 
     results: list[ItemResult]
     members: str = ""
@@ -157,8 +134,9 @@ class PeerSender:
         self._records: dict[str, Mapping[str, object]] = {}
 
     def ping(self) -> None:
-        """Ask the node for an answer and for its version."""
-        ping(self.client)
+        """Check that the node answers and speaks a version of the protocol that this one does."""
+        self.client.request("GET", PING_PATH, timeout_seconds=PING_SECONDS)
+        version_with(self.client)
 
     def canary(self, data: bytes) -> None:
         """Have the node store these bytes and compare the hash of what it reads back."""
@@ -170,7 +148,7 @@ class PeerSender:
         """Send the large bodies that the node wants, then the events in one batch."""
         return self.prepare(parcels)()
 
-    def prepare(self, parcels: Sequence[Parcel]) -> Callable[[], tuple[int, list[ItemResult]]]:
+    def prepare(self, parcels: Sequence[Parcel]) -> Send:
         """Encode a batch, and return the function that sends it."""
         events = [parcel.entry.event for parcel in parcels]
         if not events:
@@ -230,16 +208,6 @@ def reachable_client(destination: Destination) -> cluster_transport.PeerClient:
     raise failure or cluster_transport.PeerUnreachable("The destination has no address.")
 
 
-def ping(client: cluster_transport.PeerClient) -> None:
-    """Ask a node for an answer and check that both speak a common version.
-
-    Raises:
-        PeerError: The node does not answer, or speaks no common version.
-    """
-    client.request("GET", PING_PATH, timeout_seconds=PING_SECONDS)
-    version_with(client)
-
-
 def version_with(client: cluster_transport.PeerClient) -> int:
     """Return the newest protocol version that this node and a peer have in common.
 
@@ -249,12 +217,12 @@ def version_with(client: cluster_transport.PeerClient) -> int:
         DestinationRefused: There is no common version; the message says what to upgrade.
     """
     oldest = f"{protocol.OLDEST}-{protocol.OLDEST}"
-    theirs = cluster_transport.spoken.get(client.address, oldest)
-    version = protocol.agreed(theirs)
+    versions = cluster_transport.spoken.get(client.address, oldest)
+    version = protocol.agreed(versions)
     if not version:
-        older = client.address if protocol.is_older(theirs) else "this node"
+        older = client.address if protocol.is_older(versions) else "this node"
         raise DestinationRefused(
-            f"{client.address} speaks versions {theirs or protocol.FIRST_ONLY} of the protocol, "
+            f"{client.address} speaks versions {versions or protocol.FIRST_ONLY} of the protocol, "
             f"this node {protocol.own()}: upgrade {older}",
             Outcome.NEEDS_UPGRADE,
         )
@@ -274,7 +242,6 @@ def pack_batch(
 
     Args:
         events: At most 500, in log order.
-        coding: How to compress and encrypt them for another region.
         inline: Small bodies that the caller has in memory; others are read from the database.
         settled: For another region: the number up to which this node has sent all its changes.
         records: How to create the buckets there; read from the database when None.
@@ -291,6 +258,8 @@ def pack_batch(
             unread.add(sha256)
     if unread:
         bodies |= rows.read_inlines(sorted(unread))
+    if records is None:
+        records = bucket_records({event.bucket_incarnation for event in events})
     batch = Batch(
         sender_node=identity.load().node_id,
         sender_region=settings.RS3GW_REGION,
@@ -298,15 +267,12 @@ def pack_batch(
         events=tuple(events),
         inline_bodies=bodies,
         through=settled or {},
-        bucket_records=bucket_records({event.bucket_incarnation for event in events})
-        if records is None
-        else records,
+        bucket_records=records,
     )
-    plain = data = encode_batch(batch, version=version_with(client))
-    if coding is not None:
-        data = b"".join(coding.encode([plain], ABOUT_EVENTS))
-    content_type = BATCH_CONTENT_TYPE if coding is None else CONTENT_TYPE
-    return Packed(data, content_type, len(plain), large)
+    plain = encode_batch(batch, version=version_with(client))
+    if coding is None:
+        return Packed(plain, BATCH_CONTENT_TYPE, len(plain), large)
+    return Packed(b"".join(coding.encode([plain], ABOUT_EVENTS)), CONTENT_TYPE, len(plain), large)
 
 
 def send_batch(client: cluster_transport.PeerClient, batch: Packed) -> BatchAnswer:
@@ -328,18 +294,22 @@ def send_batch(client: cluster_transport.PeerClient, batch: Packed) -> BatchAnsw
 
 def bucket_records(incarnations: Iterable[str]) -> dict[str, dict[str, object]]:
     """Return what a receiver needs in order to create the buckets that it does not know."""
-    found = [selectors.find_life(incarnation) for incarnation in incarnations if incarnation]
+    buckets = [selectors.find_life(incarnation) for incarnation in incarnations if incarnation]
     return {
-        str(bucket.incarnation): {
-            "name": bucket.name,
-            "owner": bucket.owner,
-            "region": bucket.region,
-            "actor": bucket.create_actor,
-            "seq": bucket.create_seq,
-            "hlc": bucket.create_hlc,
-        }
-        for bucket in found
+        str(bucket.incarnation): creation_record(bucket)
+        for bucket in buckets
         if bucket is not None and bucket.create_seq
+    }
+
+
+def creation_record(bucket: Bucket) -> dict[str, object]:
+    return {
+        "name": bucket.name,
+        "owner": bucket.owner,
+        "region": bucket.region,
+        "actor": bucket.create_actor,
+        "seq": bucket.create_seq,
+        "hlc": bucket.create_hlc,
     }
 
 
@@ -350,14 +320,13 @@ def send_bodies(
     must_take: Collection[str] = (),
     coding: Coding | None = None,
 ) -> Sent:
-    """Send the bodies that the peer wants; small ones travel inside their events.
+    """Send the bodies that the peer wants; small ones are sent inside their batch.
 
     A body that this node no longer has is left out: the peer will answer that it needs it.
 
     Args:
         bodies: SHA-256 and size of each.
         must_take: Those that the peer must keep although placement chose other members.
-        coding: How to compress and encrypt them for another region.
 
     Raises:
         PeerError: The peer does not answer, or refuses a body.
@@ -394,23 +363,17 @@ def _send_body(
     if coding is None:
         client.send_stream("PUT", path, flow_control.paced(plain), left_bytes)
         return Sent(left_bytes, left_bytes)
-    counted = _Counted(coding.encode(plain, about_body(sha256, start)))
-    # Bandwidth limits count the bytes on the link.
-    client.send_stream("PUT", path, flow_control.paced(counted), None, content_type=CONTENT_TYPE)
-    return Sent(counted.size_bytes, left_bytes)
+    wire_bytes = 0
 
-
-class _Counted:
-    """Chunks, and the number of bytes that were read from them."""
-
-    def __init__(self, chunks: Iterable[bytes]) -> None:
-        self._chunks = chunks
-        self.size_bytes = 0
-
-    def __iter__(self) -> Iterator[bytes]:
-        for chunk in self._chunks:
-            self.size_bytes += len(chunk)
+    def coded() -> Iterator[bytes]:
+        nonlocal wire_bytes
+        for chunk in coding.encode(plain, about_body(sha256, start)):
+            wire_bytes += len(chunk)
             yield chunk
+
+    # Bandwidth limits count the bytes on the link.
+    client.send_stream("PUT", path, flow_control.paced(coded()), None, content_type=CONTENT_TYPE)
+    return Sent(wire_bytes, left_bytes)
 
 
 def read_frontiers(
@@ -418,8 +381,7 @@ def read_frontiers(
 ) -> dict[int, int]:
     """Return the number up to which the peer has applied each writer's changes.
 
-    Args:
-        is_highest: Return each writer's highest applied change, even if earlier ones are missing.
+    With `is_highest`, return each writer's highest applied change, even after a gap.
 
     Raises:
         PeerError: The peer does not answer.

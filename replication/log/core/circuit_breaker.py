@@ -5,7 +5,7 @@ destination only does not answer, a single one if trying again cannot help, as w
 full. After a wait that doubles with each opening, one small probe decides whether it closes or
 stays open.
 
-An operator may hold it open or closed for some time; results are still noted meanwhile.
+An operator may force it open or closed for some time; results are still noted meanwhile.
 """
 
 import random
@@ -91,7 +91,7 @@ class Breaker:
         cause: The outcome that opened it; OK if it is closed.
         failures: Number of failures since the last success.
         recent: Time of the latest results, and whether they were failures, oldest first.
-        force: The state in which an operator holds it, or None.
+        force: The state that an operator forces, or None.
         force_until: When that ends.
     """
 
@@ -142,11 +142,7 @@ def record(
     limits: BreakerLimits,
     reason: str = "",
 ) -> Breaker:
-    """Return the breaker after a request has ended.
-
-    Args:
-        outcome: How the request ended. A busy destination works, so that is no failure.
-    """
+    """Return the breaker after a request; a busy destination works, so that is no failure."""
     if outcome in (Outcome.OK, Outcome.BUSY):
         return _after_success(breaker, now, limits)
     recent = _recent(breaker, now, limits, is_failure=True)
@@ -155,7 +151,7 @@ def record(
         # The request was under way when the breaker opened, so it says nothing new.
         return failed
     is_probe = failed.state is BreakerState.HALF_OPEN
-    if is_probe or outcome in FATAL or _is_bad(failed, limits):
+    if is_probe or outcome in FATAL or _has_failed_too_often(failed, limits):
         return opened(failed, outcome, now=now, rng=rng, limits=limits, reason=reason)
     return failed
 
@@ -197,17 +193,17 @@ def begin_probe(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Break
     )
 
 
-def heard_of(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
+def after_message(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
     """Return the breaker after a message from its destination has arrived: it is probed soon.
 
     That holds only if the destination did not answer. After an error, it was known to be up anyway.
     """
     if breaker.cause is not Outcome.UNREACHABLE:
         return breaker
-    return hurried(breaker, now=now, limits=limits)
+    return with_early_probe(breaker, now=now, limits=limits)
 
 
-def hurried(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
+def with_early_probe(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
     """Return the breaker with its next probe as soon as possible."""
     soon = max(now, breaker.probed_at + limits.hint_seconds)
     if breaker.state is not BreakerState.OPEN or breaker.probe_at <= soon:
@@ -228,8 +224,7 @@ def forced(breaker: Breaker, state: BreakerState | None, *, until: float) -> Bre
 
 def is_same_row(left: Breaker, right: Breaker) -> bool:
     """Return whether the stored fields of two breakers are equal; counts are not stored."""
-    plain = {"failures": 0, "recent": ()}
-    return replace(left, **plain) == replace(right, **plain)  # type: ignore[arg-type]
+    return replace(left, failures=right.failures, recent=right.recent) == right
 
 
 def _after_success(breaker: Breaker, now: float, limits: BreakerLimits) -> Breaker:
@@ -250,7 +245,7 @@ def _recent(
     return tuple([*kept, (now, is_failure)][-limits.window_count :])
 
 
-def _is_bad(breaker: Breaker, limits: BreakerLimits) -> bool:
+def _has_failed_too_often(breaker: Breaker, limits: BreakerLimits) -> bool:
     if breaker.failures >= limits.failures_in_row:
         return True
     failures = sum(is_failure for _, is_failure in breaker.recent)

@@ -51,7 +51,6 @@ class Level:
 
     Attributes:
         saved_bytes: What may be sent at once; 0 while a class owes something.
-        accounts: What each class took.
         updated_at: Seconds of a clock that all users of the limit share.
     """
 
@@ -159,8 +158,7 @@ def wait_seconds(
 def _grants_before(level: Level, traffic: Traffic, missing: float) -> float:
     """Return how many bytes a limit has to grant until a class has paid what is missing."""
     needed = missing / WEIGHTS[traffic]
-    # Other classes get at most the same number of bytes per unit of weight, and never more than
-    # they owe.
+    # Other classes get at most as many bytes per unit of weight, and never more than they owe.
     return sum(
         min(account.owed, needed * WEIGHTS[other]) if other != traffic else missing
         for other, account in level.accounts.items()
@@ -178,7 +176,7 @@ def stream_of(
         sizes_bytes: Sizes of the bodies that the destination gets.
         rule_name: The rule that sends it; "" on the way to a member.
         key: Key of the object; its large bodies always use the same stream.
-        inline_max_bytes: Size of the largest body that travels inside its event.
+        inline_max_bytes: Size of the largest body that is sent with the lane.
     """
     sizes = list(sizes_bytes)
     if all(size <= inline_max_bytes for size in sizes):
@@ -188,7 +186,7 @@ def stream_of(
     return LARGE[zlib.crc32(key.encode()) % len(LARGE)] + rule_name
 
 
-def beside(rule_name: str) -> str:
+def small_stream(rule_name: str) -> str:
     """Return the stream for small changes that wait for their rule's limits."""
     return SMALL + rule_name
 

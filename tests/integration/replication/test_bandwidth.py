@@ -80,19 +80,19 @@ def test_a_limit_that_was_lifted_comes_back(lane, rule, monkeypatch):
     wanted = rule(bandwidth_bytes_per_second=100 * KIB)
     time = Clock(monkeypatch)
     bandwidth.lift_limit(scope="rule", name="photos-to-eu", seconds=60)
-    assert flow_control.own_limits(wanted) == ()
+    assert flow_control.rule_limits(wanted) == ()
     assert seconds_for(lane, wanted, 1000 * KIB) == 0
     time.now += 61
-    assert flow_control.own_limits(wanted) == (Bound("rule/photos-to-eu", 100.0 * KIB),)
+    assert flow_control.rule_limits(wanted) == (Bound("rule/photos-to-eu", 100.0 * KIB),)
     bandwidth.lift_limit(scope="rule", name="photos-to-eu", seconds=60)
     bandwidth.lift_limit(scope="rule", name="photos-to-eu", seconds=0)
-    assert flow_control.own_limits(wanted) != ()
+    assert flow_control.rule_limits(wanted) != ()
 
 
 def test_a_transfer_that_waits_too_long_ends_and_goes_on_later(lane, rule, monkeypatch):
     wanted = rule(bandwidth_bytes_per_second=KIB, priority_class=PriorityClass.BULK)
     Clock(monkeypatch)
-    flow_control.meter.take(flow_control.own_limits(wanted), Traffic.BULK, 100 * KIB)
+    flow_control.meter.take(flow_control.rule_limits(wanted), Traffic.BULK, 100 * KIB)
     with pytest.raises(flow_control.Halted):
         seconds_for(lane, wanted, KIB)
 

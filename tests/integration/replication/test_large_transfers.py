@@ -112,7 +112,7 @@ def test_a_rule_without_bandwidth_left_holds_up_no_other(region, bucket, taker):
     save_rule("other-to-eu", "other")
     narrow = save_rule(bandwidth_bytes_per_second=1024)
     drain_all()
-    meter.take(flow_control.own_limits(narrow), Traffic.CHANGES, 100_000)
+    meter.take(flow_control.rule_limits(narrow), Traffic.CHANGES, 100_000)
     region.put(bucket, "late")
     region.put(other, "now")
     drain_all()

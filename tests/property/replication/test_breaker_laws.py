@@ -13,12 +13,12 @@ from replication.log.core.circuit_breaker import (
     BreakerState,
     Outcome,
     Permission,
+    after_message,
     begin_probe,
     forced,
-    heard_of,
-    hurried,
     outcome_of_status,
     record,
+    with_early_probe,
 )
 
 LIMITS = BreakerLimits()
@@ -125,7 +125,7 @@ def test_what_only_a_person_or_time_can_mend_opens_it_at_once():
 def test_hearing_of_a_destination_hurries_the_probe_and_never_closes(history, later):
     breaker, now = after(history)
     now += later
-    heard = heard_of(breaker, now=now, limits=LIMITS)
+    heard = after_message(breaker, now=now, limits=LIMITS)
     assert heard.state is breaker.state
     assert heard.probe_at <= breaker.probe_at
     if breaker.state is BreakerState.OPEN and breaker.cause is Outcome.UNREACHABLE:
@@ -137,8 +137,8 @@ def test_hearing_of_a_destination_hurries_the_probe_and_never_closes(history, la
 def test_hearing_of_a_destination_often_does_not_probe_it_more_often_than_allowed():
     breaker = begin_probe(opened(), now=1000.0, limits=LIMITS)
     failed = record(breaker, Outcome.UNREACHABLE, now=1000.0, rng=random.Random(1), limits=LIMITS)
-    assert heard_of(failed, now=1000.1, limits=LIMITS).probe_at == 1000.0 + LIMITS.hint_seconds
-    assert hurried(opened(Outcome.FAILED), now=1005.0, limits=LIMITS).probe_at == 1005.0
+    assert after_message(failed, now=1000.1, limits=LIMITS).probe_at == 1000.0 + LIMITS.hint_seconds
+    assert with_early_probe(opened(Outcome.FAILED), now=1005.0, limits=LIMITS).probe_at == 1005.0
 
 
 @given(histories, histories, st.sampled_from([BreakerState.OPEN, BreakerState.CLOSED]))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from replication.log.core.traffic_classes import LARGE, beside, rule_of, stream_of
+from replication.log.core.traffic_classes import LARGE, rule_of, small_stream, stream_of
 
 INLINE = 16 * 1024
 MIB = 1024 * 1024
@@ -26,7 +26,7 @@ def test_only_what_needs_a_transfer_of_its_own_leaves_its_lane(sizes, stream):
 
 
 def test_no_stream_of_a_rule_holds_another_size():
-    streams = {beside("photos")} | {
+    streams = {small_stream("photos")} | {
         stream_of([size], "photos", f"key {number}", inline_max_bytes=INLINE)
         for size in (MIB, 2 * MIB)
         for number in range(50)
