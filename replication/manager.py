@@ -29,7 +29,6 @@ class AdvancedReplicationManager:
         """Replicate a bucket as `config` says, on every node of this region.
 
         Args:
-            config: Source, destinations, filter and options.
             pairing_key: Secret shared with destinations that are unknown here.
 
         Returns:
@@ -41,7 +40,11 @@ class AdvancedReplicationManager:
             NoSuchBucket: There is no such bucket to resolve conflicts in.
             BadStrategy, BadRule, UnknownResolver: The conflict resolution is invalid.
         """
-        _check(config)
+        if config.source_region.id != settings.RS3GW_REGION:
+            raise ControlError(
+                f"Rules are set in the region they start from: this is {settings.RS3GW_REGION}, "
+                f"the source is {config.source_region.id}."
+            )
         _resolve_conflicts(bucket, config, author)
         rules = []
         for destination in config.destination_regions:
@@ -84,20 +87,12 @@ class AdvancedReplicationManager:
         return NodeBandwidth()
 
 
-def _check(config: BucketReplicationConfig) -> None:
-    if config.source_region.id != settings.RS3GW_REGION:
-        raise ControlError(
-            f"Rules are set in the region they start from: this is {settings.RS3GW_REGION}, "
-            f"the source is {config.source_region.id}."
-        )
-
-
 def _resolve_conflicts(name: str, config: BucketReplicationConfig, author: str) -> None:
     """Set the conflict resolution of a bucket; one that does not exist yet gets the default."""
     kind, resolver = config.conflict_resolution, config.conflict_resolver
-    found = find_bucket(name)
-    if found is None and kind == ConflictResolution.LAST_WRITE_WINS:
+    bucket = find_bucket(name)
+    if bucket is None and kind == ConflictResolution.LAST_WRITE_WINS:
         return
     conflicts.save_strategy(
-        bucket=found or get_bucket(name), kind=str(kind), resolver=resolver, author=author
+        bucket=bucket or get_bucket(name), kind=str(kind), resolver=resolver, author=author
     )

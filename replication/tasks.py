@@ -27,14 +27,24 @@ from replication.repair.anti_entropy import comparisons, gaps, index_sums
 from replication.repair.healing.worker import heal_round, scrub_round
 from rs3gw.common import clock
 
-DRAIN_TIME_LIMIT_SECONDS = 600
-HEAL_REST_SECONDS = 2.0
+HEAL_PAUSE_SECONDS = 2.0
 JOB_EXPIRES_SECONDS = 30.0
 T = TypeVar("T")
 _locks: dict[str, threading.Lock] = {}
 
 
-@shared_task(time_limit=DRAIN_TIME_LIMIT_SECONDS)
+def _unless_running(work: Callable[[], T]) -> T | None:
+    """Do something, unless another thread of this process is doing it."""
+    lock = _locks.setdefault(f"{work.__module__}.{work.__qualname__}", threading.Lock())
+    if not lock.acquire(blocking=False):
+        return None
+    try:
+        return work()
+    finally:
+        lock.release()
+
+
+@shared_task(time_limit=600)
 def drain_lane(*, lane_id: int, **_: object) -> None:
     """Send the events of a lane, unless another worker does."""
     drain.drain(lane_id, stays=True)
@@ -42,7 +52,7 @@ def drain_lane(*, lane_id: int, **_: object) -> None:
 
 @shared_task(time_limit=600)
 def carry(*, lane_id: int, stream: str, **_: object) -> None:
-    """Send a stream beside its lane, and ask for another turn if something is left."""
+    """Send a stream of a lane, and ask for another turn if something is left."""
     if large_transfers.carry(lane_id, stream):
         large_transfers.wake_streams([(lane_id, stream)])
 
@@ -86,7 +96,7 @@ def trim_log(**_: object) -> None:
 @shared_task(time_limit=600)
 def close_gaps(**_: object) -> None:
     """Get changes from other members whose writer is gone and did not reach this node."""
-    _alone(gaps.close_gaps)
+    _unless_running(gaps.close_gaps)
 
 
 @shared_task(time_limit=6 * 3600)
@@ -98,7 +108,7 @@ def compare(*, by_schedule: bool = False, **_: object) -> bool:
     """
     if by_schedule:
         comparisons.start_by_schedule(random.Random())
-    _alone(comparisons.work)
+    _unless_running(comparisons.work)
     return not by_schedule and not comparisons.open_comparisons().exists()
 
 
@@ -110,18 +120,7 @@ def sum_index(**_: object) -> bool:
 
 @shared_task(time_limit=600)
 def send_canaries(**_: object) -> None:
-    _alone(canaries.send_canaries)
-
-
-def _alone(work: Callable[[], T]) -> T | None:
-    """Do something, unless another thread of this process is doing it."""
-    lock = _locks.setdefault(f"{work.__module__}.{work.__qualname__}", threading.Lock())
-    if not lock.acquire(blocking=False):
-        return None
-    try:
-        return work()
-    finally:
-        lock.release()
+    _unless_running(canaries.send_canaries)
 
 
 @shared_task(time_limit=600)
@@ -139,16 +138,16 @@ def tidy(**_: object) -> None:
 @shared_task(time_limit=600)
 def heal(**_: object) -> None:
     """Fetch missing bodies, and move misplaced ones."""
-    if _alone(heal_round):
+    if _unless_running(heal_round):
         heal.apply_async(
-            countdown=HEAL_REST_SECONDS, expires=settings.RS3GW_HEAL_INTERVAL_SECONDS + 30
+            countdown=HEAL_PAUSE_SECONDS, expires=settings.RS3GW_HEAL_INTERVAL_SECONDS + 30
         )
 
 
 @shared_task(time_limit=600)
 def scrub(**_: object) -> None:
     """Continue to read all bodies and check them."""
-    _alone(scrub_round)
+    _unless_running(scrub_round)
 
 
 @shared_task(time_limit=600)
@@ -160,7 +159,7 @@ def work_on_jobs(**_: object) -> bool:
     """
     if not worker.is_anything_there():
         return True
-    if _alone(worker.work):
+    if _unless_running(worker.work):
         work_on_jobs.apply_async(expires=JOB_EXPIRES_SECONDS)
     return False
 
@@ -173,7 +172,7 @@ def take_history(**_: object) -> None:
         if link_history.write_samples():
             topology.ask_links()
 
-    _alone(work)
+    _unless_running(work)
 
 
 @shared_task(time_limit=600)
@@ -183,4 +182,4 @@ def look_again(**_: object) -> None:
         # Imported here because the S3 client library is large.
         from replication.regions.s3_endpoints import unconfirmed
 
-        _alone(unconfirmed.look_again)
+        _unless_running(unconfirmed.look_again)

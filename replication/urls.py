@@ -51,23 +51,13 @@ urlpatterns = [
     api_path("replication/resume", regions.ResumeAllView.as_view(), name="resume-all"),
     api_path("regions/try", regions.TryRegionView.as_view(), name="region-try"),
     api_path("regions/<str:name>/pause", regions.PauseRegionView.as_view(), name="region-pause"),
-    api_path(
-        "regions/<str:name>/resume",
-        regions.ResumeRegionView.as_view(),
-        name="region-resume",
-    ),
-    api_path(
-        "regions/<str:name>/remove",
-        regions.RemoveRegionView.as_view(),
-        name="region-remove",
-    ),
+    api_path("regions/<str:name>/resume", regions.ResumeRegionView.as_view(), name="region-resume"),
+    api_path("regions/<str:name>/remove", regions.RemoveRegionView.as_view(), name="region-remove"),
     api_path("regions/<str:name>/key", pairing.KeyView.as_view(), name="region-key"),
     api_path("regions/<str:name>/shares", pairing.SharesView.as_view(), name="region-shares"),
     api_path("rules/preview", insight.RulePreviewView.as_view(), name="rule-preview"),
     api_path(
-        "rules/<str:name>/revisions",
-        rules.RuleRevisionsView.as_view(),
-        name="rule-revisions",
+        "rules/<str:name>/revisions", rules.RuleRevisionsView.as_view(), name="rule-revisions"
     ),
     api_path("rules/<str:name>/restore", rules.RuleRestoreView.as_view(), name="rule-restore"),
     api_path("cluster/sync", insight.SyncView.as_view(), name="cluster-sync"),

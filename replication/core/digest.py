@@ -77,16 +77,12 @@ def add_entries(digests: Mapping[int, Digest], rows: Iterable[Sequence[Any]]) ->
         )
         leaf = crc32(key.encode()) % LEAVES
         total, count = digest.leaves.get(leaf, (0, 0))
-        found = from_bytes(blake2b(text, digest_size=HASH_BYTES).digest(), "big")
-        digest.leaves[leaf] = (total ^ found, count + 1)
+        entry_hash = from_bytes(blake2b(text, digest_size=HASH_BYTES).digest(), "big")
+        digest.leaves[leaf] = (total ^ entry_hash, count + 1)
 
 
 def digest_from_json(value: object) -> Digest:
-    """Read the digest that `to_json` wrote.
-
-    Raises:
-        ValueError: It has another form.
-    """
+    """Read the digest that `to_json` wrote; raise `ValueError` for anything else."""
     if not isinstance(value, dict) or len(value) > LEAVES:
         raise ValueError("the digest is not an object of leaves")
     digest = Digest()
@@ -103,7 +99,6 @@ class Item:
     """An entry of a leaf, as comparisons see it.
 
     Attributes:
-        seq: Its number among the writer's changes.
         kind: `live`, `tombstone` or `marker`; `attribute` for a changed attribute of a version.
         detail: For an attribute: the dots of the changes; else "".
     """
@@ -132,11 +127,7 @@ class Cause:
 
 @dataclass(frozen=True, slots=True)
 class Difference:
-    """A key that differs on two nodes.
-
-    Attributes:
-        cause: One of `Cause`.
-    """
+    """A key that differs on two nodes, for one of the reasons in `Cause`."""
 
     key: str
     cause: str
@@ -158,15 +149,15 @@ def compare(
         applied_there: The same for the other node.
     """
     mine, theirs = set(here), set(there)
-    found: list[Difference] = []
+    differences: list[Difference] = []
     shared = {item.key for item in mine & theirs}
     for key, group in groupby(sorted(mine ^ theirs), attrgetter("key")):
         items = list(group)
         only_here = tuple(item for item in items if item in mine)
         only_there = tuple(item for item in items if item in theirs)
         cause = _cause(only_here, only_there, applied_here, applied_there, is_shared=key in shared)
-        found.append(Difference(key, cause, only_here, only_there))
-    return found
+        differences.append(Difference(key, cause, only_here, only_there))
+    return differences
 
 
 def _cause(

@@ -55,13 +55,13 @@ class Advice:
 
     Attributes:
         clause: What is wrong, to be read after "because"; `{it}` is the destination.
-        has_words: Whether people can use the error message too.
+        shows_message: Whether people can use the error message too.
     """
 
     clause: str
     fix: str
     page: Page = Page.DESTINATION
-    has_words: bool = False
+    shows_message: bool = False
 
     def because(self, it: str = "it") -> str:
         """Return the clause with the name of the destination."""
@@ -92,7 +92,7 @@ CATALOGUE: dict[Cause, Advice] = {
         "{it} refuses our key",
         "Its key, its address or its permissions have changed. Correct them, test the connection, "
         "then try again.",
-        has_words=True,
+        shows_message=True,
     ),
     Cause.PEER_FULL: Advice(
         "{it} is out of disk space",
@@ -107,12 +107,12 @@ CATALOGUE: dict[Cause, Advice] = {
         "the writer's clock is further ahead than {it} accepts",
         "Correct the clock of the node that wrote the change, then try again. A change dated in "
         "the future would win every conflict until that time.",
-        has_words=True,
+        shows_message=True,
     ),
     Cause.NEEDS_UPGRADE: Advice(
         "{it} and this node run incompatible releases",
         "Upgrade the older one. Waiting changes are kept and then sent automatically.",
-        has_words=True,
+        shows_message=True,
     ),
     Cause.MALFORMED: Advice(
         "{it} cannot read the change",
@@ -139,7 +139,7 @@ CATALOGUE: dict[Cause, Advice] = {
     Cause.NOT_SHARED: Advice(
         "{it} does not share accounts and settings with this region",
         "Let both regions share them, or skip these changes.",
-        has_words=True,
+        shows_message=True,
     ),
     Cause.WRONG_ORIGIN: Advice(
         "the change names {it} as its own origin",
@@ -177,12 +177,12 @@ CATALOGUE: dict[Cause, Advice] = {
         "Correct the rule if it asks for something that the destination does not have, such as a "
         "storage class. Then try again, or skip the change.",
         Page.RULES,
-        has_words=True,
+        shows_message=True,
     ),
     Cause.NO_BUCKET: Advice(
         "{it} does not have the bucket",
         "Create the bucket there, or allow rs3gw to create buckets in that region. Then try again.",
-        has_words=True,
+        shows_message=True,
     ),
     Cause.NOT_OURS: Advice(
         "the object in {it} was not written by this region",
@@ -192,7 +192,7 @@ CATALOGUE: dict[Cause, Advice] = {
         "{it} stored different data than was sent",
         "The object is sent again automatically. If this continues, test the connection and tell "
         "the destination's operator: other objects there may be damaged too.",
-        has_words=True,
+        shows_message=True,
     ),
     Cause.NO_REQUEST: Advice(
         "the change cannot be written as an S3 request",
@@ -202,16 +202,16 @@ CATALOGUE: dict[Cause, Advice] = {
     Cause.OTHER: Advice(
         "{it} did not accept the change",
         "Try again. If it is refused again, check the destination's log.",
-        has_words=True,
+        shows_message=True,
     ),
 }
 NO_ANSWER = "no answer"
 _KNOWN = {cause.value: cause for cause in Cause}
 
 
-def tell(cause: Cause, words: object = "") -> str:
+def tell(cause: Cause, message: object = "") -> str:
     """Return the reason that a result carries: the cause and the error message."""
-    return f"{cause}: {words}" if str(words) else str(cause)
+    return f"{cause}: {message}" if str(message) else str(cause)
 
 
 def read(answer: str) -> tuple[Cause, str]:
@@ -225,29 +225,29 @@ def read(answer: str) -> tuple[Cause, str]:
     code, _, reason = answer.partition(" ")
     if code == "need_body":
         return Cause.BODY_MISSING, ""
-    name, _, words = reason.partition(": ")
+    name, _, message = reason.partition(": ")
     # Nodes of other releases may send unknown causes, or none.
-    return (_KNOWN[name], words) if name in _KNOWN else (Cause.OTHER, reason)
+    return (_KNOWN[name], message) if name in _KNOWN else (Cause.OTHER, reason)
 
 
-def in_words(name: str, words: str = "", *, it: str = "it") -> str:
+def in_words(name: str, message: str = "", *, it: str = "it") -> str:
     """Return in a clause why an event was not delivered.
 
     Args:
         name: The cause; "" for none.
-        words: The error message, which is shown only if people can use it.
+        message: The error message, which is shown only if people can use it.
         it: What to call the destination.
     """
     if not name:
-        return words
+        return message
     advice = advice_on(name)
-    said = words.strip().rstrip(".") if advice.has_words else ""
-    return f"{advice.because(it)} ({said})" if said else advice.because(it)
+    shown = message.strip().rstrip(".") if advice.shows_message else ""
+    return f"{advice.because(it)} ({shown})" if shown else advice.because(it)
 
 
-def with_help(name: str, words: str = "") -> str:
+def with_help(name: str, message: str = "") -> str:
     """Return in sentences why an event was not delivered, and what to do; see `in_words`."""
-    clause = in_words(name, words)
+    clause = in_words(name, message)
     return f"{clause[:1].upper()}{clause[1:]}. {advice_on(name).fix}"
 
 

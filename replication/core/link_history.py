@@ -43,8 +43,7 @@ class Figures:
         Delivered changes say nothing about a link that has stopped, and waiting ones nothing about
         a link that was slow but finished. So the worse of the two counts.
         """
-        known = [self.p95_seconds, self.oldest_seconds or None]
-        return max((seconds for seconds in known if seconds is not None), default=None)
+        return _most([self.p95_seconds, self.oldest_seconds or None])
 
 
 def _most(values: Iterable[float | None]) -> float | None:
@@ -65,11 +64,7 @@ def together(links: Sequence[Figures]) -> Figures:
 
 
 def in_a_row(spans: Sequence[Figures]) -> Figures:
-    """Combine consecutive spans of one link.
-
-    Args:
-        spans: One or more.
-    """
+    """Combine one or more consecutive spans of one link."""
     if len(spans) == 1:
         return spans[0]
     return Figures(
@@ -97,11 +92,7 @@ class Ages:
         self._counts += others._counts
 
     def percentile(self, share: float) -> float | None:
-        """Return the age that a share of all changes did not exceed; None if there were none.
-
-        Args:
-            share: Above 0 and up to 1.
-        """
+        """Return the age that a share (> 0, <= 1) of all changes did not exceed, or None."""
         wanted = math.ceil(share * self._counts.total())
         for number in sorted(self._counts):
             wanted -= self._counts[number]

@@ -59,9 +59,10 @@ def save_limit(
         parse_schedule(schedule)
     except BadLimit as error:
         raise ControlError(str(error)) from None
-    known = BandwidthLimit.objects.filter(scope=scope, name=name).first()
     value = {"bytes_per_second": bytes_per_second, "schedule": [dict(w) for w in schedule]}
-    return _write(scope, name, value, _lifted_until_ms(known), author)
+    lifted_until = _current(scope, name).lifted_until
+    until_ms = int(lifted_until.timestamp() * 1000) if lifted_until else 0
+    return _write(scope, name, value, until_ms, author)
 
 
 def delete_limit(*, limit: BandwidthLimit, author: str = "") -> None:
@@ -82,8 +83,8 @@ def lift_limit(*, scope: str, name: str = "", seconds: float, author: str = "") 
     if not 0 <= seconds <= LIFT_SECONDS_MAX:
         raise ControlError("A limit can be lifted for 0 seconds, which ends it, up to 7 days.")
     _check_name(scope, name)
-    known = BandwidthLimit.objects.filter(scope=scope, name=name).first() or BandwidthLimit()
-    value = {"bytes_per_second": known.bytes_per_second, "schedule": known.schedule}
+    limit = _current(scope, name)
+    value = {"bytes_per_second": limit.bytes_per_second, "schedule": limit.schedule}
     until_ms = clock.now_ms() + int(seconds * 1000) if seconds else 0
     return _write(scope, name, value, until_ms, author)
 
@@ -100,14 +101,12 @@ def _write(
     return BandwidthLimit.objects.get(scope=scope, name=name)
 
 
-def _lifted_until_ms(limit: BandwidthLimit | None) -> int:
-    if limit is None or limit.lifted_until is None:
-        return 0
-    return int(limit.lifted_until.timestamp() * 1000)
+def _current(scope: str, name: str) -> BandwidthLimit:
+    return BandwidthLimit.objects.filter(scope=scope, name=name).first() or BandwidthLimit()
 
 
 def _check_name(scope: str, name: str) -> None:
-    known = {
+    named = {
         LimitScope.REGION.value: ReplicationRegion.objects.filter(name=name),
         LimitScope.BUCKET.value: Bucket.objects.filter(name=name, state__in=SERVED_STATES),
         LimitScope.RULE.value: BucketReplicationConfig.objects.filter(name=name),
@@ -115,9 +114,9 @@ def _check_name(scope: str, name: str) -> None:
     if scope == LimitScope.NODE:
         if name:
             raise ControlError("The limit of a node has no name: it holds for each node alike.")
-    elif scope not in known:
+    elif scope not in named:
         raise ControlError(f"A limit is for one of {', '.join(LimitScope.values)}.")
     elif not name:
         raise ControlError(f"Enter the name of the {scope}.")
-    elif not known[scope].exists():
+    elif not named[scope].exists():
         raise ControlError(f"There is no {scope} {name!r}.")

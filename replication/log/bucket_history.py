@@ -45,10 +45,8 @@ def save(bucket: Bucket, *, days: int = 0, delete_older: bool = False, author: s
 
 @cached
 def _protected_names(_: str) -> frozenset[str]:
-    return frozenset(
-        name
-        for (name,) in database.fetch_all("SELECT name FROM storage_bucket WHERE history <> ''", ())
-    )
+    protected = database.fetch_all("SELECT name FROM storage_bucket WHERE history <> ''", ())
+    return frozenset(name for (name,) in protected)
 
 
 def screen(events: list[ReplicationEvent]) -> tuple[list[ReplicationEvent], dict[Dot, ItemResult]]:
@@ -58,12 +56,15 @@ def screen(events: list[ReplicationEvent]) -> tuple[list[ReplicationEvent], dict
         return events, {}
     passing, refused = [], {}
     for event in events:
-        why = _refused_move(event) if PLACED in event.payload else None
-        if why or (event.bucket in names and (why := _refusal(event))):
-            result = ItemResult(actor=event.actor, seq=event.seq, code=why[0], reason=why[1])
-            refused[event.actor, event.seq] = result
-        else:
+        refusal = _refused_move(event) if PLACED in event.payload else None
+        if refusal is None and event.bucket in names:
+            refusal = _refusal(event)
+        if refusal is None:
             passing.append(event)
+        else:
+            code, reason = refusal
+            result = ItemResult(actor=event.actor, seq=event.seq, code=code, reason=reason)
+            refused[event.actor, event.seq] = result
     return passing, refused
 
 

@@ -1,7 +1,12 @@
-"""Local changes of buckets: creating and deleting them, and their settings."""
+"""Local changes of buckets: creating and deleting them, and their settings.
+
+Every change raises `WriteRefused` if too few members can be reached: then nothing has changed. It
+raises `WriteIndeterminate` if it was made here, but too few nodes confirmed it in time.
+"""
 
 import json
 from collections.abc import Mapping
+from dataclasses import replace
 from uuid import uuid4
 
 from django.conf import settings
@@ -11,7 +16,8 @@ from replication.log import backlog, bucket_state, consistency, engine, outbox, 
 from replication.log.core.backpressure import limits_from_json
 from replication.log.core.consistency import Consistency
 from replication.log.errors import BucketStillFilling, ControlError
-from rs3gw.common import clock, hlc, identity, request_ids, trail
+from replication.log.publishing import local_event
+from rs3gw.common import clock, trail
 from rs3gw.storage import clock_shards, commit, rows, selectors
 from rs3gw.storage.core.names import check_new_bucket_name
 from rs3gw.storage.core.quotas import Quota
@@ -58,7 +64,7 @@ SETTINGS = frozenset(
         "website",
     }
 )
-NAME = "backpressure"
+BACKPRESSURE = "backpressure"
 
 
 def setting_scope(bucket: Bucket) -> str:
@@ -71,8 +77,6 @@ def create_bucket(*, name: str, owner: str = "root") -> Bucket:
     Raises:
         BucketAlreadyOwnedByYou, BucketAlreadyExists: The name is in use.
         InvalidBucketName: New buckets cannot have this name.
-        WriteRefused: Too few members can be reached; nothing was created.
-        WriteIndeterminate: Created here, but too few nodes confirmed it in time.
     """
     engine.preflight()
     shard = clock_shards.shard_of(name, "")
@@ -92,9 +96,8 @@ def create_bucket(*, name: str, owner: str = "root") -> Bucket:
             region=settings.RS3GW_REGION,
             stamp=stamp,
         )
-        event = bucket_event(
-            EventKind.CREATE_BUCKET, bucket, stamp, {"owner": owner, "region": bucket.region}
-        )
+        payload = {"owner": owner, "region": bucket.region}
+        event = _bucket_event(EventKind.CREATE_BUCKET, bucket, stamp, payload)
         outbox.append(event, shard=shard, position=position)
         return bucket, event
 
@@ -110,8 +113,6 @@ def delete_bucket(*, bucket: Bucket) -> None:
     Raises:
         BucketNotEmpty: It holds objects or uploads.
         BucketStillFilling: Changes of other nodes in it are on their way here.
-        WriteRefused: Too few members can be reached; nothing was deleted.
-        WriteIndeterminate: Deleted here, but too few nodes confirmed it in time.
     """
     mode = consistency.write_mode(bucket)
     engine.preflight(mode)
@@ -131,12 +132,8 @@ def delete_bucket(*, bucket: Bucket) -> None:
             raise BucketStillFilling
         MultipartUpload.objects.filter(bucket=bucket).delete()
         incarnations = bucket_state.mark_deleted(bucket, stamp=stamp, seen=seen)
-        event = bucket_event(
-            EventKind.DELETE_BUCKET,
-            bucket,
-            stamp,
-            {"context": seen.to_json(), "incarnations": incarnations},
-        )
+        payload = {"context": seen.to_json(), "incarnations": incarnations}
+        event = _bucket_event(EventKind.DELETE_BUCKET, bucket, stamp, payload)
         outbox.append(event, shard=shard, position=position)
         return event
 
@@ -154,46 +151,26 @@ def get_bucket_setting(bucket: Bucket, name: str) -> str | None:
 
 def get_bucket_settings(bucket: Bucket) -> dict[str, str]:
     scopes = [setting_scope(life) for life in bucket_state.undeleted_lives(bucket)]
-    found = registers.read_all(scopes)
-    return {name: str(value["text"]) for name, value in found.items()}
+    return {name: str(value["text"]) for name, value in registers.read_all(scopes).items()}
 
 
 def put_bucket_setting(*, bucket: Bucket, name: str, value: str, author: str = "") -> None:
-    """Set one of the `SETTINGS`; its text is returned byte for byte.
-
-    Raises:
-        ControlError: There is no setting of that name.
-        WriteRefused, WriteIndeterminate: As in `create_bucket`.
-    """
+    """Set one of the `SETTINGS`, or raise `ControlError`; the text is kept byte for byte."""
     _change_setting(bucket, name, {"text": value}, author)
 
 
 def delete_bucket_setting(*, bucket: Bucket, name: str, author: str = "") -> None:
-    """Remove one of the `SETTINGS`, if it is set.
-
-    Raises:
-        ControlError: There is no setting of that name.
-        WriteRefused, WriteIndeterminate: As in `create_bucket`.
-    """
+    """Remove one of the `SETTINGS`, if it is set. Other names raise `ControlError`."""
     _change_setting(bucket, name, None, author)
 
 
 def save_consistency(*, bucket: Bucket, wanted: Consistency, author: str = "") -> None:
-    """Set the write mode and the read mode of a bucket.
-
-    Raises:
-        WriteRefused, WriteIndeterminate: As in `create_bucket`, by the mode that held before.
-    """
-    value = {"text": wanted.to_text()}
-    _change_setting(bucket, consistency.SETTING, value, author)
+    """Set the write mode and the read mode of a bucket; the former write mode confirms it."""
+    _change_setting(bucket, consistency.SETTING, {"text": wanted.to_text()}, author)
 
 
 def save_quota(*, bucket: Bucket, quota: Quota, author: str = "") -> None:
-    """Set how much a bucket may hold, on every node of the region.
-
-    Raises:
-        WriteRefused, WriteIndeterminate: As in `create_bucket`.
-    """
+    """Set how much a bucket may hold, on every node of the region."""
     text = quota.to_text()
     _change_setting(bucket, "quota", {"text": text} if text else None, author)
 
@@ -216,7 +193,7 @@ def _change_setting(bucket: Bucket, name: str, value: registers.Value, author: s
             payload[TEXT_FIELDS.get(name, "text")] = value["text"]
         if name not in SETTING_KINDS:
             payload["name"] = name
-        event = bucket_event(kind, bucket, stamp, payload)
+        event = _bucket_event(kind, bucket, stamp, payload)
         outbox.append(event, shard=shard, position=position)
         return event
 
@@ -228,27 +205,16 @@ def _change_setting(bucket: Bucket, name: str, value: registers.Value, author: s
     )
 
 
-def bucket_event(
-    kind: EventKind, bucket: Bucket, stamp: Stamp, payload: dict[str, object]
+def _bucket_event(
+    kind: EventKind, bucket: Bucket, stamp: Stamp, payload: Mapping[str, object]
 ) -> ReplicationEvent:
-    return ReplicationEvent(
-        event_id=request_ids.new_event_id(),
-        actor=stamp.actor,
-        seq=stamp.seq,
-        hlc=stamp.hlc,
-        kind=kind,
-        origin_node=identity.load().node_id,
-        origin_region=settings.RS3GW_REGION,
-        bucket=bucket.name,
-        bucket_incarnation=str(bucket.incarnation),
-        payload=payload,
-        created_at_ms=hlc.physical_ms(stamp.hlc),
-    )
+    event = local_event(kind, stamp, payload)
+    return replace(event, bucket=bucket.name, bucket_incarnation=str(bucket.incarnation))
 
 
 def get_backpressure(bucket: Bucket) -> dict[str, object]:
     """Return the backpressure settings of a bucket; empty if it follows the cluster's."""
-    return dict(json.loads(get_bucket_setting(bucket, NAME) or "{}"))
+    return dict(json.loads(get_bucket_setting(bucket, BACKPRESSURE) or "{}"))
 
 
 def put_backpressure(bucket: Bucket, value: object, *, author: str) -> dict[str, object]:
@@ -256,7 +222,6 @@ def put_backpressure(bucket: Bucket, value: object, *, author: str) -> dict[str,
 
     Raises:
         ControlError: The value is invalid.
-        WriteRefused, WriteIndeterminate: As in `create_bucket`.
     """
     if not isinstance(value, Mapping):
         raise ControlError("Backpressure must be an object with fields such as policy.")
@@ -264,5 +229,5 @@ def put_backpressure(bucket: Bucket, value: object, *, author: str) -> dict[str,
         limits_from_json(value, backlog.default_limits())
     except ValueError as error:
         raise ControlError(f"The backpressure setting is invalid: {error}.") from None
-    put_bucket_setting(bucket=bucket, name=NAME, value=json.dumps(dict(value)), author=author)
+    _change_setting(bucket, BACKPRESSURE, {"text": json.dumps(dict(value))}, author)
     return get_backpressure(bucket)

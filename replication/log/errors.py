@@ -66,9 +66,7 @@ class BacklogTooLong(Rs3gwError):
 class WriteIndeterminate(Rs3gwError):
     """The change is stored and will be delivered, but too few nodes confirmed it in time.
 
-    Attributes:
-        acked: Number of nodes that confirmed, this one included.
-        needed: Number of nodes that the write mode asks for.
+    `acked` includes this node.
     """
 
     code = "SlowDown"
@@ -114,11 +112,7 @@ class UploadSettling(Rs3gwError):
 
 
 class DestinationRefused(PeerRefused):
-    """An S3 endpoint or another foreign destination refused a request, or must not be contacted.
-
-    Attributes:
-        outcome: What that means for its link.
-    """
+    """A destination refused a request or must not be contacted; its link gets the `outcome`."""
 
     code = "DestinationRefused"
 
@@ -138,11 +132,7 @@ class NotStored(DestinationRefused):
 
 
 class EventRefused(Rs3gwError):
-    """A destination refuses one change, though it takes others; a person must act.
-
-    Attributes:
-        cause: The reason that is shown to people.
-    """
+    """A destination refuses one change, though it takes others; a person must act."""
 
     code = "EventRefused"
 

@@ -59,7 +59,7 @@ class Failure:
     count: int
     since: datetime | None
     next_attempt_at: datetime | None = None
-    words: str = ""
+    message: str = ""
     bucket: str = ""
     key: str = ""
 
@@ -74,7 +74,7 @@ class Failure:
     @property
     def said(self) -> str:
         """Return the error message if people can use it, else ""."""
-        return self.words if self.advice.has_words else ""
+        return self.message if self.advice.shows_message else ""
 
     @property
     def needs_person(self) -> bool:
@@ -83,42 +83,37 @@ class Failure:
 
 def failures() -> list[Failure]:
     """Return all failures, those that need a person first; a constant number of queries."""
-    found = [*_beside_lanes(), *_links()]
-    found.sort(key=lambda f: (not f.needs_person, f.state != WAITING, -f.count))
-    return found[:GROUPS_MAX]
+    # Events that were left to a stream count with their link.
+    retried = Delivery.objects.filter(state=DeliveryState.RETRY).exclude(cause="")
+    groups = _by_lane(Delivery.objects.filter(state=DeliveryState.PARKED))
+    groups += _by_lane(retried.exclude(selectors.IS_IN_STREAM))
+    ranked = [*_by_destination(groups), *_failed_links()]
+    ranked.sort(key=lambda f: (not f.needs_person, f.state != WAITING, -f.count))
+    return ranked[:GROUPS_MAX]
 
 
 def parked() -> list[Failure]:
     """Return what waits for a person, by destination and cause, the largest group first."""
-    found = _merged(_by_lane(Delivery.objects.filter(state=DeliveryState.PARKED)))
-    return sorted(found, key=lambda failure: (-failure.count, failure.destination, failure.cause))
+    groups = _by_destination(_by_lane(Delivery.objects.filter(state=DeliveryState.PARKED)))
+    return sorted(groups, key=lambda failure: (-failure.count, failure.destination, failure.cause))
 
 
 def deliveries(*, cause: str, kind: str, destination: str, state: str = "") -> QuerySet[Delivery]:
     """Return the events that failed for one reason, the newest first.
 
-    Args:
-        cause: One of `replication.core.failures`.
-        kind: `member` or `region`.
-        state: `parked` or `retry`; "" for both.
+    The arguments are fields of a `Failure`; without a `state`, parked events and retries count.
     """
     states = [state] if state else [DeliveryState.PARKED, DeliveryState.RETRY]
-    found = Delivery.objects.filter(
-        state__in=states, lane__destination_kind=kind, lane__destination=destination
-    )
-    # Rows of an earlier release have no cause.
-    is_other = Q(cause="", state=DeliveryState.PARKED) if cause == Cause.OTHER else Q()
-    return found.filter(Q(cause=cause) | is_other if is_other else Q(cause=cause)).order_by("-pk")
+    has_cause = Q(cause=cause)
+    if cause == Cause.OTHER:
+        # Rows of an earlier release have no cause.
+        has_cause |= Q(cause="", state=DeliveryState.PARKED)
+    return Delivery.objects.filter(
+        has_cause, state__in=states, lane__destination_kind=kind, lane__destination=destination
+    ).order_by("-pk")
 
 
-def _beside_lanes() -> list[Failure]:
-    # Events that were left to a stream count with their link.
-    tried = Delivery.objects.filter(state=DeliveryState.RETRY).exclude(cause="")
-    waiting = Delivery.objects.filter(state=DeliveryState.PARKED)
-    return _merged([*_by_lane(waiting), *_by_lane(tried.exclude(selectors.IS_CARRIED))])
-
-
-def _merged(groups: Sequence[Any]) -> list[Failure]:
+def _by_destination(groups: Sequence[Any]) -> list[Failure]:
     """Combine the groups of a destination's lanes, each with its first event."""
     lanes = Lane.objects.in_bulk({group["lane_id"] for group in groups})
     merged: dict[tuple[str, ...], list[Any]] = defaultdict(list)
@@ -141,10 +136,10 @@ def _merged(groups: Sequence[Any]) -> list[Failure]:
     ]
 
 
-def _by_lane(found: QuerySet[Delivery]) -> list[Any]:
+def _by_lane(rows: QuerySet[Delivery]) -> list[Any]:
     """Count deliveries in the order of an index, because there may be millions."""
     return list(
-        found.values("state", "cause", "lane_id")
+        rows.values("state", "cause", "lane_id")
         .order_by()
         .annotate(count=Count("pk"), first=Min("pk"), next_at=Min("next_attempt_at"))
     )
@@ -159,25 +154,21 @@ def of_delivery(row: Delivery) -> Failure:
         count=1,
         since=row.created_at,
         next_attempt_at=row.next_attempt_at if row.state == DeliveryState.RETRY else None,
-        words=row.reason,
+        message=row.reason,
         bucket=row.event.bucket,
         key=row.event.key,
     )
 
 
-def _links() -> list[Failure]:
+def _failed_links() -> list[Failure]:
     """Return the links that fail while events wait for them."""
     by_link: dict[tuple[str, str], list[selectors.LaneStatus]] = defaultdict(list)
     for status in selectors.lanes_overview():
         by_link[status.lane.destination_kind, status.lane.destination].append(status)
-    broken = {
-        (link.kind, link.destination): link
-        for link in PeerLink.objects.filter(traffic=LinkTraffic.DATA).exclude(
-            state=LinkState.CLOSED
-        )
-    }
+    links = PeerLink.objects.filter(traffic=LinkTraffic.DATA).exclude(state=LinkState.CLOSED)
+    broken = {(link.kind, link.destination): link for link in links}
     now = clock.utcnow()
-    found = []
+    failed = []
     for (kind, destination), statuses in by_link.items():
         link = broken.get((kind, destination))
         failing = [s.lane for s in statuses if s.lane.attempts and s.lane.last_error]
@@ -185,22 +176,22 @@ def _links() -> list[Failure]:
         if not count or not (link or failing):
             continue
         age_seconds = max(status.waiting_seconds for status in statuses)
-        found.append(
+        failed.append(
             Failure(
-                cause=cause_of_link(link),
+                cause=_cause_of(link),
                 kind=kind,
                 destination=destination,
                 state=WAITING,
                 count=count,
                 since=now - timedelta(seconds=age_seconds),
                 next_attempt_at=_next_try(failing, link),
-                words=link.reason if link else failing[0].last_error,
+                message=link.reason if link else failing[0].last_error,
             )
         )
-    return found
+    return failed
 
 
-def cause_of_link(link: PeerLink | None) -> str:
+def _cause_of(link: PeerLink | None) -> str:
     """Return why a link fails; "unreachable" while its breaker is still closed."""
     if link is None or link.cause in ("", "ok"):
         return Cause.UNREACHABLE.value
@@ -225,10 +216,10 @@ def lanes_of(kind: str, destination: str) -> list[Lane]:
 
 
 def parked_deliveries(*, limit: int, pk: int | None = None) -> list[Delivery]:
-    found = Delivery.objects.filter(state=DeliveryState.PARKED)
+    rows = Delivery.objects.filter(state=DeliveryState.PARKED)
     if pk is not None:
-        found = found.filter(pk=pk)
-    return list(found.select_related("lane", "event").order_by("-pk")[:limit])
+        rows = rows.filter(pk=pk)
+    return list(rows.select_related("lane", "event").order_by("-pk")[:limit])
 
 
 def evicted() -> list[str]:
@@ -251,8 +242,8 @@ def open_conflicts() -> OpenConflicts:
 
 def held_deletes() -> int:
     """Return how many deletes from other regions wait for a decision, on all nodes."""
-    found = DeleteHold.objects.filter(state=HoldState.HELD).aggregate(held=Sum("held"))
-    return int(found["held"] or 0)
+    holds = DeleteHold.objects.filter(state=HoldState.HELD)
+    return int(holds.aggregate(total=Sum("held"))["total"] or 0)
 
 
 def undecided() -> dict[str, int]:
@@ -284,8 +275,8 @@ def differs_from() -> str:
 
 def lanes_given_up() -> dict[str, int]:
     """Return how many lanes to each region have stopped until a new copy is made."""
-    found = Lane.objects.filter(state=LaneState.RESYNC).values("destination")
-    return dict(found.annotate(count=Count("pk")).values_list("destination", "count"))
+    rows = Lane.objects.filter(state=LaneState.RESYNC).values("destination")
+    return dict(rows.annotate(count=Count("pk")).values_list("destination", "count"))
 
 
 def forgetting_held() -> str:
@@ -312,16 +303,16 @@ class BlockedLink:
 def blocked_links() -> dict[tuple[str, str], BlockedLink]:
     """Return the links over which nothing is sent now, by kind and name of the destination."""
     fatal = {cause.value for cause in FATAL}
-    found = PeerLink.objects.exclude(state=LinkState.CLOSED).exclude(cause="")
+    rows = PeerLink.objects.exclude(state=LinkState.CLOSED).exclude(cause="")
     return {
         (row.kind, row.destination): BlockedLink(
             why=in_words(row.cause, row.reason),
             blocked=with_help(row.cause, row.reason) if row.cause in fatal else "",
         )
-        for row in found
+        for row in rows
     }
 
 
 def breaker_states() -> dict[tuple[str, str, str], str]:
-    found = PeerLink.objects.values_list("kind", "destination", "traffic", "state")
-    return {(kind, name, traffic): state for kind, name, traffic, state in found}
+    rows = PeerLink.objects.values_list("kind", "destination", "traffic", "state")
+    return {(kind, name, traffic): state for kind, name, traffic, state in rows}

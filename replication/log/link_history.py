@@ -14,8 +14,14 @@ from typing import Any
 from django.db.models import Max, Q
 from django.db.models.functions import Coalesce, Greatest
 
-from replication.core import link_history as core
-from replication.core.link_history import MINUTE_SECONDS, QUARTER_SECONDS, Ages, Figures, in_a_row
+from replication.core.link_history import (
+    MINUTE_SECONDS,
+    QUARTER_SECONDS,
+    Ages,
+    Figures,
+    in_a_row,
+    together,
+)
 from replication.log import failures, link_reports, rates, rpo_targets, selectors
 from replication.log.rpo_targets import MissedTarget
 from replication.models import DestinationKind, Lane, LinkSample, NodeSample, Span, ToldLinks
@@ -32,41 +38,20 @@ Row = tuple[datetime, Figures]
 Steps = Sequence[Figures | None]
 
 
-class _Delivered:
-    """What each link had delivered at the last sample, for the rate since then."""
-
-    def __init__(self) -> None:
-        self._at = 0.0
-        self._bytes: dict[Link, int] = {}
-
-    def rate(self, link: Link, total_bytes: int, now: float) -> float | None:
-        """Return the mean rate since the last sample, None if there was none."""
-        before = self._bytes.get(link)
-        if before is None or now <= self._at or total_bytes < before:
-            return None
-        return (total_bytes - before) / (now - self._at)
-
-    def keep(self, totals_bytes: dict[Link, int], now: float) -> None:
-        self._at, self._bytes = now, totals_bytes
-
-
-_delivered = _Delivered()
+# When each link was last sampled, and the bytes that it had delivered by then.
+_last_totals: dict[Link, tuple[float, int]] = {}
 
 
 def write_samples(now: datetime | None = None) -> bool:
-    """Save a sample of this minute; return False if there is one already.
-
-    Args:
-        now: Another time than the present, for tests and demo data.
-    """
+    """Save a sample of this minute, or of `now`; return False if there is one already."""
     now = now or clock.utcnow()
     at = begin_of(now, MINUTE_SECONDS)
     if NodeSample.objects.filter(span=Span.MINUTE, at=at).exists():
         return False
     statuses = selectors.lanes_overview()
-    _keep_sizes(statuses)
+    _save_backlogs(statuses)
     links = _sampled_links(statuses)
-    whole = core.together([*links.values(), *_others()])
+    whole = together([*links.values(), *_reported_by_members()])
     conflicts = failures.open_conflicts().count
     _write(Span.MINUTE, at, links, whole, conflicts=conflicts, late=_late(now))
     _roll_up(begin_of(now, QUARTER_SECONDS))
@@ -81,7 +66,7 @@ def begin_of(moment: datetime, span_seconds: int) -> datetime:
     return clock.from_ms(int(moment.timestamp()) // span_seconds * span_seconds * 1000)
 
 
-def _keep_sizes(statuses: Iterable[selectors.LaneStatus]) -> None:
+def _save_backlogs(statuses: Iterable[selectors.LaneStatus]) -> None:
     changed = []
     for status in statuses:
         lane, measured = status.lane, (status.pending_bytes, status.left_out, status.waiting_since)
@@ -96,13 +81,17 @@ def _sampled_links(statuses: Iterable[selectors.LaneStatus]) -> dict[Link, Figur
     for status in statuses:
         lanes[str(status.lane.destination_kind), status.lane.destination].append(status)
     now, arrived = clock.monotonic(), rates.take_ages()
-    totals = {link: sum(s.lane.bytes_delivered for s in group) for link, group in lanes.items()}
-    found = {
-        link: _figures(group, arrived, _delivered.rate(link, totals[link], now))
-        for link, group in lanes.items()
-    }
-    _delivered.keep(totals, now)
-    return found
+    before = dict(_last_totals)
+    _last_totals.clear()
+    figures = {}
+    for link, group in lanes.items():
+        total_bytes = sum(status.lane.bytes_delivered for status in group)
+        _last_totals[link] = (now, total_bytes)
+        then, then_bytes = before.get(link, (now, 0))
+        has_rate = then < now and then_bytes <= total_bytes
+        rate = (total_bytes - then_bytes) / (now - then) if has_rate else None
+        figures[link] = _figures(group, arrived, rate)
+    return figures
 
 
 def _figures(
@@ -123,7 +112,7 @@ def _figures(
     )
 
 
-def _others() -> list[Figures]:
+def _reported_by_members() -> list[Figures]:
     """Return what the other nodes of this region report of their links."""
     return [
         Figures(
@@ -152,18 +141,13 @@ def _write(
 ) -> None:
     """Save a sample. The node's row comes last, so where it exists the sample is complete.
 
-    Args:
-        links: Figures of this node's links.
-        whole: Figures of all links of the region.
-        fields: More fields of the node's row.
+    `links` are this node's; `whole` covers all links of the region.
     """
-    LinkSample.objects.bulk_create(
-        [
-            LinkSample(span=span, at=at, kind=kind, destination=name, **asdict(figures))
-            for (kind, name), figures in links.items()
-        ],
-        ignore_conflicts=True,
-    )
+    rows = [
+        LinkSample(span=span, at=at, kind=kind, destination=name, **asdict(figures))
+        for (kind, name), figures in links.items()
+    ]
+    LinkSample.objects.bulk_create(rows, ignore_conflicts=True)
     NodeSample.objects.bulk_create(
         [NodeSample(span=span, at=at, **asdict(whole), **fields)], ignore_conflicts=True
     )
@@ -178,16 +162,16 @@ def _roll_up(before: datetime) -> None:
     for at, group in groupby(minutes, key=lambda row: begin_of(row.at, QUARTER_SECONDS)):
         rows = list(group)
         links: dict[Link, list[Figures]] = defaultdict(list)
-        found = LinkSample.objects.filter(
+        samples = LinkSample.objects.filter(
             span=Span.MINUTE, at__gte=at, at__lt=at + timedelta(seconds=QUARTER_SECONDS)
         )
-        for row in found:
+        for row in samples:
             links[row.kind, row.destination].append(row.to_figures())
         _write(
             Span.QUARTER,
             at,
-            {link: core.in_a_row(spans) for link, spans in links.items()},
-            core.in_a_row([row.to_figures() for row in rows]),
+            {link: in_a_row(spans) for link, spans in links.items()},
+            in_a_row([row.to_figures() for row in rows]),
             conflicts=max(row.conflicts for row in rows),
             late=rows[-1].late,
         )
@@ -219,9 +203,9 @@ def read(seconds: int, *, links: Collection[Link] | None = None) -> Past:
     now = clock.utcnow()
     step_seconds = MINUTE_SECONDS if seconds <= MINUTES_SECONDS_MAX else QUARTER_SECONDS
     since = begin_of(now - timedelta(seconds=seconds), step_seconds)
-    wanted = _written(since, step_seconds)
+    wanted = _samples_since(since, step_seconds)
     nodes = NodeSample.objects.filter(wanted).values_list("at", "conflicts", *_FIGURES)
-    rows = [(at, conflicts, Figures(**_named(values))) for at, conflicts, *values in nodes]
+    rows = [(at, conflicts, _from_columns(values)) for at, conflicts, *values in nodes]
     last = max((at for at, _, _ in rows), default=now)
     count = int((last - since).total_seconds()) // step_seconds + 1
     steps = [since + timedelta(seconds=step_seconds * number) for number in range(count)]
@@ -236,13 +220,13 @@ def read(seconds: int, *, links: Collection[Link] | None = None) -> Past:
         whole=_in_steps(((at, figures) for at, _, figures in rows), steps, step_seconds),
         conflicts=[conflicts_at.get(step) for step in steps],
         links={
-            link: _in_steps(found, steps, step_seconds)
-            for link, found in _steps_of_links(wanted, chosen).items()
+            link: _in_steps(samples, steps, step_seconds)
+            for link, samples in _steps_of_links(wanted, chosen).items()
         },
     )
 
 
-def _written(since: datetime, step_seconds: int) -> Q:
+def _samples_since(since: datetime, step_seconds: int) -> Q:
     """Return the rows to read: quarters of an hour, and minutes that are not combined yet."""
     if step_seconds == MINUTE_SECONDS:
         return Q(span=Span.MINUTE, at__gte=since)
@@ -253,22 +237,22 @@ def _written(since: datetime, step_seconds: int) -> Q:
 
 def _worst(wanted: Q) -> list[Link]:
     lag = Greatest(Coalesce("p95_seconds", 0.0), "oldest_seconds")
-    found = LinkSample.objects.filter(wanted).values("kind", "destination").annotate(lag=Max(lag))
-    ranked = found.order_by("-lag", "kind", "destination")[:LINKS_MAX]
+    samples = LinkSample.objects.filter(wanted).values("kind", "destination").annotate(lag=Max(lag))
+    ranked = samples.order_by("-lag", "kind", "destination")[:LINKS_MAX]
     return list(ranked.values_list("kind", "destination"))
 
 
 def _steps_of_links(wanted: Q, chosen: Collection[Link]) -> dict[Link, list[Row]]:
-    found: dict[Link, list[Row]] = {link: [] for link in chosen}
+    samples: dict[Link, list[Row]] = {link: [] for link in chosen}
     rows = LinkSample.objects.filter(wanted, destination__in={name for _, name in chosen})
     for kind, name, at, *values in rows.values_list("kind", "destination", "at", *_FIGURES):
-        if (kind, name) in found:
-            found[kind, name].append((at, Figures(**_named(values))))
-    return found
+        if (kind, name) in samples:
+            samples[kind, name].append((at, _from_columns(values)))
+    return samples
 
 
-def _named(values: Iterable[Any]) -> dict[str, Any]:
-    return dict(zip(_FIGURES, values, strict=True))
+def _from_columns(values: Iterable[Any]) -> Figures:
+    return Figures(**dict(zip(_FIGURES, values, strict=True)))
 
 
 def _in_steps(

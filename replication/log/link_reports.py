@@ -14,7 +14,7 @@ from itertools import groupby
 from django.conf import settings
 
 from replication.log import selectors
-from replication.log.core.link_reports import ReportedLink, Way, links_from_json
+from replication.log.core.link_reports import PROBLEM_CHARS_MAX, ReportedLink, Way, links_from_json
 from replication.log.selectors import LaneStatus
 from replication.models import DestinationKind, LaneState, ReplicationRegion, ToldLinks
 from rs3gw.common import clock, shared
@@ -35,7 +35,7 @@ class LinkReport:
 
     Attributes:
         kind: `member` or `region`.
-        name: Whose report it is.
+        name: The node or region that reports.
         nodes: Number of nodes of a region that are up, and of all its nodes; (0, 0) for a node.
     """
 
@@ -61,26 +61,16 @@ def _read_own() -> list[ReportedLink]:
         return str(status.lane.destination_kind), status.lane.destination
 
     statuses = selectors.lanes_overview(events_read_max=EVENTS_READ_MAX)
-    reports = [
-        _reported_link(*link, list(lanes))
-        for link, lanes in groupby(sorted(statuses, key=link_of), link_of)
-    ]
     paused = set(ReplicationRegion.objects.filter(is_enabled=False).values_list("name", flat=True))
-    reports = [
-        replace(w, way=Way.PAUSED)
-        if w.kind == DestinationKind.REGION and w.destination in paused
-        else w
-        for w in reports
-    ]
-    late = settings.RS3GW_LAG_TARGET_SECONDS
-    return [
-        reported
-        for reported in reports
-        if reported.kind == DestinationKind.REGION
-        or reported.way is not Way.GOES
-        or reported.lag_seconds > late
-        or reported.parked
-    ]
+    reports = []
+    for (kind, destination), lanes in groupby(sorted(statuses, key=link_of), link_of):
+        link = _reported_link(kind, destination, list(lanes))
+        is_late = link.lag_seconds > settings.RS3GW_LAG_TARGET_SECONDS
+        if kind == DestinationKind.REGION:
+            reports.append(replace(link, way=Way.PAUSED) if destination in paused else link)
+        elif link.way is not Way.GOES or is_late or link.parked:
+            reports.append(link)
+    return reports
 
 
 _own = Expiring(_read_own, OWN_FRESH_SECONDS)
@@ -105,7 +95,7 @@ def _reported_link(kind: str, destination: str, lanes: list[LaneStatus]) -> Repo
         lag_seconds=round(sums.lag.max_seconds, 1),
         rate_bytes_per_second=round(sums.bandwidth_bytes_per_second),
         parked=sums.events_parked,
-        problem=next(iter(errors), "")[:200],
+        problem=next(iter(errors), "")[:PROBLEM_CHARS_MAX],
     )
 
 
@@ -127,10 +117,10 @@ def save(
 ) -> None:
     """Save a report, unless that was done a moment ago."""
     sender = f"{kind}:{name}"
-    written_at, known = _written.get(sender, (float("-inf"), []))
-    interval_seconds = SAME_SECONDS if reports == known else CHANGED_SECONDS
+    written_at, saved = _written.get(sender, (float("-inf"), []))
+    interval_seconds = SAME_SECONDS if reports == saved else CHANGED_SECONDS
     # An empty report needs no row.
-    if clock.monotonic() - written_at < interval_seconds or not (reports or known or any(nodes)):
+    if clock.monotonic() - written_at < interval_seconds or not (reports or saved or any(nodes)):
         return
     _written.update({sender: (clock.monotonic(), reports)})
     ToldLinks.objects.update_or_create(

@@ -5,13 +5,15 @@ replicated until the upload is complete: the node that completes it asks the oth
 Of two parts with one number, the later one counts.
 """
 
+import contextlib
 import hashlib
 import json
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import Any
+from functools import partial
+from typing import Any, cast
 from urllib.parse import quote, urlencode
 
 from django.db import connections
@@ -27,7 +29,6 @@ from replication.log.errors import ControlError, UploadSettling, WriteIndetermin
 from replication.log.object_writes import Condition, commit_upload
 from rs3gw.common import clock, identity, ids
 from rs3gw.storage import blobs, commit, rows, selectors, uploads
-from rs3gw.storage import uploads as storage
 from rs3gw.storage.core.checksums import FIRST_ALGORITHMS
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
 from rs3gw.storage.core.sealed import sealed_size
@@ -39,7 +40,7 @@ ASK_SECONDS = 5.0
 ASKED_AT_ONCE_MAX = 16
 ENDED_KEPT = timedelta(days=1)
 STALE_AFTER = timedelta(hours=1)
-MINUTES = 60
+MINUTES_PER_HOUR = 60
 Json = dict[str, Any]
 # Until then, the client's request may still wait for other nodes itself.
 CONFIRM_AFTER = timedelta(minutes=1)
@@ -67,13 +68,12 @@ def describe(upload_id: str) -> Json | None:
     """Return what this node knows of an upload, None if it knows nothing."""
     ended = uploads.find_ended(upload_id)
     if ended is not None:
-        return {
-            "ended": {
-                "outcome": ended.outcome,
-                "result": ended.result,
-                "is_confirmed": ended.is_confirmed,
-            }
+        state = {
+            "outcome": ended.outcome,
+            "result": ended.result,
+            "is_confirmed": ended.is_confirmed,
         }
+        return {"ended": state}
     upload = MultipartUpload.objects.filter(upload_id=upload_id).select_related("bucket").first()
     if upload is None:
         return None
@@ -122,18 +122,22 @@ def _part_record(part: UploadPart) -> list[Any]:
 
 def describe_all(bucket: Bucket, prefix: str, key_marker: str, id_marker: str, limit: int) -> Json:
     """Return a page of this node's uploads of a bucket."""
-    found = selectors.list_uploads(
+    page = selectors.list_uploads(
         bucket, prefix=prefix, key_marker=key_marker, id_marker=id_marker, limit=limit
     )
-    return {"uploads": [_record(upload) for upload in found]}
+    return {"uploads": [_record(upload) for upload in page]}
 
 
-def _others() -> list[NodeInfo]:
-    own = identity.load().node_id
-    return [node for node in cluster_selectors.registered() if node.node_id != own]
+def _path_of(upload_id: str) -> str:
+    return f"{PATH}/{quote(upload_id, safe='')}"
 
 
-def _ask(nodes: Iterable[NodeInfo], method: str, path: str, body: bytes = b"") -> list[Json | None]:
+def _other_members() -> list[NodeInfo]:
+    own_id = identity.load().node_id
+    return [node for node in cluster_selectors.registered() if node.node_id != own_id]
+
+
+def _ask(nodes: Sequence[NodeInfo], method: str, path: str, body: bytes = b"") -> list[Json | None]:
     """Return each node's answer: {} if it knows nothing, None if it did not answer."""
     routable = {node.node_id for node in cluster_selectors.routable()}
 
@@ -144,21 +148,18 @@ def _ask(nodes: Iterable[NodeInfo], method: str, path: str, body: bytes = b"") -
             response = transport.client(node).request(
                 method, path, body=body, timeout_seconds=ASK_SECONDS
             )
-            answer: Json = json.loads(response.body)
+            return cast("Json", json.loads(response.body))
         except transport.PeerRefused as error:
             return {} if error.status == 404 else None
         except (transport.PeerError, ValueError):
             return None
-        else:
-            return answer
         finally:
             connections.close_all()
 
-    asked = list(nodes)
-    if not asked:
+    if not nodes:
         return []
-    with ThreadPoolExecutor(min(len(asked), ASKED_AT_ONCE_MAX)) as pool:
-        return list(pool.map(ask, asked))
+    with ThreadPoolExecutor(min(len(nodes), ASKED_AT_ONCE_MAX)) as pool:
+        return list(pool.map(ask, nodes))
 
 
 def find_upload(bucket: Bucket, key: str, upload_id: str) -> MultipartUpload:
@@ -180,21 +181,19 @@ def _adopt(upload_id: str) -> MultipartUpload:
     if uploads.find_ended(upload_id) is not None:
         raise NoSuchUpload
     home = ids.upload_home(upload_id)
-    others = _others()
+    others = _other_members()
     if not home or not others:
         raise NoSuchUpload
-    is_home_silent = False
+    is_home_down = False
     # Ask the node where it began first, and the others if that one does not answer.
     for nodes in ([n for n in others if n.node_id == home], others):
-        for node, answer in zip(
-            nodes, _ask(nodes, "GET", f"{PATH}/{quote(upload_id, safe='')}"), strict=True
-        ):
+        for node, answer in zip(nodes, _ask(nodes, "GET", _path_of(upload_id)), strict=True):
             if answer and "ended" in answer:
                 raise NoSuchUpload
             if answer and "upload" in answer:
-                return _take_over(answer["upload"])
-            is_home_silent |= answer is None and node.node_id == home
-    if is_home_silent:
+                return _save_row(answer["upload"])
+            is_home_down |= answer is None and node.node_id == home
+    if is_home_down:
         raise NodesMissing(
             f"The upload began on the node {home}, which does not answer now. Retry when it is "
             "back."
@@ -202,7 +201,7 @@ def _adopt(upload_id: str) -> MultipartUpload:
     raise NoSuchUpload
 
 
-def _take_over(record: Json) -> MultipartUpload:
+def _save_row(record: Json) -> MultipartUpload:
     bucket = selectors.find_incarnation(str(record["incarnation"]))
     if bucket is None:
         raise NoSuchUpload
@@ -222,17 +221,16 @@ def _take_over(record: Json) -> MultipartUpload:
 
 def gather_parts(upload_id: str) -> Gathered:
     """Return an upload as all members that answer know it."""
-    answers = _ask(_others(), "GET", f"{PATH}/{quote(upload_id, safe='')}")
-    own = describe(upload_id)
-    known = [answer for answer in (own, *answers) if answer]
+    answers = _ask(_other_members(), "GET", _path_of(upload_id))
+    descriptions = [answer for answer in (describe(upload_id), *answers) if answer]
     parts: dict[int, PartInfo] = {}
     arrived: dict[int, datetime] = {}
-    for answer in known:
+    for answer in descriptions:
         for record, text in answer.get("parts", []):
             info, uploaded_at = PartInfo.from_json(record), datetime.fromisoformat(text)
             if info.number not in arrived or uploaded_at > arrived[info.number]:
                 parts[info.number], arrived[info.number] = info, uploaded_at
-    ended = next((answer["ended"] for answer in known if "ended" in answer), None)
+    ended = next((answer["ended"] for answer in descriptions if "ended" in answer), None)
     return Gathered(parts, arrived, None not in answers, ended)
 
 
@@ -240,28 +238,23 @@ def gather_uploads(
     bucket: Bucket, *, prefix: str, key_marker: str, id_marker: str, limit: int
 ) -> list[MultipartUpload]:
     """Return the uploads of a bucket on all members, by key and id; one more than `limit`."""
-    query = {
-        "incarnation": str(bucket.incarnation),
+    page: Json = {
         "prefix": prefix,
         "key_marker": key_marker,
         "id_marker": id_marker,
         "limit": limit,
     }
-    found = {
-        upload.upload_id: upload
-        for upload in selectors.list_uploads(
-            bucket, prefix=prefix, key_marker=key_marker, id_marker=id_marker, limit=limit
-        )
-    }
-    for answer in _ask(_others(), "GET", f"{PATH}?{urlencode(query)}"):
+    query = {"incarnation": str(bucket.incarnation), **page}
+    by_id = {upload.upload_id: upload for upload in selectors.list_uploads(bucket, **page)}
+    for answer in _ask(_other_members(), "GET", f"{PATH}?{urlencode(query)}"):
         for record in (answer or {}).get("uploads", []):
-            if record["upload_id"] not in found and not uploads.find_ended(record["upload_id"]):
-                found[record["upload_id"]] = _shown(bucket, record)
-    ordered = sorted(found.values(), key=lambda upload: (upload.key, upload.upload_id))
+            if record["upload_id"] not in by_id and not uploads.find_ended(record["upload_id"]):
+                by_id[record["upload_id"]] = _unsaved_row(bucket, record)
+    ordered = sorted(by_id.values(), key=lambda upload: (upload.key, upload.upload_id))
     return ordered[: limit + 1]
 
 
-def _shown(bucket: Bucket, record: Json) -> MultipartUpload:
+def _unsaved_row(bucket: Bucket, record: Json) -> MultipartUpload:
     """Return an upload of another node as a row that is not saved."""
     return MultipartUpload(
         upload_id=record["upload_id"],
@@ -289,7 +282,7 @@ def choose_parts(gathered: Gathered, named: Sequence[tuple[int, str]]) -> tuple[
         raise NodesMissing from None
 
 
-def bring_here(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
+def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
     """Copy the bodies of parts that are on other nodes to this one.
 
     Raises:
@@ -298,61 +291,48 @@ def bring_here(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
     """
     for part in parts:
         stored_bytes = sealed_size(part.size_bytes) if is_sealed else part.size_bytes
-        if not part.size_bytes and not is_sealed:
-            continue
-        if bodies.has_body(part.sha256):
+        if (not part.size_bytes and not is_sealed) or bodies.has_body(part.sha256):
             continue
         body = blobs.stage_stored(bodies.open_one(part.sha256, stored_bytes, 0, stored_bytes))
         if body.sha256_hex != part.sha256:
             body.discard()
             raise InvalidPart(f"Part {part.number} arrived damaged. Complete the upload again.")
         if body.inline is not None:
-            data = body.inline
-            commit.run(lambda s=part.sha256, d=data: rows.upsert_inline(s, d))  # type: ignore[misc]
+            commit.run(partial(rows.upsert_inline, part.sha256, body.inline))
         body.install()
 
 
-def upload_members() -> list[str]:
-    """Return the other members, which must be told when an upload ends."""
-    return [node.node_id for node in _others()]
-
-
-def announce_ended(upload_id: str) -> None:
-    """Tell the members that an upload has ended.
-
-    Those that do not answer are told again by `settle`.
-    """
+def _announce_ended(upload_id: str) -> None:
+    """Tell the members that an upload has ended; `settle` tries again where that fails."""
     ended = uploads.find_ended(upload_id)
     if ended is None:
         return
-    nodes = [node for node in _others() if node.node_id in ended.untold]
+    nodes = [node for node in _other_members() if node.node_id in ended.untold]
     body = json.dumps({"outcome": ended.outcome, "result": ended.result}).encode()
-    answers = _ask(nodes, "POST", f"{PATH}/{quote(upload_id, safe='')}", body)
-    silent = [node.node_id for node, answer in zip(nodes, answers, strict=True) if answer is None]
-    if not ended.is_confirmed or silent != ended.untold:
-        uploads.settle_ended(upload_id, untold=silent)
+    answers = _ask(nodes, "POST", _path_of(upload_id), body)
+    unreached = [n.node_id for n, answer in zip(nodes, answers, strict=True) if answer is None]
+    if not ended.is_confirmed or unreached != ended.untold:
+        uploads.settle_ended(upload_id, untold=unreached)
 
 
 def record_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> None:
     """Note that an upload has ended on another node."""
-    try:
+    # If it ended differently here at the same time, each node keeps its own outcome.
+    with contextlib.suppress(NoSuchUpload):
         commit.run(lambda: uploads.end_upload(upload_id, UploadOutcome(outcome), result))
-    except NoSuchUpload:
-        # It ended differently here at the same time; each node keeps its own outcome.
-        return
 
 
 def drop_stale() -> None:
     """Delete old uploads that have ended elsewhere without this node being told."""
     now = clock.utcnow()
     uploads.forget_ended(before=now - ENDED_KEPT)
-    by_id = {node.node_id: node for node in _others()}
+    by_id = {node.node_id: node for node in _other_members()}
     for upload in MultipartUpload.objects.filter(initiated_at__lt=now - STALE_AFTER).iterator():
         home = by_id.get(ids.upload_home(upload.upload_id))
         # This runs once a minute and asks for each upload once an hour.
-        if home is None or upload.pk % MINUTES != now.minute:
+        if home is None or upload.pk % MINUTES_PER_HOUR != now.minute:
             continue
-        [answer] = _ask([home], "GET", f"{PATH}/{quote(upload.upload_id, safe='')}")
+        [answer] = _ask([home], "GET", _path_of(upload.upload_id))
         # A node that does not know its own upload may have lost its disk; then keep what is here.
         if answer and "ended" in answer:
             ended = answer["ended"]
@@ -361,7 +341,7 @@ def drop_stale() -> None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Completion:
-    """What a client says about the object of a completed upload.
+    """A client's request to complete an upload.
 
     Attributes:
         parts: Number and entity tag without quotes of each part, ascending.
@@ -391,20 +371,20 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
     chosen = choose_parts(gathered, completion.parts)
     checksums, checksum_type = completion.checksums(chosen)
     entry = replace(
-        storage.multipart_entry(upload, chosen),
+        uploads.multipart_entry(upload, chosen),
         checksums=dict(checksums),
         checksum_type=checksum_type,
     )
-    bring_here(chosen, is_sealed=bool(entry.headers.encryption))
-    members = upload_members()
+    _fetch_parts(chosen, is_sealed=bool(entry.headers.encryption))
+    members = [node.node_id for node in _other_members()]
 
     def end(stored: Entry) -> None:
-        if storage.find_ended(upload.upload_id) is not None:
+        if uploads.find_ended(upload.upload_id) is not None:
             raise NoSuchUpload
-        storage.end_upload(
+        uploads.end_upload(
             upload.upload_id,
             UploadOutcome.COMPLETED,
-            _completed(stored, upload.bucket, completion.parts),
+            _result_of(stored, upload.bucket, completion.parts),
             is_confirmed=False,
             untold=members,
         )
@@ -412,11 +392,11 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
     stored = commit_upload(
         bucket=upload.bucket, entry=entry, condition=completion.condition, end=end
     )
-    announce_ended(upload.upload_id)
+    _announce_ended(upload.upload_id)
     return stored
 
 
-def _completed(entry: Entry, bucket: Bucket, named: Sequence[tuple[int, str]]) -> dict[str, object]:
+def _result_of(entry: Entry, bucket: Bucket, named: Sequence[tuple[int, str]]) -> dict[str, object]:
     """Return the result to store for a client that repeats its request."""
     return {
         "bucket": bucket.name,
@@ -443,24 +423,23 @@ def completed_before(
         UploadSettling: Another node completed it, and too few nodes have confirmed it so far.
         WriteRefused, WriteIndeterminate: This node completed it, and too few have confirmed it.
     """
-    here = storage.find_ended(upload_id)
+    here = uploads.find_ended(upload_id)
     if here is None:
         there = gather_parts(upload_id).ended
-        if there is None or not _is_same(there["outcome"], there["result"], bucket, key, parts):
+        if there is None or not _is_repeat(there["outcome"], there["result"], bucket, key, parts):
             return None
         if not there.get("is_confirmed", True):
             raise UploadSettling
-        result: Mapping[str, Any] = there["result"]
-        return result
-    if not _is_same(here.outcome, here.result, bucket, key, parts):
+        return dict(there["result"])
+    if not _is_repeat(here.outcome, here.result, bucket, key, parts):
         return None
     if not here.is_confirmed:
         _confirm(here)
-        announce_ended(upload_id)
+        _announce_ended(upload_id)
     return dict(here.result)
 
 
-def _is_same(
+def _is_repeat(
     outcome: str,
     result: Mapping[str, Any],
     bucket: Bucket,
@@ -473,7 +452,7 @@ def _is_same(
 
 
 def _confirm(ended: EndedUpload) -> None:
-    """Carry the object of an upload to the nodes that its write mode asks for.
+    """Send the object of an upload to the nodes that its write mode asks for.
 
     Raises:
         WriteRefused, WriteIndeterminate: Too few members can be reached, or confirmed in time.
@@ -486,11 +465,9 @@ def _confirm(ended: EndedUpload) -> None:
         content_type="",
         metadata={},
     )
-    try:
+    # If the log no longer has the event, every node has it.
+    with contextlib.suppress(ControlError):
         ReplicationEngine(cluster_config()).replicate(event)
-    except ControlError:
-        # The log has no such event any more, because every node has it.
-        return
 
 
 def abort_upload(*, upload: MultipartUpload) -> None:
@@ -504,25 +481,21 @@ def abort_upload(*, upload: MultipartUpload) -> None:
         if ended.get("is_confirmed", True):
             record_ended(upload.upload_id, ended["outcome"], ended["result"])
         raise NoSuchUpload
-    members = upload_members()
+    members = [node.node_id for node in _other_members()]
     commit.run(
-        lambda: storage.end_upload(upload.upload_id, UploadOutcome.ABORTED, {}, untold=members)
+        lambda: uploads.end_upload(upload.upload_id, UploadOutcome.ABORTED, {}, untold=members)
     )
-    announce_ended(upload.upload_id)
+    _announce_ended(upload.upload_id)
 
 
 def settle() -> None:
-    """Finish what requests left undone.
-
-    Completed objects are carried to enough nodes, and members that were down are told which uploads
-    have ended.
-    """
+    """Send completed objects to enough nodes, and tell members that were down what has ended."""
     after = 0
-    while pending := storage.unsettled(after=after, limit=SETTLED_AT_ONCE):
+    while pending := uploads.unsettled(after=after, limit=SETTLED_AT_ONCE):
         after = pending[-1].pk
         for ended in pending:
             if ended.is_confirmed or _is_confirmed_now(ended):
-                announce_ended(ended.upload_id)
+                _announce_ended(ended.upload_id)
 
 
 def _is_confirmed_now(ended: EndedUpload) -> bool:

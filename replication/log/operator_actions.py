@@ -60,12 +60,7 @@ def retry_parked(deliveries: Iterable[Delivery]) -> int:
 
 
 def skip_parked(deliveries: Iterable[Delivery], *, reason: str) -> int:
-    """Skip parked events for their destination; return how many.
-
-    Args:
-        deliveries: Others than parked ones are ignored.
-        reason: Who decided and why; saved with each.
-    """
+    """Skip those of these events that are parked, saving who decided and why; return how many."""
     ids = [delivery.pk for delivery in deliveries]
     with transaction.atomic():
         parked = Delivery.objects.filter(pk__in=ids, state=DeliveryState.PARKED)
@@ -82,20 +77,20 @@ def force_link(link: PeerLink, *, is_open: bool, seconds: float, author: str) ->
         raise ControlError("A link can be forced for more than 0 seconds and at most 7 days.")
     state = BreakerState.OPEN if is_open else BreakerState.CLOSED
     links.force(links.key_of(link), state, until=clock.now() + seconds, author=author)
-    _ring(link)
+    _reload_and_wake(link)
 
 
 def free_link(link: PeerLink) -> None:
     links.force(links.key_of(link), None, until=0.0, author="")
-    _ring(link)
+    _reload_and_wake(link)
 
 
 def probe_link(link: PeerLink) -> None:
     links.probe_soon(links.key_of(link))
-    _ring(link)
+    _reload_and_wake(link)
 
 
-def _ring(link: PeerLink) -> None:
+def _reload_and_wake(link: PeerLink) -> None:
     link.refresh_from_db()
     shards = Lane.objects.filter(destination_kind=link.kind, destination=link.destination)
     for shard in set(shards.values_list("shard", flat=True)):
@@ -105,60 +100,53 @@ def _ring(link: PeerLink) -> None:
 def retry_failures(*, cause: str, kind: str, destination: str, state: str = "") -> int:
     """Send again what failed for one reason; return the number of events.
 
-    Args:
-        cause: One of `replication.core.failures`.
-        kind: `member` or `region`.
-        state: `parked` or `retry`; "" for both; `waiting` for the whole link.
+    The arguments are those of `failures.deliveries`; the state `waiting` retries the whole link.
     """
+    lanes = failures.lanes_of(kind, destination)
     if state == WAITING:
-        lanes = list(Lane.objects.filter(destination_kind=kind, destination=destination))
         for lane in lanes:
             retry_lane(lane)
         return len(lanes)
-    found = failures.deliveries(cause=cause, kind=kind, destination=destination, state=state)
+    failed = failures.deliveries(cause=cause, kind=kind, destination=destination, state=state)
     # Retries are sent now instead of later.
-    waiting = found.filter(state=DeliveryState.RETRY)
+    waiting = failed.filter(state=DeliveryState.RETRY)
     count = waiting.update(next_attempt_at=clock.utcnow()) if waiting.exists() else 0
-    for lane in Lane.objects.filter(destination_kind=kind, destination=destination):
+    for lane in lanes:
         retry_lane(lane)
-    parked = found.filter(state=DeliveryState.PARKED)
+    parked = failed.filter(state=DeliveryState.PARKED)
     return count + sum(retry_parked(batch) for batch in _batches(parked))
 
 
 def skip_failures(*, cause: str, kind: str, destination: str, reason: str, author: str) -> int:
     """Skip what is parked for one reason; return the number of events.
 
-    Args:
-        cause: One of `replication.core.failures`.
-        kind: `member` or `region`.
-
     Raises:
         ControlError: No reason was given.
     """
-    words = _on_record(reason, author)
+    signed = _signed_reason(reason, author)
     parked = failures.deliveries(
         cause=cause, kind=kind, destination=destination, state=DeliveryState.PARKED
     )
-    return sum(skip_parked(batch, reason=words) for batch in _batches(parked))
+    return sum(skip_parked(batch, reason=signed) for batch in _batches(parked))
 
 
 def skip_one(delivery: int, *, reason: str, author: str) -> int:
     """Skip one parked event as `skip_failures` does; return 0 or 1."""
-    words = _on_record(reason, author)
-    return skip_parked(Delivery.objects.filter(pk=delivery), reason=words)
+    signed = _signed_reason(reason, author)
+    return skip_parked(Delivery.objects.filter(pk=delivery), reason=signed)
 
 
-def _on_record(reason: str, author: str) -> str:
+def _signed_reason(reason: str, author: str) -> str:
     if not reason.strip():
         raise ControlError("Say why these changes are not needed there; it stays on record.")
     return f"{author}: {reason.strip()}"
 
 
-def _batches(found: QuerySet[Delivery]) -> Iterator[Sequence[Delivery]]:
-    """Yield batches until nothing is found; the caller changes the state of each row."""
+def _batches(rows: QuerySet[Delivery]) -> Iterator[Sequence[Delivery]]:
+    """Yield batches until no row is left; the caller changes the state of each row."""
     deadline = clock.monotonic() + SECONDS_MAX
     while clock.monotonic() < deadline:
-        batch = list(found[:BATCH_ROWS])
+        batch = list(rows[:BATCH_ROWS])
         if not batch:
             return
         yield batch

@@ -1,6 +1,6 @@
 """What the log needs to know about other regions.
 
-The log carries events between the members of this region. Rules and pairings decide what other
+The log sends events between the members of this region. Rules and pairings decide what other
 regions get and may send. The log does not know them, so `replication.receivers` registers these
 functions at the start.
 """

@@ -7,7 +7,7 @@ region, the position is given up, and a comparison finds what is missing.
 """
 
 from django.conf import settings
-from django.db.models import Count, Min, QuerySet, Sum
+from django.db.models import Count, Min, Sum
 
 from replication.log.core.progress import Limits, exceeded
 from replication.models import (
@@ -36,7 +36,7 @@ def follow(rule: BucketReplicationConfig) -> None:
     if rule.is_enabled and rule.is_paused:
         for lane in lanes.exclude(pauses__rule=rule):
             RulePause.objects.create(
-                rule=rule, lane=lane, position=_place(lane), created_at=clock.utcnow()
+                rule=rule, lane=lane, position=_delivered_up_to(lane), created_at=clock.utcnow()
             )
         lanes.update(**_LEASE_LOST)
         return
@@ -47,7 +47,7 @@ def follow(rule: BucketReplicationConfig) -> None:
     rule.pauses.all().delete()
 
 
-def _place(lane: Lane) -> int:
+def _delivered_up_to(lane: Lane) -> int:
     """Return the position up to which a lane has delivered everything, retries included."""
     retrying = Delivery.objects.filter(lane=lane, state=DeliveryState.RETRY)
     first = retrying.aggregate(first=Min("event__position"))["first"]
@@ -57,14 +57,8 @@ def _place(lane: Lane) -> int:
 def floors() -> dict[int, int]:
     """Return the position in each shard up to which no paused rule needs the log."""
     kept = RulePause.objects.filter(is_outgrown=False)
-    found = kept.values("lane__shard").annotate(least=Min("position"))
-    return dict(found.values_list("lane__shard", "least"))
-
-
-def _since(pause: RulePause) -> QuerySet[ReplicationEventRecord]:
-    return ReplicationEventRecord.objects.filter(
-        shard=pause.lane.shard, position__gt=pause.position, bucket=pause.rule.bucket
-    )
+    by_shard = kept.values("lane__shard").annotate(least=Min("position"))
+    return dict(by_shard.values_list("lane__shard", "least"))
 
 
 def enforce_limits() -> None:
@@ -76,15 +70,18 @@ def enforce_limits() -> None:
     )
     kept = RulePause.objects.filter(is_outgrown=False).select_related("lane", "rule")
     for pause in kept:
-        found = _since(pause).aggregate(
+        events = ReplicationEventRecord.objects.filter(
+            shard=pause.lane.shard, position__gt=pause.position, bucket=pause.rule.bucket
+        )
+        sums = events.aggregate(
             changes=Count("pk"), size=Sum("body_size_bytes"), oldest=Min("created_at")
         )
-        oldest = found["oldest"] or clock.utcnow()
-        is_beyond = exceeded(
+        oldest = sums["oldest"] or clock.utcnow()
+        is_too_much = exceeded(
             limits,
-            events=found["changes"],
-            size_bytes=int(found["size"] or 0),
+            events=sums["changes"],
+            size_bytes=int(sums["size"] or 0),
             age_seconds=(clock.utcnow() - oldest).total_seconds(),
         )
-        if is_beyond:
+        if is_too_much:
             RulePause.objects.filter(pk=pause.pk).update(is_outgrown=True)

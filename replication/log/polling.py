@@ -30,12 +30,12 @@ _pool = ThreadPoolExecutor(max_workers=THREADS_MAX, thread_name_prefix="poll")
 class _Poll:
     def __init__(self, asked: int) -> None:
         self.answers: dict[str, bytes] = {}
-        self._open = asked
+        self._unanswered = asked
         self._changed = threading.Condition()
 
     def settle(self, node_id: str, answer: bytes | None) -> None:
         with self._changed:
-            self._open -= 1
+            self._unanswered -= 1
             if answer is not None:
                 self.answers[node_id] = answer
             self._changed.notify_all()
@@ -43,7 +43,7 @@ class _Poll:
     def wait(self, is_enough: Enough, timeout_seconds: float) -> dict[str, bytes]:
         with self._changed:
             self._changed.wait_for(
-                lambda: is_enough(self.answers) or not self._open, timeout_seconds
+                lambda: is_enough(self.answers) or not self._unanswered, timeout_seconds
             )
             return dict(self.answers)
 

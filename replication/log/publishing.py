@@ -1,5 +1,8 @@
 """Writes registers on this node and sends them to all others of the region."""
 
+from collections.abc import Mapping
+from dataclasses import replace
+
 from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
@@ -7,6 +10,7 @@ from replication.log import engine, outbox, registers
 from replication.log.doorbell import doorbell
 from rs3gw.common import clock, hlc, identity, request_ids
 from rs3gw.storage import commit, rows
+from rs3gw.storage.core.siblings import Stamp
 
 CONTROL_SHARD = 0
 
@@ -23,20 +27,25 @@ def put_register(*, scope: str, name: str, value: registers.Value, author: str =
     def change() -> None:
         stamp, position = rows.take_stamp(CONTROL_SHARD, clock.now_ms())
         registers.write(scope, name, value, stamp=stamp, author=author)
-        event = ReplicationEvent(
-            event_id=request_ids.new_event_id(),
-            actor=stamp.actor,
-            seq=stamp.seq,
-            hlc=stamp.hlc,
-            kind=kind,
-            origin_node=identity.load().node_id,
-            origin_region=settings.RS3GW_REGION,
-            key=f"{scope}/{name}",
-            payload={"scope": scope, "name": name, "value": value, "author": author},
-            created_at_ms=hlc.physical_ms(stamp.hlc),
-        )
+        payload = {"scope": scope, "name": name, "value": value, "author": author}
+        event = replace(local_event(kind, stamp, payload), key=f"{scope}/{name}")
         outbox.append(event, shard=CONTROL_SHARD, position=position)
 
     commit.run(change)
     # Settings never wait for a quorum: an operator must be able to act while nodes are down.
     doorbell.ring(CONTROL_SHARD)
+
+
+def local_event(kind: EventKind, stamp: Stamp, payload: Mapping[str, object]) -> ReplicationEvent:
+    """Return the event of a change on this node, without bucket and key."""
+    return ReplicationEvent(
+        event_id=request_ids.new_event_id(),
+        actor=stamp.actor,
+        seq=stamp.seq,
+        hlc=stamp.hlc,
+        kind=kind,
+        origin_node=identity.load().node_id,
+        origin_region=settings.RS3GW_REGION,
+        payload=payload,
+        created_at_ms=hlc.physical_ms(stamp.hlc),
+    )

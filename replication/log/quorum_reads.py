@@ -25,6 +25,7 @@ from replication.log.core.envelope import Batch, decode_batch, encode_batch
 from replication.log.errors import KeyClaimed, ReadRefused
 from replication.log.selectors import frontiers
 from replication.log.session_tokens import is_met
+from replication.log.transport import BATCH_CONTENT_TYPE
 from rs3gw.common import clock, database, identity, shared
 from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
@@ -59,18 +60,16 @@ def state_of(bucket: Bucket, key: str) -> Batch:
 
 def digest_of(batch: Batch) -> str:
     """Return a digest that is equal on two nodes with the same versions of a key."""
-    wires = [
+    versions = [
         [event.actor, event.seq, event.version_id, event.payload.get("changes", [])]
         for event in batch.events
     ]
-    return hashlib.sha256(json.dumps(sorted(wires), sort_keys=True).encode()).hexdigest()[:32]
+    return hashlib.sha256(json.dumps(sorted(versions), sort_keys=True).encode()).hexdigest()[:32]
 
 
 def answer(bucket: Bucket | None, key: str, known_digest: str) -> bytes:
     """Answer what this node has of a key; b"" if the asking node has the same."""
-    if bucket is None:
-        return b"" if known_digest == digest_of(_NOTHING) else encode_batch(_NOTHING)
-    batch = state_of(bucket, key)
+    batch = _NOTHING if bucket is None else state_of(bucket, key)
     return b"" if digest_of(batch) == known_digest else encode_batch(batch)
 
 
@@ -101,13 +100,13 @@ def refresh(bucket: Bucket, key: str, *, is_enough: polling.Enough | None = None
     )
     if not is_enough(answers):
         raise ReadRefused
-    theirs = {node_id: decode_batch(data) for node_id, data in answers.items() if data}
-    if not theirs:
+    differing = {node_id: decode_batch(data) for node_id, data in answers.items() if data}
+    if not differing:
         return
-    for batch in theirs.values():
+    for batch in differing.values():
         if batch.events:
             backfill.join(batch)
-    _read_repair(bucket, key, theirs)
+    _read_repair(bucket, key, differing)
 
 
 def _is_majority(answers: Collection[str]) -> bool:
@@ -116,18 +115,18 @@ def _is_majority(answers: Collection[str]) -> bool:
     return cluster_selectors.electorate().is_reached([*own, *answers])
 
 
-def _read_repair(bucket: Bucket, key: str, theirs: Mapping[str, Batch]) -> None:
+def _read_repair(bucket: Bucket, key: str, differing: Mapping[str, Batch]) -> None:
     """Send the asked members what they lack, before anybody reads it here."""
     batch = state_of(bucket, key)
     digest, data = digest_of(batch), encode_batch(batch)
-    lacking = [node_id for node_id, held in theirs.items() if digest_of(held) != digest]
+    lacking = [node_id for node_id, other in differing.items() if digest_of(other) != digest]
     members = [n for n in cluster_selectors.registered_peers() if n.node_id in lacking]
-    taken = polling.ask(
+    confirmed = polling.ask(
         members,
-        polling.request("PUT", KEY_PATH, body=data, content_type="application/x-rs3gw-batch"),
+        polling.request("PUT", KEY_PATH, body=data, content_type=BATCH_CONTENT_TYPE),
         is_enough=lambda answers: len(answers) >= len(members),
     )
-    if len(taken) < len(members):
+    if len(confirmed) < len(members):
         raise ReadRefused
 
 
@@ -193,17 +192,12 @@ def _granted(answers: Mapping[str, bytes]) -> list[str]:
 def _release(scope: str, key: str, token: str) -> None:
     claims.release(scope, key, token)
     body = json.dumps({"bucket": scope, "key": key, "token": token}).encode()
-    polling.tell(
-        cluster_selectors.registered_peers(),
-        polling.request("DELETE", CLAIM_PATH, body=body),
-    )
+    message = polling.request("DELETE", CLAIM_PATH, body=body)
+    polling.tell(cluster_selectors.registered_peers(), message)
 
 
 def wait_for(token: Mapping[int, int]) -> bool:
-    """Wait until this node has applied the changes of a session token; return whether it has.
-
-    The wait is at most `TOKEN_WAIT_SECONDS_MAX`.
-    """
+    """Wait a moment for the changes of a session token; return whether they are applied here."""
     deadline = clock.monotonic() + TOKEN_WAIT_SECONDS_MAX
     while not is_met(token, frontiers()):
         if clock.monotonic() > deadline:
@@ -227,35 +221,28 @@ class _Claim:
 
 class Claims:
     def __init__(self) -> None:
-        self._held: dict[tuple[str, str], _Claim] = {}
+        self._claims: dict[tuple[str, str], _Claim] = {}
         self._lock = threading.Lock()
 
     def grant(self, bucket: str, key: str, token: str, now: float) -> bool:
-        """Grant a claim for `CLAIM_SECONDS`, unless somebody else holds one.
-
-        Args:
-            token: Names the claimant; the same token renews a claim.
-        """
+        """Grant or renew a claim for `CLAIM_SECONDS`, unless another token holds one."""
         with self._lock:
-            held = self._held.get((bucket, key))
-            if held is not None and held.token != token and held.expires_at > now:
+            claim = self._claims.get((bucket, key))
+            if claim is not None and claim.token != token and claim.expires_at > now:
                 return False
-            if len(self._held) >= CLAIMS_MAX:
-                self._drop_expired(now)
-            if len(self._held) >= CLAIMS_MAX:
+            if len(self._claims) >= CLAIMS_MAX:
+                self._claims = {k: c for k, c in self._claims.items() if c.expires_at > now}
+            if len(self._claims) >= CLAIMS_MAX:
                 return False
-            self._held[bucket, key] = _Claim(token, now + CLAIM_SECONDS)
+            self._claims[bucket, key] = _Claim(token, now + CLAIM_SECONDS)
             return True
 
     def release(self, bucket: str, key: str, token: str) -> None:
         """End a claim, if this token holds it."""
         with self._lock:
-            held = self._held.get((bucket, key))
-            if held is not None and held.token == token:
-                del self._held[bucket, key]
-
-    def _drop_expired(self, now: float) -> None:
-        self._held = {name: held for name, held in self._held.items() if held.expires_at > now}
+            claim = self._claims.get((bucket, key))
+            if claim is not None and claim.token == token:
+                del self._claims[bucket, key]
 
 
 claims = shared.in_supervisor(__name__, Claims())

@@ -39,11 +39,7 @@ class Wanted:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A change in the log.
-
-    Attributes:
-        state: `parked`, `retry`, `waiting` or `done`: the worst state of its destinations.
-    """
+    """A change with the worst state of its destinations: parked, retry, waiting or done."""
 
     event: ReplicationEventRecord
     state: str
@@ -51,12 +47,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class LogPage:
-    """A page of changes, the newest first.
-
-    Attributes:
-        changes: At most `PAGE_ROWS`.
-        before: Where the next page begins; 0 for the last page.
-    """
+    """Changes, the newest first; the next page begins at `before`, which is 0 for the last."""
 
     changes: Sequence[Change]
     before: int
@@ -66,23 +57,23 @@ def read(wanted: Wanted) -> LogPage:
     """Return a page of the log, with a constant number of queries."""
     rows = list(_rows(wanted).order_by("-pk")[: PAGE_ROWS + 1])
     shown = rows[:PAGE_ROWS]
-    beside: dict[int, set[str]] = {}
+    failed_states: dict[int, set[str]] = {}
     failed = Delivery.objects.filter(
         event__in=[row.pk for row in shown], state__in=[DeliveryState.PARKED, DeliveryState.RETRY]
     )
     for event_id, state in failed.values_list("event_id", "state"):
-        beside.setdefault(event_id, set()).add(state)
+        failed_states.setdefault(event_id, set()).add(state)
     cursors: dict[int, int] = {}
     for shard, cursor in Lane.objects.values_list("shard", "cursor"):
         cursors[shard] = min(cursor, cursors.get(shard, cursor))
-    changes = [Change(row, _state(row, beside.get(row.pk, set()), cursors)) for row in shown]
+    changes = [Change(row, _state(row, failed_states.get(row.pk, set()), cursors)) for row in shown]
     return LogPage(changes, shown[-1].pk if len(rows) > PAGE_ROWS else 0)
 
 
 def _rows(wanted: Wanted) -> QuerySet[ReplicationEventRecord]:
-    found = ReplicationEventRecord.objects.all()
+    rows = ReplicationEventRecord.objects.all()
     if wanted.before:
-        found = found.filter(pk__lt=wanted.before)
+        rows = rows.filter(pk__lt=wanted.before)
     given = {
         "bucket": wanted.bucket,
         "key": wanted.key,
@@ -92,16 +83,16 @@ def _rows(wanted: Wanted) -> QuerySet[ReplicationEventRecord]:
     given = {name: value for name, value in given.items() if value}
     event_id_end = request_ids.end_of_event_id(wanted.key)
     if event_id_end:
-        found = found.filter(Q(key=given.pop("key")) | Q(event_id__endswith=event_id_end))
+        rows = rows.filter(Q(key=given.pop("key")) | Q(event_id__endswith=event_id_end))
     if wanted.is_bounded:
         newest = ReplicationEventRecord.objects.aggregate(newest=Max("pk"))["newest"] or 0
-        found = found.filter(pk__gt=newest - LOOKED_THROUGH_ROWS)
-    return found.filter(**given)
+        rows = rows.filter(pk__gt=newest - LOOKED_THROUGH_ROWS)
+    return rows.filter(**given)
 
 
-def _state(row: ReplicationEventRecord, beside: set[str], cursors: dict[int, int]) -> str:
+def _state(row: ReplicationEventRecord, failed_states: set[str], cursors: dict[int, int]) -> str:
     for state in (DeliveryState.PARKED, DeliveryState.RETRY):
-        if state in beside:
+        if state in failed_states:
             return state.value
     return "waiting" if cursors.get(row.shard, row.position) < row.position else "done"
 

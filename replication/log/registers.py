@@ -6,7 +6,6 @@ this node, in the transaction of the write.
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
 
 from replication.models import Register, RegisterRevision
 from rs3gw.common import clock, trail
@@ -24,15 +23,7 @@ Value = Mapping[str, object] | None
 Apply = Callable[[str, Value], None]
 # Given the current and the new value, returns whether the current one must stay.
 Keeps = Callable[[Value, Value], bool]
-
-
-@dataclass(frozen=True, slots=True)
-class _Scope:
-    apply: Apply
-    keeps: Keeps | None
-
-
-_scopes: dict[str, _Scope] = {}
+_scopes: dict[str, tuple[Apply, Keeps | None]] = {}
 
 
 def define(scope: str, apply: Apply, *, keeps: Keeps | None = None) -> None:
@@ -44,7 +35,7 @@ def define(scope: str, apply: Apply, *, keeps: Keeps | None = None) -> None:
         keeps: For values that a concurrent change must not overwrite, such as a revoked key. Its
             result may depend on the two values only.
     """
-    _scopes[scope] = _Scope(apply, keeps)
+    _scopes[scope] = (apply, keeps)
 
 
 def is_defined(scope: str) -> bool:
@@ -59,27 +50,25 @@ def read(scope: str, name: str) -> Value:
 
 def hlc_of(scope: str, name: str) -> int:
     """Return the time of a register's newest write, 0 if there was none."""
-    found = Register.objects.filter(scope=scope, name=name).values_list("hlc", flat=True)
-    return found.first() or 0
+    rows = Register.objects.filter(scope=scope, name=name).values_list("hlc", flat=True)
+    return rows.first() or 0
 
 
 def read_newest(scopes: Iterable[str], name: str) -> Value:
     """Return the newest value that any of these scopes has for a name, None if there is none."""
-    found = Register.objects.filter(scope__in=list(scopes), name=name)
-    newest = max(found, key=lambda row: (row.hlc, row.actor, row.seq), default=None)
+    rows = Register.objects.filter(scope__in=list(scopes), name=name)
+    newest = max(rows, key=lambda row: (row.hlc, row.actor, row.seq), default=None)
     return None if newest is None or newest.is_deleted else newest.value
 
 
 def in_bucket_row(scopes: Iterable[str]) -> dict[str, str]:
-    """Return the settings that are also columns of the bucket's row.
-
-    Args:
-        scopes: The scopes of the bucket's lives that count.
-    """
-    scopes = list(scopes)
-    found = {field: read_newest(scopes, name) for name, field in IN_BUCKET_ROW.items()}
-    texts = {field: "" if value is None else str(value["text"]) for field, value in found.items()}
-    if texts["history"] or read_newest(scopes, "object_lock") is not None:
+    """Return the columns of a bucket's row, from the scopes of its incarnations that count."""
+    values = read_all(scopes)
+    texts = {
+        column: str(values[name]["text"]) if name in values else ""
+        for name, column in IN_BUCKET_ROW.items()
+    }
+    if texts["history"] or "object_lock" in values:
         # Two nodes may have set history or an object lock, and ended versioning at the same time.
         texts["versioning"] = "Enabled"
     return texts
@@ -98,22 +87,18 @@ def read_all(scopes: Iterable[str]) -> dict[str, Mapping[str, object]]:
 
 
 def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> bool:
-    """Merge a value into a register, in the caller's transaction.
-
-    Returns:
-        Whether it is the winning value now.
-    """
+    """Merge a value into a register, in the caller's transaction; return whether it wins."""
     register = Register.objects.filter(scope=scope, name=name).first()
     former = None if register is None or register.is_deleted else register.value
-    definition = _scopes[scope.partition(":")[0]]
+    apply, keeps = _scopes[scope.partition(":")[0]]
     if register is None:
-        register = Register(scope=scope, name=name)
+        register, wins = Register(scope=scope, name=name), True
+    elif keeps is not None and keeps(former, value):
+        wins = False
+    elif keeps is not None and keeps(value, former):
         wins = True
     else:
-        current = Stamp(register.actor, register.seq, register.hlc)
-        wins = stamp.order_key() > current.order_key()
-        if definition.keeps is not None:
-            wins = _wins_with_rule(definition.keeps, register, value, wins=wins)
+        wins = stamp.order_key() > Stamp(register.actor, register.seq, register.hlc).order_key()
     fields = {
         "value": None if value is None else dict(value),
         "is_deleted": value is None,
@@ -128,15 +113,8 @@ def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> 
         register.updated_at = clock.utcnow()
         register.save()
         trail.note(scope.replace("_", " "), name, former, value)
-        definition.apply(name if ":" not in scope else f"{scope}/{name}", value)
+        apply(name if ":" not in scope else f"{scope}/{name}", value)
     RegisterRevision.objects.create(
         register=register, is_winner=wins, created_at=clock.utcnow(), **fields
     )
     return wins
-
-
-def _wins_with_rule(keeps: Keeps, register: Register, value: Value, *, wins: bool) -> bool:
-    current = None if register.is_deleted else register.value
-    if keeps(current, value):
-        return False
-    return True if keeps(value, current) else wins

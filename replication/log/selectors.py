@@ -35,6 +35,7 @@ from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.models import ClockShard, ConflictCount
 
 _applied_numbers = prepared(AppliedActor.objects.values_list("actor", "frontier"))
+_applied_ranges = prepared(AppliedActor.objects.values_list("actor", "frontier", "islands"))
 _own_numbers = prepared(ClockShard.objects.values_list("actor", "seq"))
 # The cursors of a shard divide the waiting events into pieces, which are summed up separately.
 _PIECES = (
@@ -48,13 +49,13 @@ _PIECES = (
 )
 RATE_VALID_SECONDS = 10.0
 # Events that were left to a stream and not sent yet; they count like those behind the cursor.
-IS_CARRIED = Q(state=DeliveryState.RETRY, attempts=0) & ~Q(stream="")
-_NOTHING_BESIDE: dict[str, Any] = {
+IS_IN_STREAM = Q(state=DeliveryState.RETRY, attempts=0) & ~Q(stream="")
+_NO_DELIVERIES: dict[str, Any] = {
     "parked": 0,
     "retrying": 0,
     "oldest": None,
-    "carried": 0,
-    "carried_oldest": None,
+    "in_streams": 0,
+    "oldest_in_streams": None,
 }
 
 
@@ -77,7 +78,7 @@ class LagSummary:
 
 
 @dataclass(frozen=True, slots=True)
-class Behind:
+class _Unread:
     """Events behind a lane's cursor: how many, and the date of the oldest."""
 
     shard: int
@@ -86,46 +87,42 @@ class Behind:
     oldest_at: datetime | None = None
 
 
-def behind_cursors() -> dict[int, Behind]:
+def _unread_by_lane() -> dict[int, _Unread]:
     """Return the events behind the cursor of each lane, by its id."""
     shard_log = ReplicationEventRecord.objects.filter(shard=OuterRef("shard"))
     behind = shard_log.filter(position__gt=OuterRef("cursor")).order_by("position")
-    found = Lane.objects.annotate(
+    lanes = Lane.objects.annotate(
         first=Subquery(behind.values("position")[:1]),
         last=Subquery(shard_log.order_by("-position").values("position")[:1]),
         oldest_at=Subquery(behind.values("created_at")[:1]),
     ).values_list("pk", "shard", "cursor", "first", "last", "oldest_at")
     return {
-        pk: Behind(shard, cursor, 0 if first is None else last - first + 1, oldest_at)
-        for pk, shard, cursor, first, last, oldest_at in found
+        pk: _Unread(shard, cursor, 0 if first is None else last - first + 1, oldest_at)
+        for pk, shard, cursor, first, last, oldest_at in lanes
     }
 
 
-def events_to_read(lanes: Iterable[Behind]) -> int:
-    """Return how many events `bytes_behind_cursors` would read."""
+def _events_to_read(lanes: Iterable[_Unread]) -> int:
+    """Return how many events `_unread_bytes` would read."""
     most: dict[int, int] = {}
     for lane in lanes:
         most[lane.shard] = max(lane.events, most.get(lane.shard, 0))
     return sum(most.values())
 
 
-def bytes_behind_cursors() -> dict[tuple[int, int], int]:
+def _unread_bytes() -> dict[tuple[int, int], int]:
     """Return the size of all bodies behind each cursor, by shard and cursor."""
-    found: dict[tuple[int, int], int] = {}
+    sizes: dict[tuple[int, int], int] = {}
     for shard, pieces in groupby(database.fetch_all(_PIECES, ()), key=lambda piece: piece[0]):
         total_bytes = 0
         for _, cursor, size_bytes in pieces:
             total_bytes += int(size_bytes)
-            found[shard, cursor] = total_bytes
-    return found
+            sizes[shard, cursor] = total_bytes
+    return sizes
 
 
 def importing_buckets(region: str = "") -> frozenset[str]:
-    """Return the buckets that are being imported from another S3 server.
-
-    Args:
-        region: Only imports from this one.
-    """
+    """Return the buckets that are being imported from this S3 server, or from any."""
     jobs = CopyJob.objects.filter(
         kind=CopyKind.IMPORT, state__in=[JobState.RUNNING, JobState.PAUSED]
     )
@@ -149,11 +146,11 @@ class LaneStatus:
     """
 
     lane: Lane
-    pending: int
-    pending_bytes: int
-    lag_seconds: float
-    parked: int
-    retrying: int
+    pending: int = 0
+    pending_bytes: int = 0
+    lag_seconds: float = 0.0
+    parked: int = 0
+    retrying: int = 0
     waiting_seconds: float = 0.0
     left_out: int = 0
     waiting_since: datetime | None = None
@@ -177,47 +174,42 @@ def frontiers() -> dict[int, int]:
 
 def applied() -> dict[int, AppliedRanges]:
     """Return the changes of each writer that were applied here, including those behind a gap."""
-    found = {
-        actor: AppliedRanges.from_json({"frontier": frontier, "islands": islands})
-        for actor, frontier, islands in AppliedActor.objects.values_list(
-            "actor", "frontier", "islands"
-        )
+    by_actor = {
+        actor: AppliedRanges(frontier, tuple(map(tuple, islands)))
+        for actor, frontier, islands in _applied_ranges()
     }
-    found |= {actor: AppliedRanges(seq) for actor, seq in _own_numbers()}
-    return {actor: ranges for actor, ranges in found.items() if ranges != AppliedRanges()}
-
-
-def rules_of(bucket_name: str) -> list[Rule]:
-    """Return the rules of a bucket in the order of their priority, disabled ones too."""
-    found = BucketReplicationConfig.objects.filter(bucket=bucket_name).select_related("region")
-    return by_rank(row.to_rule() for row in found)
-
-
-def regions_by_bucket() -> dict[str, list[str]]:
-    """Return the regions that enabled rules send each bucket to."""
-    found: dict[str, list[str]] = {}
-    enabled = BucketReplicationConfig.objects.filter(is_enabled=True)
-    for bucket, region in enabled.order_by("region__name").values_list("bucket", "region__name"):
-        if region not in found.setdefault(bucket, []):
-            found[bucket].append(region)
-    return found
-
-
-def rule_ids(bucket_name: str) -> dict[str, int]:
-    found = BucketReplicationConfig.objects.filter(bucket=bucket_name)
-    return dict(found.values_list("name", "pk"))
+    by_actor |= {actor: AppliedRanges(seq) for actor, seq in _own_numbers()}
+    return {actor: ranges for actor, ranges in by_actor.items() if ranges != AppliedRanges()}
 
 
 def highest_applied() -> dict[int, int]:
     """Return each writer's highest change that was applied here, even behind a gap."""
-    found = {
+    highest = {
         actor: max([frontier, *(high for _, high in islands)])
-        for actor, frontier, islands in AppliedActor.objects.values_list(
-            "actor", "frontier", "islands"
-        )
+        for actor, frontier, islands in _applied_ranges()
     }
-    found.update(dict(ClockShard.objects.values_list("actor", "seq")))
-    return found
+    return highest | dict(_own_numbers())
+
+
+def rules_of(bucket_name: str) -> list[Rule]:
+    """Return the rules of a bucket in the order of their priority, disabled ones too."""
+    rows = BucketReplicationConfig.objects.filter(bucket=bucket_name).select_related("region")
+    return by_rank(row.to_rule() for row in rows)
+
+
+def regions_by_bucket() -> dict[str, list[str]]:
+    """Return the regions that enabled rules send each bucket to."""
+    regions: dict[str, list[str]] = {}
+    enabled = BucketReplicationConfig.objects.filter(is_enabled=True)
+    for bucket, region in enabled.order_by("region__name").values_list("bucket", "region__name"):
+        if region not in regions.setdefault(bucket, []):
+            regions[bucket].append(region)
+    return regions
+
+
+def rule_ids(bucket_name: str) -> dict[str, int]:
+    rows = BucketReplicationConfig.objects.filter(bucket=bucket_name)
+    return dict(rows.values_list("name", "pk"))
 
 
 def lanes_overview(
@@ -231,33 +223,35 @@ def lanes_overview(
         counts_all: Whether events that no rule sends count too: the log has to keep them.
     """
     lanes = list(Lane.objects.all())
-    behind = behind_cursors()
-    aside, dates = _aside()
-    events = events_to_read(behind.values()) + sum(row["carried"] for row in aside.values())
+    behind = _unread_by_lane()
+    deliveries, dates = _open_deliveries()
+    in_streams = sum(row["in_streams"] for row in deliveries.values())
+    events = _events_to_read(behind.values()) + in_streams
     is_measured = events_read_max is None or events <= events_read_max
-    sizes = bytes_behind_cursors() if is_measured and events else {}
-    carried_bytes = _carried_bytes() if is_measured and events else {}
+    sizes = _unread_bytes() if is_measured and events else {}
+    stream_bytes = _bytes_in_streams() if is_measured and events else {}
     now, counter = clock.utcnow(), cache(unsent.Counter)
-    found = []
+    statuses = []
     for lane in lanes:
-        lacks = behind.get(lane.pk, Behind(lane.shard, lane.cursor))
-        row = aside.get(lane.pk, _NOTHING_BESIDE)
-        waits = Unsent(lacks.events, sizes.get((lacks.shard, lacks.cursor), 0), lacks.oldest_at)
-        if lacks.events and lane.destination_kind == DestinationKind.REGION and not counts_all:
+        unread = behind.get(lane.pk, _Unread(lane.shard, lane.cursor))
+        row = deliveries.get(lane.pk, _NO_DELIVERIES)
+        unread_bytes = sizes.get((unread.shard, unread.cursor), 0)
+        waiting = Unsent(unread.events, unread_bytes, unread.oldest_at)
+        if unread.events and lane.destination_kind == DestinationKind.REGION and not counts_all:
             if is_measured:
-                waits = sum(counter().by_rule(lane).values(), Unsent())
+                waiting = sum(counter().by_rule(lane).values(), Unsent())
             elif lane.left_out or lane.waiting_since:
-                waits = Unsent(max(0, lacks.events - lane.left_out), 0, lane.waiting_since)
+                waiting = Unsent(max(0, unread.events - lane.left_out), 0, lane.waiting_since)
         size_bytes = lane.waiting_bytes
         if is_measured:
-            size_bytes = waits.size_bytes + carried_bytes.get(lane.pk, 0)
-        pending = [waits.since, dates.get(row["carried_oldest"])]
-        found.append(
+            size_bytes = waiting.size_bytes + stream_bytes.get(lane.pk, 0)
+        pending = [waiting.since, dates.get(row["oldest_in_streams"])]
+        statuses.append(
             LaneStatus(
                 lane=lane,
-                left_out=lacks.events - waits.changes,
-                waiting_since=waits.since,
-                pending=waits.changes + row["carried"],
+                left_out=unread.events - waiting.changes,
+                waiting_since=waiting.since,
+                pending=waiting.changes + row["in_streams"],
                 pending_bytes=size_bytes,
                 lag_seconds=_age_seconds([*pending, dates.get(row["oldest"])], now),
                 parked=row["parked"],
@@ -265,7 +259,7 @@ def lanes_overview(
                 waiting_seconds=_age_seconds(pending, now),
             )
         )
-    return found
+    return statuses
 
 
 def _age_seconds(dates: Iterable[datetime | None], now: datetime) -> float:
@@ -273,31 +267,31 @@ def _age_seconds(dates: Iterable[datetime | None], now: datetime) -> float:
     return max(0.0, (now - oldest).total_seconds())
 
 
-def _aside() -> tuple[dict[int, dict[str, Any]], dict[int, datetime]]:
+def _open_deliveries() -> tuple[dict[int, dict[str, Any]], dict[int, datetime]]:
     """Return the retries and parked events of each lane, and the dates of the events named there.
 
     Later events have greater ids, so the oldest one is found without reading any.
     """
-    found: dict[int, dict[str, Any]] = {
+    by_lane: dict[int, dict[str, Any]] = {
         row["lane_id"]: dict(row)
         for row in Delivery.objects.filter(state__in=[DeliveryState.RETRY, DeliveryState.PARKED])
         .values("lane_id")
         .annotate(
             parked=Count("pk", filter=Q(state=DeliveryState.PARKED)),
-            retrying=Count("pk", filter=Q(state=DeliveryState.RETRY) & ~IS_CARRIED),
+            retrying=Count("pk", filter=Q(state=DeliveryState.RETRY) & ~IS_IN_STREAM),
             oldest=Min("event_id"),
-            carried=Count("pk", filter=IS_CARRIED),
-            carried_oldest=Min("event_id", filter=IS_CARRIED),
+            in_streams=Count("pk", filter=IS_IN_STREAM),
+            oldest_in_streams=Min("event_id", filter=IS_IN_STREAM),
         )
     }
-    ids = {row[name] for row in found.values() for name in ("oldest", "carried_oldest")} - {None}
-    events = ReplicationEventRecord.objects.filter(pk__in=ids)
-    return found, dict(events.values_list("pk", "created_at"))
+    ids = {row[name] for row in by_lane.values() for name in ("oldest", "oldest_in_streams")}
+    events = ReplicationEventRecord.objects.filter(pk__in=ids - {None})
+    return by_lane, dict(events.values_list("pk", "created_at"))
 
 
-def _carried_bytes() -> dict[int, int]:
-    carried = Delivery.objects.filter(IS_CARRIED).values("lane_id")
-    return dict(carried.annotate(size=Sum("event__body_size_bytes")).values_list("lane_id", "size"))
+def _bytes_in_streams() -> dict[int, int]:
+    rows = Delivery.objects.filter(IS_IN_STREAM).values("lane_id")
+    return dict(rows.annotate(size=Sum("event__body_size_bytes")).values_list("lane_id", "size"))
 
 
 def replication_stats() -> ReplicationStats:
@@ -325,10 +319,8 @@ def _current_rate(lane: Lane) -> float:
 
 def conflict_counts() -> dict[str, tuple[int, int, int]]:
     """Return how many conflicts were detected and resolved here, and errors, by strategy."""
-    found = ConflictCount.objects.values_list("strategy", "detected", "resolved", "errors")
-    return {
-        strategy: (detected, resolved, errors) for strategy, detected, resolved, errors in found
-    }
+    rows = ConflictCount.objects.all()
+    return {row.strategy: (row.detected, row.resolved, row.errors) for row in rows}
 
 
 def bandwidth_peak() -> float:

@@ -53,7 +53,7 @@ class Counter:
         """Return what each rule selects after a lane's cursor, or after where it was paused."""
         starts = defaultdict(lambda: lane.cursor, paused_at or {})
         position = min([lane.cursor, *starts.values()])
-        ranked, own = self._ranked[lane.destination], settings.RS3GW_REGION
+        ranked, own_region = self._ranked[lane.destination], settings.RS3GW_REGION
         cases = [
             When(_may_select(rule), position__gt=starts[rule.name], then=Value(rule.name))
             for rule in ranked
@@ -67,33 +67,32 @@ class Counter:
         log = ReplicationEventRecord.objects.filter(shard=lane.shard, position__gt=position)
         likely = log.annotate(rule=Case(*cases)).filter(rule__isnull=False)
         dates = dict(likely.order_by("position").values_list("pk", "created_at")[:JUDGED_MAX])
-        found: dict[str, Unsent] = defaultdict(Unsent)
+        unsent: dict[str, Unsent] = defaultdict(Unsent)
         for entry in outbox.read_rows(list(dates)):
             event, position = entry.event, max(position, entry.position)
             rules = [rule for rule in ranked if rule.bucket == event.bucket]
-            rule = choose(rules, event, own_region=own) or choose_leaving(
-                rules, event, own_region=own
-            )
+            rule = choose(rules, event, own_region=own_region)
+            rule = rule or choose_leaving(rules, event, own_region=own_region)
             name = rule.name if rule else SHARED_SETTINGS
             if (rule or (is_shared and is_shared(event))) and entry.position > starts[name]:
-                found[name] += Unsent(1, event.body_size_bytes, dates[entry.row_id])
+                unsent[name] += Unsent(1, event.body_size_bytes, dates[entry.row_id])
         if len(dates) == JUDGED_MAX:
             later = likely.filter(position__gt=position).values_list("rule")
             for name, *sums in later.annotate(
                 Count("pk"), Sum("body_size_bytes"), Min("created_at")
             ):
-                found[name] += Unsent(*sums)
-        return {name: self._since_rule_began(name, lane, one) for name, one in found.items()}
+                unsent[name] += Unsent(*sums)
+        return {name: self._since_rule_began(name, lane, one) for name, one in unsent.items()}
 
-    def _since_rule_began(self, name: str, lane: Lane, found: Unsent) -> Unsent:
+    def _since_rule_began(self, name: str, lane: Lane, unsent: Unsent) -> Unsent:
         """Count the wait of old objects from when the rule began; an edit hides no outage."""
         row = self._rows.get(name)
-        if row is None or found.since is None:
-            return found
+        if row is None or unsent.since is None:
+            return unsent
         began = clock.from_ms(row.selects_since_ms)
         if row.revision > 1:
-            began = min(began, lane.last_success_at or found.since)
-        return Unsent(found.changes, found.size_bytes, max(found.since, began))
+            began = min(began, lane.last_success_at or unsent.since)
+        return Unsent(unsent.changes, unsent.size_bytes, max(unsent.since, began))
 
 
 def _may_select(rule: Rule) -> Q:
@@ -114,10 +113,10 @@ def of_rules(bucket: str = "") -> dict[str, Unsent]:
         shard=OuterRef("shard"), position__gt=OuterRef("cursor")
     )
     counter = cache(Counter)
-    found: dict[str, Unsent] = defaultdict(Unsent)
+    unsent: dict[str, Unsent] = defaultdict(Unsent)
     for lane in Lane.objects.filter(
         Exists(later) | Q(pk__in=list(paused_at)), destination_kind="region"
     ):
-        for name, waits in counter(bucket).by_rule(lane, paused_at[lane.pk]).items():
-            found[name] += waits
-    return found
+        for name, of_lane in counter(bucket).by_rule(lane, paused_at[lane.pk]).items():
+            unsent[name] += of_lane
+    return unsent

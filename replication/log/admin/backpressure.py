@@ -1,7 +1,6 @@
 """Backpressure on the pages of buckets."""
 
 import json
-from typing import Any
 
 from django import forms
 from django.contrib import admin, messages
@@ -10,11 +9,10 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 
 from replication.log import bucket_writes
-from replication.log.bucket_writes import NAME
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.models import Bucket
 
-FOLLOW = ""
+CLUSTER_DEFAULT = ""
 
 
 class BackpressureForm(ActionForm):
@@ -24,7 +22,7 @@ class BackpressureForm(ActionForm):
         required=False,
         label="When the backlog exceeds its hard limit:",
         choices=[
-            (FOLLOW, "Use the cluster's default"),
+            (CLUSTER_DEFAULT, "Use the cluster's default"),
             ("none", "Do nothing"),
             ("delay", "Delay writes"),
             ("reject", "Refuse writes"),
@@ -37,13 +35,13 @@ class BackpressureAdmin:
 
     @admin.display(description="Backpressure")
     def backpressure(self, bucket: Bucket) -> str:
-        own = bucket_writes.get_backpressure(bucket)
-        return json.dumps(own) if own else "the cluster's default"
+        limits = bucket_writes.get_backpressure(bucket)
+        return json.dumps(limits) if limits else "the cluster's default"
 
     @admin.action(description="Set backpressure", permissions=["backpressure"])
     def set_backpressure(self, request: HttpRequest, queryset: QuerySet[Bucket]) -> None:
         """Set the policy of buckets; limits that were set by REST stay."""
-        policy, author = request.POST.get("policy", FOLLOW), request.user.get_username()
+        policy, author = request.POST.get("policy", CLUSTER_DEFAULT), request.user.get_username()
         for bucket in queryset:
             try:
                 _set(bucket, policy, author)
@@ -57,8 +55,10 @@ class BackpressureAdmin:
 
 
 def _set(bucket: Bucket, policy: str, author: str) -> None:
-    if policy == FOLLOW:
-        bucket_writes.delete_bucket_setting(bucket=bucket, name=NAME, author=author)
+    if policy == CLUSTER_DEFAULT:
+        bucket_writes.delete_bucket_setting(
+            bucket=bucket, name=bucket_writes.BACKPRESSURE, author=author
+        )
         return
-    value: dict[str, Any] = {**bucket_writes.get_backpressure(bucket), "policy": policy}
+    value = {**bucket_writes.get_backpressure(bucket), "policy": policy}
     bucket_writes.put_backpressure(bucket, value, author=author)

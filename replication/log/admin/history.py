@@ -16,15 +16,20 @@ from rs3gw.common.secretbox import PREFIX
 SCOPES_MAX = 1000
 
 
-def shown_value(value: Any) -> Any:
+def _as_json(value: Any, indent: int | None = None) -> str:
     """Return a register's value without its sealed secrets."""
-    if not isinstance(value, dict):
-        return value
-    return {name: _shown(content) for name, content in value.items()}
+    if isinstance(value, dict):
+        value = {
+            name: "(sealed)" if isinstance(part, str) and part.startswith(PREFIX) else part
+            for name, part in value.items()
+        }
+    return json.dumps(value, indent=indent, ensure_ascii=False)
 
 
-def _shown(content: Any) -> Any:
-    return "(sealed)" if isinstance(content, str) and content.startswith(PREFIX) else content
+class _ShowsValue(ReadOnlyModelAdmin):
+    @admin.display(description="Value")
+    def whole(self, row: Register | RegisterRevision) -> SafeString:
+        return format_html('<pre class="json">{}</pre>', _as_json(row.value, indent=2))
 
 
 class ScopeFilter(admin.SimpleListFilter):
@@ -49,7 +54,7 @@ class ScopeFilter(admin.SimpleListFilter):
 
 
 @admin.register(RegisterRevision)
-class RegisterRevisionAdmin(ReadOnlyModelAdmin):
+class RegisterRevisionAdmin(_ShowsValue):
     list_title = "Change history"
     list_display = ["created_at", "scope", "name", "status", "author", "summary"]
     list_filter = [ScopeFilter, "is_winner", "is_deleted"]
@@ -75,18 +80,11 @@ class RegisterRevisionAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Value")
     def summary(self, revision: RegisterRevision) -> SafeString | str:
-        if revision.is_deleted:
-            return "–"
-        return long_text(json.dumps(shown_value(revision.value), ensure_ascii=False))
-
-    @admin.display(description="Value")
-    def whole(self, revision: RegisterRevision) -> SafeString:
-        text = json.dumps(shown_value(revision.value), indent=2, ensure_ascii=False)
-        return format_html('<pre class="json">{}</pre>', text)
+        return "–" if revision.is_deleted else long_text(_as_json(revision.value))
 
 
 @admin.register(Register)
-class RegisterAdmin(ReadOnlyModelAdmin):
+class RegisterAdmin(_ShowsValue):
     list_display = ["scope", "name", "status", "author", "updated_at"]
     list_filter = ["is_deleted"]
     search_fields = ["scope", "name", "author"]
@@ -95,8 +93,3 @@ class RegisterAdmin(ReadOnlyModelAdmin):
     @admin.display(description="State")
     def status(self, register: Register) -> SafeString:
         return badge("Deleted", "off") if register.is_deleted else badge("Set", "ok")
-
-    @admin.display(description="Value")
-    def whole(self, register: Register) -> SafeString:
-        text = json.dumps(shown_value(register.value), indent=2, ensure_ascii=False)
-        return format_html('<pre class="json">{}</pre>', text)

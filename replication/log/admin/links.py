@@ -15,7 +15,7 @@ from replication.models import LinkState, PeerLink
 from rs3gw.common import clock
 from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
 
-MINUTES_MAX = 7 * 24 * 60
+MINUTES_MAX = operator_actions.FORCE_SECONDS_MAX // 60
 MINUTES_DIGITS = 5
 TONES = {LinkState.CLOSED: "ok", LinkState.HALF_OPEN: "warn", LinkState.OPEN: "bad"}
 CAUSES = {
@@ -114,4 +114,4 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
         for link in queryset:
             operator_actions.force_link(link, is_open=is_open, seconds=minutes * 60, author=author)
         state = "open" if is_open else "closed"
-        messages.success(request, f"{len(queryset)} held {state} for {minutes} minutes.")
+        messages.success(request, f"{len(queryset)} forced {state} for {minutes} minutes.")

@@ -2,7 +2,6 @@
 
 from rest_framework import serializers
 from rest_framework.request import Request
-from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.core.schedule import RATE_MAX
@@ -86,16 +85,14 @@ class BandwidthView(APIView):
     """Bandwidth between regions."""
 
     @operation("bandwidth_read", answer=BandwidthSerializer)
-    def get(self, request: Request) -> Response:
+    def get(self, request: Request) -> object:
         """Return this node's current bandwidth, and every limit."""
         tracker = NodeBandwidth()
-        return Response(
-            {
-                "current_bytes_per_second": tracker.current_rate(),
-                "peak_bytes_per_second": tracker.peak_rate(),
-                "limits": LimitSerializer(BandwidthLimit.objects.all(), many=True).data,
-            }
-        )
+        return {
+            "current_bytes_per_second": tracker.current_rate(),
+            "peak_bytes_per_second": tracker.peak_rate(),
+            "limits": BandwidthLimit.objects.all(),
+        }
 
     @operation("bandwidth_limit", body=NewLimitSerializer, answer=LimitSerializer)
     def put(self, request: Request, data: Data) -> object:

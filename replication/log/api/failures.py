@@ -2,11 +2,10 @@
 
 from rest_framework import serializers
 from rest_framework.request import Request
-from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.log import operator_actions
-from replication.log.failures import Failure, failures
+from replication.log.failures import failures
 from rs3gw.common.api_operations import Data, Serializer, operation
 
 
@@ -38,24 +37,24 @@ class FailuresSerializer(Serializer):
     failures = FailureSerializer(many=True)
 
 
-class RetrySerializer(Serializer):
-    """A failure, as `/api/failures/` names it."""
-
+class _NamesFailure(Serializer):
     cause = serializers.CharField(max_length=24)
     # Not a ChoiceField: the OpenAPI description has other enums with this name.
     kind = serializers.CharField(max_length=6, help_text="member or region.")
     destination = serializers.CharField(max_length=63)
+
+
+class RetrySerializer(_NamesFailure):
+    """A failure, as `/api/failures/` names it."""
+
     state = serializers.CharField(
         max_length=7, default="parked", help_text="parked, retry or waiting."
     )
 
 
-class GiveUpSerializer(Serializer):
+class GiveUpSerializer(_NamesFailure):
     """A failure whose changes are not needed at the destination."""
 
-    cause = serializers.CharField(max_length=24)
-    kind = serializers.CharField(max_length=6, help_text="member or region.")
-    destination = serializers.CharField(max_length=63)
     reason = serializers.CharField(max_length=200)
 
 
@@ -69,26 +68,25 @@ class FailuresView(APIView):
     """Changes that the answering node cannot deliver."""
 
     @operation("failures_list", answer=FailuresSerializer)
-    def get(self, request: Request) -> Response:
+    def get(self, request: Request) -> object:
         """Return what is not delivered: where, since when, why, and what to do."""
-        found: list[Failure] = failures()
-        return Response({"failures": FailureSerializer(found, many=True).data})
+        return {"failures": failures()}
 
 
 class RetryFailuresView(APIView):
     """Retry changes that failed for one reason."""
 
     @operation("failures_retry", body=RetrySerializer, answer=CountSerializer)
-    def post(self, request: Request, data: Data) -> Response:
+    def post(self, request: Request, data: Data) -> object:
         """Send these changes again now."""
-        return Response({"count": operator_actions.retry_failures(**data)})
+        return {"count": operator_actions.retry_failures(**data)}
 
 
 class SkipFailuresView(APIView):
     """Skip changes that failed for one reason."""
 
     @operation("failures_skip", body=GiveUpSerializer, answer=CountSerializer)
-    def post(self, request: Request, data: Data) -> Response:
+    def post(self, request: Request, data: Data) -> object:
         """Skip the parked changes; the reason is saved with them."""
         author = request.user.get_username()
-        return Response({"count": operator_actions.skip_failures(**data, author=author)})
+        return {"count": operator_actions.skip_failures(**data, author=author)}

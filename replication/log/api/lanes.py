@@ -13,22 +13,18 @@ from replication.log import operator_actions, selectors
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.errors import ControlError
 from replication.log.selectors import LaneStatus
-from replication.models import (
-    Delivery,
-    Lane,
-    ReplicationEventRecord,
-)
+from replication.models import Delivery, Lane, ReplicationEventRecord
 from rs3gw.common.api_operations import ModelSerializer, Serializer
 
 
 class LaneSerializer(ModelSerializer):
     """A lane and what waits for it."""
 
-    pending = serializers.SerializerMethodField()
-    bytes_pending = serializers.SerializerMethodField()
-    lag_seconds = serializers.SerializerMethodField()
-    retrying = serializers.SerializerMethodField()
-    parked = serializers.SerializerMethodField()
+    pending = serializers.IntegerField(source="status.pending", read_only=True)
+    bytes_pending = serializers.IntegerField(source="status.pending_bytes", read_only=True)
+    lag_seconds = serializers.FloatField(source="status.lag_seconds", read_only=True)
+    retrying = serializers.IntegerField(source="status.retrying", read_only=True)
+    parked = serializers.IntegerField(source="status.parked", read_only=True)
 
     class Meta:
         model = Lane
@@ -58,29 +54,9 @@ class LaneSerializer(ModelSerializer):
         ]
         read_only_fields = fields
 
-    def _status(self, lane: Lane) -> LaneStatus | None:
-        statuses: dict[int, LaneStatus] = self.context.get("statuses", {})
-        return statuses.get(lane.pk)
-
-    def get_pending(self, lane: Lane) -> int:
-        status = self._status(lane)
-        return status.pending if status else 0
-
-    def get_bytes_pending(self, lane: Lane) -> int:
-        status = self._status(lane)
-        return status.pending_bytes if status else 0
-
-    def get_lag_seconds(self, lane: Lane) -> float:
-        status = self._status(lane)
-        return status.lag_seconds if status else 0.0
-
-    def get_retrying(self, lane: Lane) -> int:
-        status = self._status(lane)
-        return status.retrying if status else 0
-
-    def get_parked(self, lane: Lane) -> int:
-        status = self._status(lane)
-        return status.parked if status else 0
+    def to_representation(self, lane: Any) -> dict[str, Any]:
+        lane.status = self.context.get("statuses", {}).get(lane.pk) or LaneStatus(lane=lane)
+        return super().to_representation(lane)
 
 
 class EventSerializer(ModelSerializer):
@@ -119,8 +95,7 @@ class EventSerializer(ModelSerializer):
     @extend_schema_field(OpenApiTypes.OBJECT)
     def get_payload(self, event: ReplicationEventRecord) -> Any:
         """Return the payload without values of settings, which may contain secrets."""
-        payload = event.payload
-        return {name: value for name, value in payload.items() if name != "value"}
+        return {name: value for name, value in event.payload.items() if name != "value"}
 
 
 class DeliverySerializer(ModelSerializer):

@@ -3,7 +3,6 @@
 from rest_framework import serializers
 from rest_framework.exceptions import NotFound
 from rest_framework.request import Request
-from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.log import operator_actions
@@ -79,9 +78,9 @@ class LinksView(APIView):
     """The links of the answering node."""
 
     @operation("cluster_links_list", answer=LinksSerializer)
-    def get(self, request: Request) -> Response:
+    def get(self, request: Request) -> object:
         """Return every link with its state, the cause, and the next probe."""
-        return Response({"links": LinkSerializer(PeerLink.objects.all(), many=True).data})
+        return {"links": PeerLink.objects.all()}
 
     @operation("cluster_links_force", body=ForceSerializer, answer=LinkSerializer)
     def post(self, request: Request, data: Data) -> object:
@@ -101,5 +100,4 @@ class LinksView(APIView):
                 seconds=data["seconds"],
                 author=request.user.get_username(),
             )
-        link.refresh_from_db()
         return link

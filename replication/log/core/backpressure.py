@@ -20,11 +20,7 @@ class BackpressurePolicy(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backlog:
-    """The backlog of the member that is furthest behind.
-
-    Attributes:
-        age_seconds: Age of the oldest missing change; 0 if none is missing.
-    """
+    """The changes that the member furthest behind is missing, and the age of the oldest."""
 
     age_seconds: float = 0.0
     events: int = 0
@@ -32,15 +28,7 @@ class Backlog:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackpressureLimits:
-    """The limits of a backlog.
-
-    Attributes:
-        policy: What happens above the hard limit.
-        soft_age_seconds: Soft limit of its age; > 0.
-        hard_age_seconds: Hard limit of its age; at least the soft limit.
-        soft_events: Soft limit of its length; > 0.
-        hard_events: Hard limit of its length; at least the soft limit.
-    """
+    """The limits of a backlog; `ValueError` unless 0 < soft <= hard for each pair."""
 
     policy: BackpressurePolicy = BackpressurePolicy.NONE
     soft_age_seconds: float = 60.0
@@ -49,11 +37,6 @@ class BackpressureLimits:
     hard_events: int = 100_000
 
     def __post_init__(self) -> None:
-        """Check the order of the limits.
-
-        Raises:
-            ValueError: A soft limit is not > 0, or greater than its hard one.
-        """
         for what in ("age_seconds", "events"):
             soft, hard = getattr(self, f"soft_{what}"), getattr(self, f"hard_{what}")
             if not 0 < soft <= hard:
@@ -121,19 +104,18 @@ def _pair(
 ) -> tuple[float, float]:
     """Return a soft and a hard limit. If only one is given, it moves the other's default."""
     soft, hard = (_number(value, f"{level}_{what}") for level in ("soft", "hard"))
-    known_soft, known_hard = (getattr(default, f"{level}_{what}") for level in ("soft", "hard"))
+    default_soft, default_hard = (getattr(default, f"{level}_{what}") for level in ("soft", "hard"))
     if soft is None:
-        soft = known_soft if hard is None else min(known_soft, hard)
+        soft = default_soft if hard is None else min(default_soft, hard)
     if hard is None:
-        hard = max(known_hard, soft)
+        hard = max(default_hard, soft)
     return soft, hard
 
 
 def _number(value: Mapping[str, object], field: str) -> float | None:
-    found = value.get(field)
-    if found is None:
+    number = value.get(field)
+    if number is None:
         return None
-    is_number = isinstance(found, int | float) and not isinstance(found, bool)
-    if not is_number or not 0 < float(str(found)) < 1e12:
+    if isinstance(number, bool) or not isinstance(number, int | float) or not 0 < number < 1e12:
         raise ValueError(f"{field} must be a number greater than 0")
-    return float(str(found))
+    return float(number)

@@ -24,7 +24,6 @@ class NodeView:
     Attributes:
         weight: Its share compared with others; 0 takes no new bodies.
         zone: Its failure domain; "" for one of its own.
-        is_leaving: Whether it is about to leave.
         failed_since: Seconds since 1970 when it failed; None while it answers.
     """
 
@@ -78,13 +77,13 @@ def make_plan(nodes: Iterable[NodeView], *, now: float, rebuild_after_seconds: f
         nodes: The registered members, this node included.
         rebuild_after_seconds: How long a member may be down before its share is copied elsewhere.
     """
-    known = sorted(nodes, key=lambda node: node.node_id)
+    by_name = sorted(nodes, key=lambda node: node.node_id)
     given_up: set[str] = set()
     withheld = ""
-    for group in _failed_together(known, rebuild_after_seconds):
-        left = len(known) - len(given_up)
+    for group in _failed_together(by_name, rebuild_after_seconds):
+        left = len(by_name) - len(given_up)
         remaining = left - len(group)
-        if len(group) * 3 > left or remaining * 2 < len(known):
+        if len(group) * 3 > left or remaining * 2 < len(by_name):
             withheld = f"{PARTITION}: {len(group)} of {left} members failed at once"
             break
         last = max(node.failed_since or 0.0 for node in group)
@@ -93,7 +92,7 @@ def make_plan(nodes: Iterable[NodeView], *, now: float, rebuild_after_seconds: f
         given_up |= {node.node_id for node in group}
     members = tuple(
         Member(node.node_id, 0.0 if node.is_leaving else node.weight, node.zone)
-        for node in known
+        for node in by_name
         if node.node_id not in given_up
     )
     return Plan(members=members, given_up=tuple(sorted(given_up)), withheld=withheld)
@@ -128,20 +127,20 @@ def without(plan: Plan, node_id: str) -> Plan:
 def violations(plan: Plan, replication_factor: int) -> tuple[str, ...]:
     """Return the placement requirements that cannot be met, as sentences for an operator."""
     takers = [member for member in plan.members if member.weight > 0]
-    found = []
+    problems = []
     if len(takers) < replication_factor:
-        found.append(
+        problems.append(
             f"Each object should have {replication_factor} copies, but the nodes of this region "
             f"can hold only {len(takers)}."
         )
     zones = {member.zone or f"\0{member.node_id}" for member in takers}
     wanted = min(replication_factor or len(takers), len(takers))
     if len(zones) < wanted and any(member.zone for member in takers):
-        found.append(
+        problems.append(
             f"Copies should be in {wanted} zones, but the region has only {len(zones)}, so two "
             "copies share a zone."
         )
-    return tuple(found)
+    return tuple(problems)
 
 
 class Verdict(StrEnum):
@@ -157,11 +156,7 @@ class Verdict(StrEnum):
 def judge(
     *, own: str, holder_ids: Collection[str], stored_bytes: int | None, size_bytes: int
 ) -> Verdict:
-    """Return what to do with a body that the index names.
-
-    Args:
-        stored_bytes: Size of the copy here; None if there is none.
-    """
+    """Return what to do with a body that the index names; `stored_bytes` is None if missing."""
     is_holder = own in holder_ids
     if stored_bytes is None:
         return Verdict.FETCH if is_holder else Verdict.IGNORE
@@ -223,30 +218,30 @@ def moves(
 
     A member that gains a shard gets it from one that loses it, else from the best holder.
     """
-    found: dict[tuple[str, str], Load] = {}
+    by_pair: dict[tuple[str, str], Load] = {}
     for shard, load in shards.items():
-        old = before.holders(_name(shard), replication_factor)
-        new = after.holders(_name(shard), replication_factor)
+        old = before.holders(_hash_in_shard(shard), replication_factor)
+        new = after.holders(_hash_in_shard(shard), replication_factor)
         losing = [node_id for node_id in old if node_id not in new]
         for node_id in new:
             if node_id in old or not old:
                 continue
             pair = losing.pop(0) if losing else old[0], node_id
-            found[pair] = found.get(pair, Load()).plus(load)
-    ranked = sorted(found.items(), key=lambda item: (-item[1].size_bytes, item[0]))
+            by_pair[pair] = by_pair.get(pair, Load()).plus(load)
+    ranked = sorted(by_pair.items(), key=lambda item: (-item[1].size_bytes, item[0]))
     return [Move(giver, taker, load) for (giver, taker), load in ranked]
 
 
 def loads(shards: Mapping[int, Load], plan: Plan, replication_factor: int) -> dict[str, Load]:
     """Return what each member of a plan would keep."""
-    found = {member.node_id: Load() for member in plan.members}
+    by_member = {member.node_id: Load() for member in plan.members}
     for shard, load in shards.items():
-        for node_id in plan.holders(_name(shard), replication_factor):
-            found[node_id] = found[node_id].plus(load)
-    return found
+        for node_id in plan.holders(_hash_in_shard(shard), replication_factor):
+            by_member[node_id] = by_member[node_id].plus(load)
+    return by_member
 
 
-def _name(shard: int) -> str:
+def _hash_in_shard(shard: int) -> str:
     assert 0 <= shard < SHARDS
     return f"{shard:03x}"
 
@@ -259,7 +254,6 @@ class WalkHistory:
         plan_key: Key of the plan with which it began; None if there was no walk.
         given_up: The members that this plan had given up.
         ended_at: Seconds since 1970 of its end; None while it is under way.
-        is_paused: Whether an operator has paused it.
     """
 
     plan_key: str | None = None

@@ -81,9 +81,6 @@ def delete_context(
         contents: Context and dot of each value in the bucket, including tombstones.
         frontiers: The number up to which this node has applied each writer of its region. Writers
             that are missing here are not checked.
-
-    Returns:
-        What to send with the delete; None if the bucket cannot be deleted yet.
     """
     seen = VectorClock()
     for history in contents:
@@ -105,37 +102,33 @@ def families(
     for life in lives:
         if life.created is not None:
             members.setdefault((life.name, life.owner), []).append(life)
-    holding = {
-        address: _holding(found, is_showing=address in showing)
-        for address, found in members.items()
+    holders = {
+        key: _name_holders(family, is_showing=key in showing) for key, family in members.items()
     }
-    keepers: set[str] = set()
+    current_holders = {life.incarnation for family in holders.values() for life in family}
+    first: set[str] = set()
     for name in {name for name, _ in members}:
-        rivals = [
-            life for address, found in members.items() if address[0] == name for life in found
-        ]
-        open_ones = {life.incarnation for address in holding for life in holding[address]}
-        keepers |= _keepers(rivals, open_ones)
-    return [
-        _family(address, members[address], holding[address], keepers) for address in sorted(members)
-    ]
+        rivals = [life for key, family in members.items() if key[0] == name for life in family]
+        first |= _first_with_name(rivals, current_holders)
+    return [_family(key, members[key], holders[key], first) for key in sorted(members)]
 
 
-def _holding(lives: Sequence[BucketLife], *, is_showing: bool) -> list[BucketLife]:
+def _name_holders(lives: Sequence[BucketLife], *, is_showing: bool) -> list[BucketLife]:
     """Return the lives that hold the name: those not deleted, or the last if an object is left."""
     alive = [life for life in lives if not life.deleted_hlc]
     if alive or not is_showing:
         return alive
-    return [max(lives, key=_end)]
+    return [max(lives, key=_deletion_order)]
 
 
-def _keepers(rivals: Iterable[BucketLife], open_ones: Collection[str]) -> set[str]:
+def _first_with_name(rivals: Iterable[BucketLife], current_holders: Collection[str]) -> set[str]:
     """Return the lives that were alone with the name when they were created."""
     kept: list[BucketLife] = []
-    for life in sorted(rivals, key=_born):
+    for life in sorted(rivals, key=_creation_order):
+        created_hlc = _creation_order(life)[0]
         is_free = all(
             other.owner == life.owner
-            or (other.incarnation not in open_ones and other.deleted_hlc < _born(life)[0])
+            or (other.incarnation not in current_holders and other.deleted_hlc < created_hlc)
             for other in kept
         )
         if is_free:
@@ -144,22 +137,22 @@ def _keepers(rivals: Iterable[BucketLife], open_ones: Collection[str]) -> set[st
 
 
 def _family(
-    address: tuple[str, str],
+    key: tuple[str, str],
     lives: Sequence[BucketLife],
-    holding: Sequence[BucketLife],
-    keepers: Collection[str],
+    holders: Sequence[BucketLife],
+    first: Collection[str],
 ) -> BucketFamily:
-    name, owner = address
-    home = min(holding or [max(lives, key=_end)], key=lambda life: life.incarnation)
+    name, owner = key
+    home = min(holders or [max(lives, key=_deletion_order)], key=lambda life: life.incarnation)
     seen = VectorClock()
     for life in lives:
         seen = seen.merge(life.delete_seen)
     standing = BucketStanding.DELETED
-    if holding and not any(life.incarnation in keepers for life in holding):
+    if holders and not any(life.incarnation in first for life in holders):
         standing = BucketStanding.RENAMED
         name = conflict_name(name, home.incarnation)
-    elif holding:
-        is_alive = not holding[0].deleted_hlc
+    elif holders:
+        is_alive = not holders[0].deleted_hlc
         standing = BucketStanding.LIVE if is_alive else BucketStanding.DELETE_CONFLICT
     return BucketFamily(
         name=name,
@@ -171,12 +164,12 @@ def _family(
     )
 
 
-def _born(life: BucketLife) -> tuple[int, int, int]:
+def _creation_order(life: BucketLife) -> tuple[int, int, int]:
     assert life.created is not None
     return life.created.order_key()
 
 
-def _end(life: BucketLife) -> tuple[int, str]:
+def _deletion_order(life: BucketLife) -> tuple[int, str]:
     return (life.deleted_hlc, life.incarnation)
 
 

@@ -40,14 +40,12 @@ class Consistency:
     degrade_after_seconds: int = 0
 
     def to_text(self) -> str:
-        return json.dumps(
-            {
-                "write": str(self.write or ""),
-                "read": str(self.read),
-                "degrade_after_seconds": self.degrade_after_seconds,
-            },
-            separators=(",", ":"),
-        )
+        value = {
+            "write": str(self.write or ""),
+            "read": str(self.read),
+            "degrade_after_seconds": self.degrade_after_seconds,
+        }
+        return json.dumps(value, separators=(",", ":"))
 
 
 DEFAULT = Consistency()
@@ -77,11 +75,7 @@ def make(write: str = "", read: str = "local", degrade_after_seconds: int = 0) -
 
 
 def parse(text: str) -> Consistency:
-    """Read what `to_text` wrote.
-
-    Raises:
-        BadConsistency: The text is something else.
-    """
+    """Read what `to_text` wrote; raise `BadConsistency` for anything else."""
     try:
         value = json.loads(text)
         return make(str(value["write"]), str(value["read"]), int(value["degrade_after_seconds"]))
@@ -135,7 +129,7 @@ class AckTracker:
     def __init__(self, *, needed: int, members: Iterable[str]) -> None:
         self.needed = needed
         self.members = frozenset(members)
-        self._open = set(self.members)
+        self._awaited = set(self.members)
         self._acked: set[str] = set()
 
     @property
@@ -147,18 +141,18 @@ class AckTracker:
         """`reached`, `impossible` if too few members are left, else `pending`."""
         if len(self._acked) >= self.needed:
             return "reached"
-        return "pending" if len(self._acked) + len(self._open) >= self.needed else "impossible"
+        return "pending" if len(self._acked) + len(self._awaited) >= self.needed else "impossible"
 
     def ack(self, node_id: str) -> None:
         """Count a confirmation; nodes that are not members do not count."""
-        if node_id in self._open:
-            self._open.discard(node_id)
+        if node_id in self._awaited:
+            self._awaited.discard(node_id)
             self._acked.add(node_id)
 
     def fail(self, node_id: str) -> None:
-        self._open.discard(node_id)
+        self._awaited.discard(node_id)
 
     def take_back(self, node_id: str) -> None:
         """Cancel a member's confirmation, because it has lost its disk."""
-        self._open.discard(node_id)
+        self._awaited.discard(node_id)
         self._acked.discard(node_id)

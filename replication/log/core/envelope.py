@@ -68,7 +68,6 @@ class ItemResult:
     """The result of one event at its receiver.
 
     Attributes:
-        seq: Its number among the writer's events.
         code: `applied`, `duplicate`, `superseded`, `parked` and others.
         reason: For people.
         newer: What readers see there instead, if the event's writer had not seen it.
@@ -82,13 +81,7 @@ class ItemResult:
 
 
 def encode_batch(batch: Batch, *, compression: str = "identity", version: int = 0) -> bytes:
-    """Encode a batch.
-
-    Args:
-        batch: At most `EVENTS_MAX` events.
-        compression: `identity` or `zstd`.
-        version: The protocol version agreed with the peer; 0 for the oldest one.
-    """
+    """Encode a batch with one of `COMPRESSIONS`, in a protocol `version`; 0 is the oldest."""
     assert len(batch.events) <= EVENTS_MAX
     header = {
         "node": batch.sender_node,
@@ -107,11 +100,7 @@ def encode_batch(batch: Batch, *, compression: str = "identity", version: int = 
 
 
 def decode_batch(data: bytes) -> Batch:
-    """Decode a batch.
-
-    Raises:
-        MalformedBatch: The bytes have another format, are too many, or are damaged.
-    """
+    """Decode a batch; raise `MalformedBatch` if it is of another format, too large or damaged."""
     is_known = len(data) >= 2 and protocol.OLDEST <= data[0] <= protocol.NEWEST
     if not is_known or data[1] >= len(COMPRESSIONS):
         raise MalformedBatch("the batch has an unknown format")
@@ -174,20 +163,17 @@ def _bodies(lengths: Sequence[tuple[str, int]], tail: bytes) -> dict[str, bytes]
 
 
 def encode_results(results: Sequence[ItemResult]) -> bytes:
-    rows = [[result.actor, result.seq, result.code, result.reason] for result in results]
-    for row, result in zip(rows, results, strict=True):
-        if result.newer is not None:
-            newer = result.newer
+    rows = []
+    for result in results:
+        row: list[object] = [result.actor, result.seq, result.code, result.reason]
+        if (newer := result.newer) is not None:
             row += [newer.hlc, newer.context.to_json(), newer.seen.to_json()]
+        rows.append(row)
     return json.dumps(rows, separators=(",", ":")).encode()
 
 
 def decode_results(data: bytes) -> list[ItemResult]:
-    """Decode the results of a batch.
-
-    Raises:
-        MalformedBatch: The bytes are not results.
-    """
+    """Decode the results of a batch; raise `MalformedBatch` for anything else."""
     try:
         return [
             ItemResult(

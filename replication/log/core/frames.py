@@ -37,12 +37,7 @@ class BrokenStream(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class LinkKey:
-    """The key of a link between two regions.
-
-    Attributes:
-        key_id: 8 bytes that name it to the other side.
-        secret: At least 16 bytes.
-    """
+    """The key of a link between two regions: at least 16 bytes, named by an id of 8 bytes."""
 
     key_id: bytes
     secret: bytes
@@ -85,25 +80,25 @@ def encode(
         elif skip_frames:
             skip_frames -= 1
         if cipher is not None:
-            content = cipher.encrypt(_nonce(number), content, _bound(flags, about))
+            content = cipher.encrypt(_nonce(number), content, _associated_data(flags, about))
         yield b"".join((_FRAME.pack(flags, len(content)), content))
 
 
 def _in_frames(chunks: Iterable[bytes]) -> Iterator[tuple[bytes, bool]]:
     """Yield frames of the plain bytes, and whether each is the last one; there is at least one."""
     # A full frame waits until more bytes follow, because it may be the last one.
-    held = b""
+    frame = b""
     for chunk in chunks:
         start = 0
-        if held:
-            start = FRAME_BYTES - len(held)
-            held += chunk[:start]
+        if frame:
+            start = FRAME_BYTES - len(frame)
+            frame += chunk[:start]
         while len(chunk) > start:
-            if held:
-                yield held, False
-            held = chunk[start : start + FRAME_BYTES]
+            if frame:
+                yield frame, False
+            frame = chunk[start : start + FRAME_BYTES]
             start += FRAME_BYTES
-    yield held, True
+    yield frame, True
 
 
 def decode(
@@ -139,16 +134,16 @@ def decode(
             raise BrokenStream("a frame is too long")
         content = reader.take(length)
         if cipher is not None:
-            content = _decrypted(cipher, number, content, _bound(flags, about))
+            content = _decrypted(cipher, number, content, _associated_data(flags, about))
         yield _decompressed(content) if flags & _COMPRESSED else content
         is_last, number = bool(flags & _LAST), number + 1
     if reader.has_more():
         raise BrokenStream("the stream has extra bytes after its last frame")
 
 
-def _decrypted(cipher: AESGCM, number: int, content: bytes, bound: bytes) -> bytes:
+def _decrypted(cipher: AESGCM, number: int, content: bytes, associated_data: bytes) -> bytes:
     try:
-        return cipher.decrypt(_nonce(number), content, bound)
+        return cipher.decrypt(_nonce(number), content, associated_data)
     except InvalidTag:
         raise BrokenStream(f"frame {number} is damaged or was altered") from None
 
@@ -169,7 +164,7 @@ def _nonce(number: int) -> bytes:
     return number.to_bytes(12, "big")
 
 
-def _bound(flags: int, about: str) -> bytes:
+def _associated_data(flags: int, about: str) -> bytes:
     return MAGIC + bytes([flags]) + about.encode()
 
 

@@ -65,7 +65,7 @@ def plan_batch(sizes_bytes: Sequence[int], *, inline_max_bytes: int, total_max_b
 
     Args:
         sizes_bytes: Body sizes of the next events, in log order.
-        inline_max_bytes: Size of the largest body that travels inside its event.
+        inline_max_bytes: Size of the largest body that shares a request with others.
         total_max_bytes: Most bytes of small bodies in one request.
     """
     total_bytes = 0
@@ -106,8 +106,8 @@ def settle(
             continue
         if result is not None and result.code == UNFINISHED_CODE:
             tried = attempts.get(sent.position, 0)
-            said = f"{UNFINISHED_CODE} {result.reason}"
-            retry.append(RetryPlan(sent.position, tried, now, said))
+            progress = f"{UNFINISHED_CODE} {result.reason}"
+            retry.append(RetryPlan(sent.position, tried, now, progress))
             continue
         reason = "no answer" if result is None else f"{result.code} {result.reason}".strip()
         count = attempts.get(sent.position, 0) + 1

@@ -2,8 +2,9 @@
 
 import math
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from enum import StrEnum
+from itertools import chain
 
 LINKS_MAX = 500
 NAME_CHARS_MAX = 63
@@ -59,8 +60,8 @@ def _reported_link(fields: object) -> ReportedLink:
     if not isinstance(fields, list) or len(fields) != len(ReportedLink.__dataclass_fields__):
         raise ValueError("a link is malformed")
     kind, destination, way, *numbers, problem = fields
-    names = isinstance(destination, str) and 0 < len(destination) <= NAME_CHARS_MAX
-    if kind not in ("member", "region") or not names or not isinstance(problem, str):
+    has_name = isinstance(destination, str) and 0 < len(destination) <= NAME_CHARS_MAX
+    if kind not in ("member", "region") or not has_name or not isinstance(problem, str):
         raise ValueError("a link is malformed")
     waiting, waiting_bytes, lag, rate, parked = map(_number, numbers)
     return ReportedLink(
@@ -93,23 +94,20 @@ def of_region(
         nodes: The reports of its nodes.
         may_know: The regions that the asking region may know about. It never gets error messages.
     """
-    found: dict[str, ReportedLink] = {}
-    for reported in (
-        reported for reports in nodes for reported in reports if reported.kind == "region"
-    ):
-        if reported.destination not in may_know:
-            continue
-        known = found.get(
-            reported.destination, ReportedLink(kind="region", destination=reported.destination)
+    by_region: dict[str, list[ReportedLink]] = {}
+    for link in chain.from_iterable(nodes):
+        if link.kind == "region" and link.destination in may_know:
+            by_region.setdefault(link.destination, []).append(link)
+    return [
+        ReportedLink(
+            kind="region",
+            destination=name,
+            way=max((link.way for link in links), key=list(Way).index),
+            waiting=sum(link.waiting for link in links),
+            waiting_bytes=sum(link.waiting_bytes for link in links),
+            lag_seconds=max(0.0, *(link.lag_seconds for link in links)),
+            rate_bytes_per_second=sum((link.rate_bytes_per_second for link in links), 0.0),
+            parked=sum(link.parked for link in links),
         )
-        order = list(Way)
-        found[reported.destination] = replace(
-            known,
-            way=max(known.way, reported.way, key=order.index),
-            waiting=known.waiting + reported.waiting,
-            waiting_bytes=known.waiting_bytes + reported.waiting_bytes,
-            lag_seconds=max(known.lag_seconds, reported.lag_seconds),
-            rate_bytes_per_second=known.rate_bytes_per_second + reported.rate_bytes_per_second,
-            parked=known.parked + reported.parked,
-        )
-    return [found[name] for name in sorted(found)]
+        for name, links in sorted(by_region.items())
+    ]

@@ -34,12 +34,7 @@ class RampLimits:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Window:
-    """The share of a full batch that is sent at once.
-
-    Attributes:
-        share: > 0, at most 1.
-        moved_at: When it last changed, in monotonic seconds.
-    """
+    """The share of a full batch that is sent at once (> 0, <= 1); `moved_at` is monotonic."""
 
     share: float = 1.0
     moved_at: float = 0.0

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 NEW_SHARE = 0.3
-REST_SECONDS_MAX = 30.0
+BACK_OFF_SECONDS_MAX = 30.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,8 +35,8 @@ class PeerHealth:
         """Return whether it has just failed, so others are asked first: for 1, 2, 4 ... 30 s."""
         if not self.failures:
             return False
-        rest_seconds = min(REST_SECONDS_MAX, 2.0 ** min(self.failures - 1, 6))
-        return now - self.failed_at < rest_seconds
+        back_off_seconds = min(BACK_OFF_SECONDS_MAX, 2.0 ** min(self.failures - 1, 6))
+        return now - self.failed_at < back_off_seconds
 
 
 def reading_order(
@@ -57,16 +57,11 @@ def reading_order(
         health = known.get(node_id, PeerHealth())
         is_holder = node_id in preferred
         place = preferred.index(node_id) if is_holder else len(preferred)
-        return (
-            health.is_backing_off(now),
-            not is_holder,
-            _octave(health.latency_seconds),
-            place,
-            node_id,
-        )
+        slowness = _doublings(health.latency_seconds)
+        return health.is_backing_off(now), not is_holder, slowness, place, node_id
 
     return sorted(node_ids, key=rank)
 
 
-def _octave(latency_seconds: float) -> int:
+def _doublings(latency_seconds: float) -> int:
     return max(0, round(math.log2(max(latency_seconds, 0.001) / 0.001)))

@@ -4,11 +4,10 @@ Each member reports how far it has applied each writer's changes, and up to wher
 events is left in its log.
 
 - An event that every registered member has applied, and every lane has passed, can leave the log.
-Failed members count, evicted ones do not.
+  Failed members count, evicted ones do not.
 - A tombstone keeps older values of its key from coming back. It can go once no such value can
-arrive:
-  everyone has applied all that it follows, no log has any of that, and every change that a member
-      made before it knew the tombstone is here.
+  arrive: everyone has applied all that it follows, no log has any of that, and every change that a
+  member made before it knew the tombstone is here.
 
 Age alone never decides; it only delays.
 """
@@ -59,18 +58,18 @@ class CommonProgress:
         What it follows may be by a writer whose disk is gone; nobody sends that any more.
         """
         stamp = value.stamp
-        if self.ahead or not self._is_past(stamp.actor, stamp.seq):
+        if self.ahead or not self._is_everywhere(stamp.actor, stamp.seq):
             return False
         context = value.context.items()
-        return all(self._is_past(a, seq) for a, seq in context if a in self.settled)
+        return all(self._is_everywhere(a, seq) for a, seq in context if a in self.settled)
 
-    def _is_past(self, actor: int, seq: int) -> bool:
+    def _is_everywhere(self, actor: int, seq: int) -> bool:
         return seq <= self.stable.get(actor, 0) and seq <= self.settled.get(actor, seq)
 
     def has_reached(self, mark: Mapping[int, int]) -> bool:
         """Return whether everyone has applied a mark, and no log has anything up to it."""
         return not self.ahead and all(
-            self._is_past(actor, seq) for actor, seq in mark.items() if actor in self.settled
+            self._is_everywhere(actor, seq) for actor, seq in mark.items() if actor in self.settled
         )
 
 
@@ -115,8 +114,8 @@ def _settled(everyone: Sequence[MemberProgress]) -> dict[int, int]:
 def remote_writers(everyone: Iterable[MemberProgress]) -> frozenset[int]:
     """Return the writers of other regions that members report."""
     known = list(everyone)
-    ours = {actor for report in known for actor in report.writers}
-    return frozenset({actor for report in known for actor in report.settled} - ours)
+    of_members = {actor for report in known for actor in report.writers}
+    return frozenset({actor for report in known for actor in report.settled} - of_members)
 
 
 def forgettable(
@@ -172,8 +171,7 @@ def may_evict(*, registered: int, reachable: int, evicted: int) -> bool:
     majority.
 
     Args:
-        registered: Number of members that count for a majority, this node and evicted ones
-            included.
+        registered: Members that count for a majority, this node and evicted ones included.
         reachable: Number of them that are reachable, this node included.
         evicted: Number of them that are evicted already.
     """
@@ -183,10 +181,10 @@ def may_evict(*, registered: int, reachable: int, evicted: int) -> bool:
 
 def ranges_of(numbers: Collection[int]) -> list[tuple[int, int]]:
     """Return numbers as inclusive ranges, ascending and as few as possible."""
-    found: list[tuple[int, int]] = []
+    ranges: list[tuple[int, int]] = []
     for number in sorted(set(numbers)):
-        if found and found[-1][1] == number - 1:
-            found[-1] = (found[-1][0], number)
+        if ranges and ranges[-1][1] == number - 1:
+            ranges[-1] = (ranges[-1][0], number)
         else:
-            found.append((number, number))
-    return found
+            ranges.append((number, number))
+    return ranges
