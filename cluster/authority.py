@@ -115,7 +115,7 @@ class Authority:
         introduction = _certify(builder, self.key, depth=0)
         return replace(successor, former=self.certificate, introduction=introduction)
 
-    def alone(self) -> "Authority":
+    def without_former(self) -> "Authority":
         """Return this authority without the previous one."""
         return Authority(self.key, self.certificate)
 

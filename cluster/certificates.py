@@ -18,7 +18,7 @@ from cluster.authority import CERTIFICATE_NAME, KEY_NAME, TRUST_NAME
 from cluster.core import certificate_names
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import SettingError
-from rs3gw.common.file_reload import Renewed
+from rs3gw.common.file_reload import Reloading
 
 PROTOCOL = "http/1.1"
 WARNING_DAYS = 21
@@ -57,14 +57,14 @@ class NodeTls:
 
 
 @lru_cache(maxsize=1)
-def own() -> Renewed[NodeTls]:
+def own() -> Reloading[NodeTls]:
     directory = Path(settings.RS3GW_CLUSTER_TLS_DIR)
     paths = [directory / name for name in (CERTIFICATE_NAME, KEY_NAME, TRUST_NAME)]
-    return Renewed(paths, lambda: _read(*paths))
+    return Reloading(paths, lambda: _read(*paths))
 
 
 @lru_cache(maxsize=1)
-def of_regions() -> Renewed[ssl.SSLContext]:
+def of_regions() -> Reloading[ssl.SSLContext]:
     """Return the TLS context for requests to other regions.
 
     It trusts the authorities of this system and those in RS3GW_REGION_CA.
@@ -77,14 +77,14 @@ def of_regions() -> Renewed[ssl.SSLContext]:
             _trust(context, Path(path), REGION_SETTING)
         return context
 
-    return Renewed([Path(path)] if path else [], make)
+    return Reloading([Path(path)] if path else [], make)
 
 
 def check() -> None:
     """Read the certificate, so that a bad one stops the start with a `SettingError`."""
     if mode() is not TlsMode.OFF:
-        own().look()
-    of_regions().look()
+        own().reload()
+    of_regions().reload()
 
 
 def expiry_seconds() -> float:

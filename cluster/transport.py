@@ -48,7 +48,7 @@ _STALE = (
 )
 
 # The protocol versions in the latest answer from each address.
-spoken: dict[str, str] = {}
+protocol_versions: dict[str, str] = {}
 
 
 @dataclass(frozen=True, slots=True)
@@ -313,7 +313,7 @@ class PeerClient:
         versions = response.headers.get(protocol.HEADER, "")
         # A refusal may come from a proxy, which does not send the peer's versions.
         if versions or response.status < 400:
-            spoken[self.address] = versions
+            protocol_versions[self.address] = versions
         if response.status >= 400:
             after = response.headers.get("Retry-After", "")
             raise self._refused(response.status, response.body, after)

@@ -32,7 +32,7 @@ from replication.regions.pairing import INVITE_SCOPE, invite_secrets
 from replication.repair import eviction, index_repair, reads, returned_members, writer_ids
 from replication.repair.anti_entropy import comparisons, gaps
 from replication.repair.healing import leaving
-from replication.repair.healing.worker import call_for_one
+from replication.repair.healing.worker import request_round
 from rs3gw.common import identity
 
 
@@ -54,13 +54,13 @@ def connect() -> None:
     applier.on_damaged_rows.append(index_repair.repair_rows)
     node_state_changed.connect(_on_node_state_changed, dispatch_uid="replication-lanes")
     hooks.on_joining.append(backfill.copy_from)
-    hooks.on_catching_up.append(gaps.take_over)
+    hooks.on_catching_up.append(gaps.fetch_missing)
     hooks.on_copied.append(returned_members.review)
     hooks.on_returning.append(writer_ids.is_old_copy)
     hooks.on_renewing.extend([replication_status.store_own_progress, writer_ids.renew_actor])
     hooks.on_leaving.extend([drain.finish_members, gaps.hand_over, leaving.copy_out])
     hooks.on_shrinking.append(gaps.is_handed_over)
-    progress.blockers.append(comparisons.under_way)
+    progress.blockers.append(comparisons.why_tombstones_stay)
     register_scope_secret(PAIR_PREFIX.rstrip(":"), pairing_keys.accepted_secrets)
     register_scope_secret(INVITE_SCOPE, invite_secrets)
     hooks.gossip_sections["frontiers"] = (_frontiers_for_gossip, _save_frontiers_from_gossip)
@@ -81,7 +81,7 @@ def _on_node_state_changed(*, node_id: str = "", new: str = "", **_: object) -> 
         pusher.peer(node_id).forgive()
         if node_id == identity.load().node_id:
             # It may have a new disk without any bodies.
-            call_for_one()
+            request_round()
     elif new == NodeState.FAILED:
         links.member_failed(node_id)
 
@@ -96,13 +96,13 @@ def _save_frontiers_from_gossip(node_id: str, section: object) -> None:
     If it has applied more of this node's changes than this node has, an old copy of this node's
     data was restored while no other node could be asked.
     """
-    links.member_heard(node_id)
+    links.on_member_message(node_id)
     node = cluster_selectors.member(node_id)
     # If this disk's writer is missing, the report is about an earlier disk.
     if not isinstance(section, dict) or node is None or str(node.actor) not in section:
         return
     frontiers = {int(actor): int(seq) for actor, seq in section.items()}
     if writer_ids.is_behind(frontiers):
-        joining.begin_again()
+        joining.rejoin_as_new()
     reads.note_frontiers(node_id, frontiers)
     lanes.confirm_frontiers(node_id, frontiers)

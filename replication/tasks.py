@@ -85,7 +85,7 @@ def sweep(**_: object) -> bool:
 @shared_task(time_limit=600)
 def trim_log(**_: object) -> None:
     """Delete events that every destination has, and uploads that have ended elsewhere."""
-    eviction.go_on_joining()
+    eviction.rejoin()
     garbage_collection.enforce_limits()
     retention = timedelta(seconds=settings.RS3GW_EVENT_RETENTION_SECONDS)
     garbage_collection.trim_log(before=clock.utcnow() - retention)
@@ -157,7 +157,7 @@ def work_on_jobs(**_: object) -> bool:
     Returns:
         Whether there are none, so that only a change can bring one; see `rs3gw.server.beat`.
     """
-    if not worker.is_anything_there():
+    if not worker.has_work():
         return True
     if _unless_running(worker.work):
         work_on_jobs.apply_async(expires=JOB_EXPIRES_SECONDS)
@@ -182,4 +182,4 @@ def look_again(**_: object) -> None:
         # Imported here because the S3 client library is large.
         from replication.regions.s3_endpoints import unconfirmed
 
-        _unless_running(unconfirmed.look_again)
+        _unless_running(unconfirmed.recheck_due)

@@ -28,7 +28,7 @@ from rs3gw.common.env import (
     envstr,
     is_set,
     require_both,
-    take_over,
+    use_region_values,
     with_marks,
 )
 from rs3gw.common.errors import SettingError
@@ -128,7 +128,7 @@ RS3GW_ACCESS_LOG = envchoice("RS3GW_ACCESS_LOG", "writes", {"errors", "writes", 
 RS3GW_JOIN_TOKEN = envsecret("RS3GW_JOIN_TOKEN")
 # What a region gave this node when it joined by a token.
 _grant = load_grant(RS3GW_DATA_DIR)
-take_over(_grant.settings if _grant else {})
+use_region_values(_grant.settings if _grant else {})
 RS3GW_CLUSTER_ENABLED = envbool("RS3GW_CLUSTER_ENABLED", default=bool(RS3GW_JOIN_TOKEN or _grant))
 RS3GW_CLUSTER_NODE_ID = envstr("RS3GW_CLUSTER_NODE_ID", "", pattern=_NAME, allowed=_NAME_ALLOWED)
 RS3GW_CLUSTER_PORT = envint("RS3GW_CLUSTER_PORT", 9001, minimum=1, maximum=65_535)

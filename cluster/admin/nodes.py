@@ -116,7 +116,7 @@ class NodeAdmin(ReadOnlyModelAdmin):
     @admin.display(description="state", ordering="state")
     def shown_state(self, row: Node) -> SafeString:
         node = selectors.info_of(row)
-        return state_badge_of(node.state_in_words if node.is_stopping else history_state(row))
+        return state_badge_of(node.state_label if node.is_stopping else history_state(row))
 
     @admin.display(description="version", ordering="version")
     def release(self, row: Node) -> str:
@@ -158,7 +158,7 @@ class NodeAdmin(ReadOnlyModelAdmin):
         if request.method == "GET":
             for reason in filter(None, [selectors.closed_because(), *foreign_seeds.problems()]):
                 self.message_user(request, reason, messages.WARNING)
-            if news := secret_rotation.news():
+            if news := secret_rotation.status_text():
                 self.message_user(request, news)
         return super().changelist_view(request, extra_context)
 

@@ -132,7 +132,7 @@ class NodeInfo:
         return NodeState.LEAVING if is_leaving else self.state
 
     @property
-    def state_in_words(self) -> str:
+    def state_label(self) -> str:
         """The state in a word; `stopping` means that the node will be back."""
         return "stopping" if self.shown_state != self.state else self.state.value
 
@@ -149,7 +149,7 @@ class NodeInfo:
     @property
     def waits_because(self) -> str:
         """Why it is not a member yet, in sentences; "" for a member."""
-        if self.lifecycle not in NOT_ACTIVE_YET or self.is_whole:
+        if self.lifecycle not in NOT_ACTIVE_YET or self.has_all_writes:
             return ""
         if self.awaits is not None:
             return self.awaits.to_sentence()
@@ -164,7 +164,7 @@ class NodeInfo:
         return awaited_from_label(self.metadata.get(LABEL_AWAITS, "")) if is_joining else None
 
     @property
-    def is_whole(self) -> bool:
+    def has_all_writes(self) -> bool:
         """Whether it is a member that has all writes confirmed before it joined."""
         return self.is_member and LABEL_AWAITS not in self.metadata
 

@@ -30,7 +30,7 @@ def differences(by_node: Mapping[str, Values]) -> dict[str, dict[str, list[str]]
     return {name: nodes for name, nodes in by_setting.items() if len(nodes) > 1}
 
 
-def in_words(by_setting: Mapping[str, Mapping[str, list[str]]]) -> str:
+def describe(by_setting: Mapping[str, Mapping[str, list[str]]]) -> str:
     return " ".join(
         f"{name} is "
         + ", ".join(f"{value} on {' and '.join(nodes)}" for value, nodes in by_value.items())

@@ -108,7 +108,7 @@ def signed(
                 return problem(401, error)
             except BodyTooLarge as error:
                 return problem(413, error)
-            request_ids.go_on(request.META.get(request_ids.ENVIRON_KEY, ""))
+            request_ids.resume(request.META.get(request_ids.ENVIRON_KEY, ""))
             request.peer = peer  # type: ignore[attr-defined]
             request.peer_body = content  # type: ignore[attr-defined]
             try:

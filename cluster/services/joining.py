@@ -65,7 +65,9 @@ def start() -> NodeInfo:
         member_table.create_own(Lifecycle.STARTING, is_member=False)
     else:
         has_same_disk = row.actor == identity.load().actor
-        stays = selectors.info_of(row).is_whole and has_same_disk and row.state != Lifecycle.LEFT
+        stays = (
+            selectors.info_of(row).has_all_writes and has_same_disk and row.state != Lifecycle.LEFT
+        )
         labels = _own_labels(row, is_member=stays)
         member_table.change_own(
             Lifecycle.STARTING, is_member=stays, reason="started", labels=labels
@@ -76,7 +78,7 @@ def start() -> NodeInfo:
     return selectors.read().own
 
 
-def say_stopping() -> None:
+def announce_stop() -> None:
     """Tell the other nodes that this process is about to stop, so that they do not rely on it."""
     row = member_table.own_row()
     if not conf.is_enabled() or row is None or row.state == Lifecycle.LEFT:
@@ -95,7 +97,7 @@ def _own_labels(row: Node, *, is_member: bool) -> dict[str, str]:
     was_counted = row.is_member or LABEL_COUNTED in row.metadata
     if not was_counted or is_member or row.state == Lifecycle.LEFT:
         return {}
-    has_all = selectors.info_of(row).is_whole or row.metadata.get(LABEL_COUNTED) == SAME_DISK
+    has_all = selectors.info_of(row).has_all_writes or row.metadata.get(LABEL_COUNTED) == SAME_DISK
     is_same_disk = row.actor == identity.load().actor
     return {LABEL_COUNTED: SAME_DISK if has_all and is_same_disk else LABEL_SET}
 
@@ -139,7 +141,7 @@ def _advance_once(memory: WorkerMemory, snapshot: Snapshot) -> bool:
     step = next_step(
         Situation(
             lifecycle=own.lifecycle,
-            is_member=own.is_whole,
+            is_member=own.has_all_writes,
             has_seeds=bool(other_seeds(snapshot)),
             has_met_seed=memory.has_met_seed,
             has_tried=memory.has_tried,
@@ -152,7 +154,7 @@ def _advance_once(memory: WorkerMemory, snapshot: Snapshot) -> bool:
         return _contact_seeds(memory, snapshot)
     if step == Step.COMPARE:
         if any(has_lost_writes(snapshot.peers) for has_lost_writes in hooks.on_returning):
-            begin_again()
+            rejoin_as_new()
         memory.has_compared = True
         return True
     if step == Step.JOIN:
@@ -205,7 +207,7 @@ def _meet(address: str, answer: object, *, is_seed: bool) -> bool:
     return not is_self and theirs is not None and theirs.status != Status.LEFT
 
 
-def begin_again() -> None:
+def rejoin_as_new() -> None:
     """Join as with a new disk, because this node has lost writes of its own.
 
     It gets a new writer id: peers know other changes under the numbers that it would use again. It

@@ -95,7 +95,7 @@ def progress() -> Progress:
     )
 
 
-def news() -> str:
+def status_text() -> str:
     """Return which members the rotation waits for, as a sentence; "" when it is over."""
     rotation = progress()
     if rotation.is_over:
@@ -191,7 +191,7 @@ def export() -> list[dict[str, object]]:
     return produce()
 
 
-def take(text: str) -> Progress:
+def import_secrets(text: str) -> Progress:
     """Import what `rs3gw cluster_secret export` printed on a member, and sign with it."""
     try:
         received = core.secrets_from_json(json.loads(text))

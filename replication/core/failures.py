@@ -209,7 +209,7 @@ NO_ANSWER = "no answer"
 _KNOWN = {cause.value: cause for cause in Cause}
 
 
-def tell(cause: Cause, message: object = "") -> str:
+def reason_text(cause: Cause, message: object = "") -> str:
     """Return the reason that a result carries: the cause and the error message."""
     return f"{cause}: {message}" if str(message) else str(cause)
 
@@ -230,7 +230,7 @@ def read(answer: str) -> tuple[Cause, str]:
     return (_KNOWN[name], message) if name in _KNOWN else (Cause.OTHER, reason)
 
 
-def in_words(name: str, message: str = "", *, it: str = "it") -> str:
+def explain(name: str, message: str = "", *, it: str = "it") -> str:
     """Return in a clause why an event was not delivered.
 
     Args:
@@ -246,8 +246,8 @@ def in_words(name: str, message: str = "", *, it: str = "it") -> str:
 
 
 def with_help(name: str, message: str = "") -> str:
-    """Return in sentences why an event was not delivered, and what to do; see `in_words`."""
-    clause = in_words(name, message)
+    """Return in sentences why an event was not delivered, and what to do; see `explain`."""
+    clause = explain(name, message)
     return f"{clause[:1].upper()}{clause[1:]}. {advice_on(name).fix}"
 
 

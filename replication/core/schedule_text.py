@@ -77,7 +77,7 @@ def _day(word: str) -> int:
     return days[0]
 
 
-def in_words(window: Window, zone: str = "") -> str:
+def format_window(window: Window, zone: str = "") -> str:
     """Return a window as `read` takes it, with its time zone unless that is `zone`."""
     runs = [list(run) for is_in, run in groupby(range(7), window.days.__contains__) if is_in]
     days = ", ".join("-".join(DAYS[day] for day in sorted({run[0], run[-1]})) for run in runs)

@@ -72,7 +72,7 @@ def former_of(order: Order) -> list[Mapping[str, Any]]:
     return [*former, order.former]
 
 
-def start_here(
+def start_local(
     kind: JobKind, reason: str, *, author: str = "", fields: Mapping[str, Any] | None = None
 ) -> HealingJob:
     """Start a healing job on this node; the worker picks it up in its next round.

@@ -51,7 +51,7 @@ class Turn(Generic[J]):
         job.refresh_from_db()
         return cls(job, seconds_max) if taken else None
 
-    def goes_on(self) -> bool:
+    def should_continue(self) -> bool:
         """Return whether there is time left and the job is still to run."""
         return clock.monotonic() < self._ends_at and not self.is_halted()
 
@@ -71,10 +71,10 @@ class Turn(Generic[J]):
         is_late = clock.monotonic() >= self._ends_at
         return is_late and self._should_run and self._result is None and not stopping.is_stopping()
 
-    def rest(self, seconds: float) -> None:
+    def sleep(self, seconds: float) -> None:
         """Sleep, at most until the turn ends."""
         until = clock.monotonic() + seconds
-        while self.goes_on() and (left := until - clock.monotonic()) > 0:
+        while self.should_continue() and (left := until - clock.monotonic()) > 0:
             clock.sleep(min(left, POLL_SECONDS))
 
     def set_error(self, problem: str) -> None:
@@ -125,7 +125,7 @@ class Kind:
     """How jobs of one kind run.
 
     Attributes:
-        work: Works on a job while `turn.goes_on()`, and calls `turn.finish()` at its end.
+        work: Works on a job while `turn.should_continue()`, and calls `turn.finish()` at its end.
         check: Raises `ControlError` for an invalid order.
         is_due: Whether a running job has anything to do now.
         ends_on_error: Whether an error fails the job; otherwise the next turn retries.

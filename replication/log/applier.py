@@ -15,7 +15,7 @@ from django.conf import settings
 from django.db import OperationalError, connection, transaction
 
 from replication.core.events import PLACED, REGISTER_KINDS, EventKind, ReplicationEvent
-from replication.core.failures import Cause, tell
+from replication.core.failures import Cause, reason_text
 from replication.core.own_region import why_it_stays
 from replication.log import (
     bodies,
@@ -156,7 +156,7 @@ def _screen(batch: Batch, sender: Sender) -> tuple[list[ReplicationEvent], dict[
     for event in batch.events:
         result = _refused_register(event, sender) if event.kind in REGISTER_KINDS else None
         if not is_member and event.origin_region == settings.RS3GW_REGION:
-            result = result or _result(event, "parked", tell(Cause.WRONG_ORIGIN))
+            result = result or _result(event, "parked", reason_text(Cause.WRONG_ORIGIN))
         if event.hlc > newest_hlc or PLACED in event.payload:
             result = result or _refused_clock(event)
         if event.kind == EventKind.PUT_OBJECT:
@@ -165,7 +165,7 @@ def _screen(batch: Batch, sender: Sender) -> tuple[list[ReplicationEvent], dict[
             if result is None:
                 accepted.append(event if is_member else regions.opened(event, secrets))
         except SealError as error:
-            result = _result(event, "parked", tell(Cause.SEALED, error.message))
+            result = _result(event, "parked", reason_text(Cause.SEALED, error.message))
         if result is not None:
             refused[event.actor, event.seq] = result
     if not is_member:
@@ -184,18 +184,18 @@ def _refused_clock(event: ReplicationEvent) -> ItemResult | None:
     if ahead_ms <= settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000:
         return None
     message = f"its clock is {ahead_ms / 1000:.0f} s ahead"
-    return _result(event, "parked", tell(Cause.CLOCK_SKEW, message))
+    return _result(event, "parked", reason_text(Cause.CLOCK_SKEW, message))
 
 
 def _refused_register(event: ReplicationEvent, sender: Sender) -> ItemResult | None:
     scope = str(event.payload.get("scope", ""))
     if not registers.is_defined(scope):
         message = f"it knows no settings of kind {scope!r}"
-        return _result(event, "parked", tell(Cause.NEEDS_UPGRADE, message))
+        return _result(event, "parked", reason_text(Cause.NEEDS_UPGRADE, message))
     if sender.is_member():
         return None
     code, reason = other_regions.known().refusal(event, sender.region)
-    return _result(event, code, tell(Cause.NOT_SHARED, reason)) if code else None
+    return _result(event, code, reason_text(Cause.NOT_SHARED, reason)) if code else None
 
 
 def _refused_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> ItemResult | None:
@@ -204,7 +204,7 @@ def _refused_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -
         inline = batch.inline_bodies.get(sha256)
         if inline is not None:
             if not rows.is_whole(sha256, inline):
-                return _result(event, "parked", tell(Cause.BODY_BROKEN, sha256))
+                return _result(event, "parked", reason_text(Cause.BODY_BROKEN, sha256))
             continue
         if bodies.is_inline(size_bytes):
             is_missing = not bodies.has_body(sha256)
@@ -288,12 +288,14 @@ def _failure(event: ReplicationEvent, error: Exception) -> ItemResult:
     if isinstance(error, OperationalError):
         # The database is full or busy; the event is sent again.
         logger.warning("event %s.%s has to wait: %s", event.actor, event.seq, error)
-        return _result(event, "retry", tell(Cause.DATABASE_BUSY, error))
+        return _result(event, "retry", reason_text(Cause.DATABASE_BUSY, error))
     if isinstance(error, EntryDamaged):
         # The damaged row is copied from a member now, and the event is sent again.
-        return _result(event, "retry", tell(Cause.BODY_BROKEN, error))
+        return _result(event, "retry", reason_text(Cause.BODY_BROKEN, error))
     logger.error("event %s.%s cannot be applied", event.actor, event.seq, exc_info=error)
-    return _result(event, "parked", tell(Cause.CANNOT_APPLY, f"{type(error).__name__}: {error}"))
+    return _result(
+        event, "parked", reason_text(Cause.CANNOT_APPLY, f"{type(error).__name__}: {error}")
+    )
 
 
 def _duplicate(event: ReplicationEvent, state: _BatchState) -> ItemResult:

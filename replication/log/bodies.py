@@ -240,7 +240,7 @@ def _read_remote(sha256: str, size_bytes: int, start: int, length: int) -> Itera
         raise away from None
 
 
-def bring_here(entry: Entry) -> None:
+def fetch_moved(entry: Entry) -> None:
     """Put the files of a moved version on this node's disk, before a new version shares them."""
     for sha256, size_bytes in entry.bodies():
         blobs.renew(sha256)

@@ -2,7 +2,7 @@
 
 from cluster import selectors as cluster_selectors
 from replication.core.events import PLACED, EventKind, ReplicationEvent
-from replication.core.failures import Cause, tell
+from replication.core.failures import Cause, reason_text
 from replication.log import bucket_writes, entries
 from replication.log.core.envelope import ItemResult
 from replication.log.errors import ControlError
@@ -82,7 +82,7 @@ def _refused_move(event: ReplicationEvent) -> tuple[str, str] | None:
         history.check_delete(row.bucket, row.key, row.version_id)
     except HistoryKept:
         why = f"the history of {row.bucket.name} there keeps this copy under its former name"
-        return "parked", tell(Cause.CANNOT_APPLY, why)
+        return "parked", reason_text(Cause.CANNOT_APPLY, why)
     return None
 
 
@@ -104,5 +104,5 @@ def _refusal(event: ReplicationEvent) -> tuple[str, str] | None:
         return None
     is_visible = not change.is_tombstone or any(one.is_latest for one in same)
     if event.version_id == NULL_VERSION and is_visible and not change.is_away:
-        return "parked", tell(Cause.CANNOT_APPLY, _NEEDS_VERSIONING)
+        return "parked", reason_text(Cause.CANNOT_APPLY, _NEEDS_VERSIONING)
     return "superseded", ""

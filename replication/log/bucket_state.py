@@ -1,10 +1,9 @@
 """Keeps the rows of buckets as `replication.log.core.bucket_names` decides.
 
-A row is one life of a bucket name, from its creation to its deletion. The lives of one name and
-owner are one bucket; its home row has the objects, and the other rows are aliases of it. Whenever
-something new is known about a name, `settle` computes its rows again from all that is known, so
-every node ends with the same buckets. `create_seq` is 0 while only the delete of a life has
-arrived.
+A row is one generation of a bucket name, from its creation to its deletion. The generations of one
+name and owner are one bucket; its home row has the objects, and the other rows are aliases of it.
+Whenever something new is known about a name, `settle` computes its rows again, so every node ends
+with the same buckets. `create_seq` is 0 while only the delete of a generation has arrived.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -18,7 +17,7 @@ from replication.core.events import ReplicationEvent
 from replication.log import registers, selectors, write_holds
 from replication.log.core.bucket_names import (
     BucketFamily,
-    BucketLife,
+    BucketGeneration,
     BucketStanding,
     conflict_name,
     delete_context,
@@ -93,10 +92,10 @@ def create_from_record(incarnation: str, record: Mapping[str, object]) -> None:
 def mark_deleted(bucket: Bucket, *, stamp: Stamp, seen: VectorClock) -> list[str]:
     """Delete a bucket that is empty here; return the incarnations that are deleted with it."""
     group = [bucket, *Bucket.objects.filter(alias_of=bucket)]
-    for life in group:
-        _record_delete(life, stamp.hlc, seen)
+    for generation in group:
+        _record_delete(generation, stamp.hlc, seen)
     settle(base_name(bucket))
-    return sorted(str(life.incarnation) for life in group)
+    return sorted(str(generation.incarnation) for generation in group)
 
 
 def context_of_delete(bucket: Bucket) -> VectorClock | None:
@@ -135,9 +134,9 @@ def place_for(event: ReplicationEvent, record: Mapping[str, object] | None) -> P
 
     If the place `depends_on_objects`, call `settle` with its `base_name` after applying an event.
     """
-    life = storage_selectors.find_life(event.bucket_incarnation, only=True)
-    if life is not None:
-        return Place(life, VectorClock.from_json(life.delete_context))
+    generation = storage_selectors.find_generation(event.bucket_incarnation, only=True)
+    if generation is not None:
+        return Place(generation, VectorClock.from_json(generation.delete_context))
     row = Bucket.objects.filter(incarnation=event.bucket_incarnation).first()
     if row is None or row.create_seq == 0:
         if record is None:
@@ -148,10 +147,10 @@ def place_for(event: ReplicationEvent, record: Mapping[str, object] | None) -> P
 
 def known_place(incarnation: str) -> Place | None:
     """Return the bucket of an incarnation, None if it is unknown; changes nothing."""
-    life = Bucket.objects.select_related("alias_of").filter(incarnation=incarnation).first()
-    if life is None:
+    generation = Bucket.objects.select_related("alias_of").filter(incarnation=incarnation).first()
+    if generation is None:
         return None
-    home = home_of(life)
+    home = home_of(generation)
     return Place(home, _seen_by_deletes([home, *Bucket.objects.filter(alias_of=home)]))
 
 
@@ -160,19 +159,21 @@ def seen_of_earlier_buckets(incarnation: str) -> VectorClock:
     # Each batch to another region asks, and few names had an earlier bucket.
     if fetch_one(_HAS_EARLIER, (UUID(incarnation).hex,)) is None:
         return VectorClock()
-    life = storage_selectors.find_life(incarnation)
-    if life is None or life.delete_hlc is not None:
+    generation = storage_selectors.find_generation(incarnation)
+    if generation is None or generation.delete_hlc is not None:
         return VectorClock()
-    seen = _seen_by_deletes(Bucket.objects.filter(name=life.name, delete_hlc__lt=life.create_hlc))
+    seen = _seen_by_deletes(
+        Bucket.objects.filter(name=generation.name, delete_hlc__lt=generation.create_hlc)
+    )
     remote = AppliedActor.objects.filter(actor__in=list(seen), is_remote=True)
     others = set(remote.values_list("actor", flat=True))
     return VectorClock({actor: seq for actor, seq in seen.items() if actor not in others})
 
 
-def _seen_by_deletes(lives: Iterable[Bucket]) -> VectorClock:
+def _seen_by_deletes(generations: Iterable[Bucket]) -> VectorClock:
     seen = VectorClock()
-    for life in lives:
-        seen = seen.merge(VectorClock.from_json(life.delete_context))
+    for generation in generations:
+        seen = seen.merge(VectorClock.from_json(generation.delete_context))
     return seen
 
 
@@ -212,25 +213,28 @@ class Places:
         self._known.clear()
 
 
-def undeleted_lives(bucket: Bucket) -> list[Bucket]:
-    """Return the lives of a bucket that were not deleted; their settings are the bucket's."""
-    lives = Bucket.objects.filter(Q(pk=bucket.pk) | Q(alias_of=bucket))
-    return [life for life in lives if life.delete_hlc is None] or [bucket]
+def undeleted_generations(bucket: Bucket) -> list[Bucket]:
+    """Return the generations of a bucket that were not deleted; their settings are the bucket's."""
+    generations = Bucket.objects.filter(Q(pk=bucket.pk) | Q(alias_of=bucket))
+    return [generation for generation in generations if generation.delete_hlc is None] or [bucket]
 
 
 def served_since_hlc(bucket: Bucket) -> int:
     """Return when a bucket was created or, if it outlived its deletion, when it was deleted."""
-    return min(life.delete_hlc or life.create_hlc for life in undeleted_lives(bucket))
+    return min(
+        generation.delete_hlc or generation.create_hlc
+        for generation in undeleted_generations(bucket)
+    )
 
 
 def settle(name: str) -> None:
     """Compute the rows of a name from all that is known of it."""
     similar = Bucket.objects.filter(Q(name=name) | Q(name__startswith=conflict_name(name, "")))
     rows = {str(row.incarnation): row for row in similar if base_name(row) == name}
-    lives = [_life(row, name) for row in rows.values()]
-    with_objects = [(name, one.owner) for one in families(lives, ()) if _gather(one, rows)]
+    generations = [_generation(row, name) for row in rows.values()]
+    with_objects = [(name, one.owner) for one in families(generations, ()) if _gather(one, rows)]
     # Rows that lose the name go first: two rows must never be served under one name.
-    for family in sorted(families(lives, with_objects), key=lambda f: f.standing in _SERVED):
+    for family in sorted(families(generations, with_objects), key=lambda f: f.standing in _SERVED):
         _write_family(family, rows, name)
 
 
@@ -260,22 +264,26 @@ def _write_family(family: BucketFamily, rows: Mapping[str, Bucket], name: str) -
             Bucket.objects.filter(incarnation=incarnation).update(
                 name=name, state=BucketState.DELETED, alias_of=home
             )
-    undeleted = [life for life in family.incarnations if not rows[life].delete_hlc]
+    undeleted = [
+        generation for generation in family.incarnations if not rows[generation].delete_hlc
+    ]
     shown_name = family.name if family.standing == BucketStanding.RENAMED else name
-    # The settings may change with the lives that count.
+    # The settings may change with the generations that count.
     Bucket.objects.filter(pk=home.pk).update(
         name=shown_name,
         state=BucketState(str(family.standing)),
         alias_of=None,
         settings_revision=F("settings_revision") + 1,
         writes_held_for=write_holds.held_for(shown_name),
-        **registers.in_bucket_row([f"bucket:{life}" for life in undeleted or [family.home]]),
+        **registers.in_bucket_row(
+            [f"bucket:{generation}" for generation in undeleted or [family.home]]
+        ),
     )
 
 
-def _life(row: Bucket, name: str) -> BucketLife:
+def _generation(row: Bucket, name: str) -> BucketGeneration:
     stamp = Stamp(row.create_actor, row.create_seq, row.create_hlc)
-    return BucketLife(
+    return BucketGeneration(
         incarnation=str(row.incarnation),
         name=name,
         owner=row.owner,

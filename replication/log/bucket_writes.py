@@ -144,13 +144,17 @@ def delete_bucket(*, bucket: Bucket) -> None:
 
 def get_bucket_setting(bucket: Bucket, name: str) -> str | None:
     """Return the text of a setting as it was put, None if there is none."""
-    scopes = [setting_scope(life) for life in bucket_state.undeleted_lives(bucket)]
+    scopes = [
+        setting_scope(generation) for generation in bucket_state.undeleted_generations(bucket)
+    ]
     value = registers.read_newest(scopes, name)
     return None if value is None else str(value["text"])
 
 
 def get_bucket_settings(bucket: Bucket) -> dict[str, str]:
-    scopes = [setting_scope(life) for life in bucket_state.undeleted_lives(bucket)]
+    scopes = [
+        setting_scope(generation) for generation in bucket_state.undeleted_generations(bucket)
+    ]
     return {name: str(value["text"]) for name, value in registers.read_all(scopes).items()}
 
 

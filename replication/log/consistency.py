@@ -36,7 +36,10 @@ def _of_revision(pk: int, _incarnation: UUID, _revision: int) -> Consistency:
     bucket = Bucket.objects.filter(pk=pk).first()
     if bucket is None:
         return DEFAULT
-    scopes = [f"bucket:{life.incarnation}" for life in bucket_state.undeleted_lives(bucket)]
+    scopes = [
+        f"bucket:{generation.incarnation}"
+        for generation in bucket_state.undeleted_generations(bucket)
+    ]
     value = registers.read_newest(scopes, SETTING)
     try:
         return DEFAULT if value is None else parse(str(value["text"]))

@@ -31,15 +31,15 @@ TASK_DRAIN_LANE = "replication.tasks.drain_lane"
 TASK_CARRY = "replication.tasks.carry"
 TASK_HEAL = "replication.tasks.heal"
 logger = logging.getLogger(__name__)
-REST_SECONDS = 0.02
-FAILURE_REST_SECONDS = 1.0
+PAUSE_SECONDS = 0.02
+FAILURE_PAUSE_SECONDS = 1.0
 EXPIRES_SECONDS = 5
 # A worker on another machine is not woken, and sees new events after this time.
 POLL_SECONDS = 0.1
 
 
 class Doorbell:
-    """Collects calls and sends at most one message per `REST_SECONDS`."""
+    """Collects calls and sends at most one message per `PAUSE_SECONDS`."""
 
     def __init__(self) -> None:
         self._shards: set[int] = set()
@@ -73,11 +73,11 @@ class Doorbell:
                 for_members, self._for_members = self._for_members, False
             if shards:
                 self._send(sorted(shards), for_members=for_members)
-            clock.sleep(FAILURE_REST_SECONDS if self._is_failing else REST_SECONDS)
+            clock.sleep(FAILURE_PAUSE_SECONDS if self._is_failing else PAUSE_SECONDS)
 
     def _send(self, shards: list[int], *, for_members: bool) -> None:
         try:
-            for lane_id in lanes.grown_lane_ids(shards, for_members=for_members):
+            for lane_id in lanes.waiting_lane_ids(shards, for_members=for_members):
                 current_app.send_task(
                     TASK_DRAIN_LANE,
                     kwargs={"lane_id": lane_id},

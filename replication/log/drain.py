@@ -388,7 +388,7 @@ def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, stays: bool =
         # Nobody was woken for a change that was committed during the lease, so check again.
         if not can_go_on or stopping.is_stopping() or clock.monotonic() > deadline:
             return delivered
-        if lane_id not in lanes.grown_lane_ids([lane.shard]):
+        if lane_id not in lanes.waiting_lane_ids([lane.shard]):
             return delivered
 
 
@@ -436,7 +436,7 @@ def _skip_confirmed(leased: LeasedLane, route: Route, sender: Sender) -> None:
     lane = leased.lane
     is_pushed = route.head_start_seconds > 0
     is_short = outbox.last_position(lane.shard) - lane.cursor <= UNASKED_EVENTS_MAX
-    if is_short and not is_pushed and sender.client.address in cluster_transport.spoken:
+    if is_short and not is_pushed and sender.client.address in cluster_transport.protocol_versions:
         return
     actor = identity.load().actor | lane.shard
     frontier = transport.read_frontiers(sender.client).get(actor, 0)

@@ -12,7 +12,7 @@ from typing import Any
 
 from django.db.models import CharField, Count, Min, Q, QuerySet, Sum, Value
 
-from replication.core.failures import Advice, Cause, advice_on, in_words, with_help
+from replication.core.failures import Advice, Cause, advice_on, explain, with_help
 from replication.log import progress, selectors
 from replication.log.core.circuit_breaker import FATAL
 from replication.models import (
@@ -279,7 +279,7 @@ def lanes_given_up() -> dict[str, int]:
     return dict(rows.annotate(count=Count("pk")).values_list("destination", "count"))
 
 
-def forgetting_held() -> str:
+def why_deletes_are_kept() -> str:
     return progress.of_region().blocked_because
 
 
@@ -306,7 +306,7 @@ def blocked_links() -> dict[tuple[str, str], BlockedLink]:
     rows = PeerLink.objects.exclude(state=LinkState.CLOSED).exclude(cause="")
     return {
         (row.kind, row.destination): BlockedLink(
-            why=in_words(row.cause, row.reason),
+            why=explain(row.cause, row.reason),
             blocked=with_help(row.cause, row.reason) if row.cause in fatal else "",
         )
         for row in rows

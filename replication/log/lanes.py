@@ -115,7 +115,7 @@ def restart_region_lanes(region_name: str, bucket: str = "") -> None:
         lanes.filter(shard=shard, cursor__gte=first).update(cursor=first - 1)
 
 
-def grown_lane_ids(shards: Collection[int], *, for_members: bool = True) -> list[int]:
+def waiting_lane_ids(shards: Collection[int], *, for_members: bool = True) -> list[int]:
     """Return the lanes of these shards that have new events and no worker, with one statement."""
     now = clock.utcnow()
     backoff_end, lease_end = _longest_ends(now)
@@ -141,7 +141,7 @@ def is_anything_waiting() -> bool:
 
 def due_lane_ids() -> list[int]:
     """Return the lanes with new events or due retries that no worker has leased."""
-    due = grown_lane_ids(range(shard_count()))
+    due = waiting_lane_ids(range(shard_count()))
     if not _first_retry():
         return due
     now = clock.utcnow()

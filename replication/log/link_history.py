@@ -178,7 +178,7 @@ def _roll_up(before: datetime) -> None:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Past:
+class History:
     """Figures for equal steps of time; None where there is no sample.
 
     Attributes:
@@ -193,7 +193,7 @@ class Past:
     links: Mapping[Link, Steps]
 
 
-def read(seconds: int, *, links: Collection[Link] | None = None) -> Past:
+def read(seconds: int, *, links: Collection[Link] | None = None) -> History:
     """Return the latest samples.
 
     Args:
@@ -214,7 +214,7 @@ def read(seconds: int, *, links: Collection[Link] | None = None) -> Past:
     for at, conflicts, _ in rows:
         step = begin_of(at, step_seconds)
         conflicts_at[step] = max(conflicts, conflicts_at[step])
-    return Past(
+    return History(
         step_seconds=step_seconds,
         at=steps,
         whole=_in_steps(((at, figures) for at, _, figures in rows), steps, step_seconds),

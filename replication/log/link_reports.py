@@ -14,7 +14,12 @@ from itertools import groupby
 from django.conf import settings
 
 from replication.log import selectors
-from replication.log.core.link_reports import PROBLEM_CHARS_MAX, ReportedLink, Way, links_from_json
+from replication.log.core.link_reports import (
+    PROBLEM_CHARS_MAX,
+    LinkStatus,
+    ReportedLink,
+    links_from_json,
+)
 from replication.log.selectors import LaneStatus
 from replication.models import DestinationKind, LaneState, ReplicationRegion, ToldLinks
 from rs3gw.common import clock, shared
@@ -67,8 +72,8 @@ def _read_own() -> list[ReportedLink]:
         link = _reported_link(kind, destination, list(lanes))
         is_late = link.lag_seconds > settings.RS3GW_LAG_TARGET_SECONDS
         if kind == DestinationKind.REGION:
-            reports.append(replace(link, way=Way.PAUSED) if destination in paused else link)
-        elif link.way is not Way.GOES or is_late or link.parked:
+            reports.append(replace(link, way=LinkStatus.PAUSED) if destination in paused else link)
+        elif link.way is not LinkStatus.GOES or is_late or link.parked:
             reports.append(link)
     return reports
 
@@ -81,11 +86,11 @@ def _reported_link(kind: str, destination: str, lanes: list[LaneStatus]) -> Repo
     states = {status.lane.state for status in lanes}
     sums = selectors.summarise(lanes)
     errors = [s.lane.last_error for s in lanes if s.lane.attempts and s.lane.last_error]
-    way = Way.FAILS if errors and sums.events_pending else Way.GOES
+    way = LinkStatus.FAILS if errors and sums.events_pending else LinkStatus.GOES
     if states & {LaneState.HELD, LaneState.RESYNC}:
-        way = Way.HELD
+        way = LinkStatus.HELD
     if LaneState.PAUSED in states:
-        way = Way.PAUSED
+        way = LinkStatus.PAUSED
     return ReportedLink(
         kind=kind,
         destination=destination,

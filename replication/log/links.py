@@ -273,7 +273,7 @@ def member_failed(node_id: str) -> None:
         _change(of_member(node_id, traffic), change)
 
 
-def member_heard(node_id: str) -> None:
+def on_member_message(node_id: str) -> None:
     """Probe an unreachable member soon, because a message from it has arrived."""
     _probe_member_early(node_id, core.after_message)
 
@@ -290,7 +290,7 @@ def _probe_member_early(node_id: str, reschedule: Callable[..., Breaker]) -> Non
             start_probe(key)
 
 
-def region_heard(name: str) -> None:
+def on_region_message(name: str) -> None:
     """Probe an unreachable region soon, because a message from it has arrived."""
     _probe_early(of_region(name), core.after_message)
 

@@ -104,7 +104,7 @@ def copy_object(
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
     if source.headers.tier:
-        bodies.bring_here(source)
+        bodies.fetch_moved(source)
     # The copy is a local write, even if its source was imported.
     entry = _copy_of(source, _new_entry(bucket, key, replace(headers, imported={})))
     make = partial(_new_version, entry, condition)
@@ -176,7 +176,7 @@ def write_entries(bucket: Bucket, key: str, make: MakeSome, inline: bytes | None
 
     def change() -> list[ReplicationEvent]:
         rows.observe_clock(shard, 0)
-        current, events = still_there(bucket), list[ReplicationEvent]()
+        current, events = current_bucket(bucket), list[ReplicationEvent]()
         if current.writes_held_for:
             raise WritesHeld(current.writes_held_for)
         for entry in make(current):
@@ -333,7 +333,7 @@ def _store_deletes(
     bucket: Bucket, shard: int, deletes: Sequence[Delete]
 ) -> list[tuple[Delete, Entry, ReplicationEvent]]:
     rows.observe_clock(shard, 0)
-    current, done = still_there(bucket), []
+    current, done = current_bucket(bucket), []
     for delete in deletes:
         try:
             entry, siblings = delete.make(current), rows.read_siblings(current.id, delete.key)
@@ -367,7 +367,7 @@ def _new_version(entry: Entry, condition: Condition | None, bucket: Bucket) -> E
     return entry
 
 
-def still_there(bucket: Bucket) -> Bucket:
+def current_bucket(bucket: Bucket) -> Bucket:
     """Return a bucket as it is now, in the transaction that changes something in it."""
     # The row may differ: two nodes may have created the bucket at the same time.
     current = selectors.find_bucket(bucket.name)
@@ -398,7 +398,7 @@ def _write(
 
     def change() -> tuple[Entry, ReplicationEvent]:
         stamp, position, siblings = rows.begin_write(bucket, key, shard)
-        current = still_there(bucket) if siblings is None else bucket
+        current = current_bucket(bucket) if siblings is None else bucket
         if current.writes_held_for:
             raise WritesHeld(current.writes_held_for)
         stored = versions.write_entry(make(current), stamp=stamp, inline=inline, siblings=siblings)
@@ -432,7 +432,7 @@ class _Stored:
 
         def change() -> tuple[Entry, ReplicationEvent | None]:
             rows.observe_clock(self.shard, newer.hlc)
-            current = still_there(self.bucket)
+            current = current_bucket(self.bucket)
             # A write whose writer had seen this version must not be undone.
             if is_followed(rows.read_siblings(current.id, self.entry.key), dots):
                 return self.entry, None
@@ -484,7 +484,7 @@ def set_attribute(
     def change(above_hlc: int = 0) -> tuple[Entry, ReplicationEvent]:
         rows.observe_clock(shard, above_hlc)
         stamp, position = rows.take_stamp(shard, clock.now_ms())
-        current = still_there(bucket)
+        current = current_bucket(bucket)
         if current.writes_held_for:
             raise WritesHeld(current.writes_held_for)
         entry = selectors.find_entry(current, key, version_id)

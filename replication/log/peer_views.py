@@ -109,7 +109,7 @@ def _apply(request: HttpRequest) -> HttpResponse:
             421, "JoinAgain", f"{sender.node_id} was evicted or removed: it must join again."
         )
     if not is_member:
-        links.region_heard(sender.region)
+        links.on_region_message(sender.region)
     started = clock.monotonic()
     results = applier.apply_batch(batch, sender)
     response = HttpResponse(encode_results(results), content_type="application/json")
@@ -203,7 +203,7 @@ def _take_blob(request: HttpRequest, sha256: str) -> HttpResponse:
     try:
         if start is None:
             return _take_whole(sha256, chunks)
-        return _take_rest(sha256, start, chunks)
+        return _receive_rest(sha256, start, chunks)
     except BrokenStream as error:
         return refuse(400, "BrokenStream", str(error))
 
@@ -220,7 +220,7 @@ def _take_whole(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
     return JsonResponse({"size_bytes": staged.size_bytes})
 
 
-def _take_rest(sha256: str, start: int, chunks: Iterator[bytes]) -> HttpResponse:
+def _receive_rest(sha256: str, start: int, chunks: Iterator[bytes]) -> HttpResponse:
     try:
         return JsonResponse({"size_bytes": blobs.receive_rest(sha256, start, chunks)})
     except BodyBusy as error:

@@ -81,7 +81,7 @@ def ask(
     return poll.wait(is_enough, timeout_seconds)
 
 
-def tell(members: Sequence[NodeInfo], message: Ask) -> None:
+def notify(members: Sequence[NodeInfo], message: Ask) -> None:
     """Send a message to members without waiting for them; failures are ignored."""
     poll = _Poll(len(members))
     for node in members:

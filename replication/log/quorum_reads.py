@@ -36,7 +36,7 @@ CLAIM_PATH = "/_cluster/claim"
 VERSIONS_MAX = 100
 CLAIM_WAIT_SECONDS_MAX = 3.0
 TOKEN_WAIT_SECONDS_MAX = 0.5
-TOKEN_LOOK_SECONDS = 0.01
+TOKEN_POLL_SECONDS = 0.01
 GRANTED = b"granted"
 HELD = b"held"
 _OF_KEY = (
@@ -193,7 +193,7 @@ def _release(scope: str, key: str, token: str) -> None:
     claims.release(scope, key, token)
     body = json.dumps({"bucket": scope, "key": key, "token": token}).encode()
     message = polling.request("DELETE", CLAIM_PATH, body=body)
-    polling.tell(cluster_selectors.registered_peers(), message)
+    polling.notify(cluster_selectors.registered_peers(), message)
 
 
 def wait_for(token: Mapping[int, int]) -> bool:
@@ -202,7 +202,7 @@ def wait_for(token: Mapping[int, int]) -> bool:
     while not is_met(token, frontiers()):
         if clock.monotonic() > deadline:
             return False
-        clock.sleep(TOKEN_LOOK_SECONDS)
+        clock.sleep(TOKEN_POLL_SECONDS)
     return True
 
 

@@ -217,7 +217,7 @@ def version_with(client: cluster_transport.PeerClient) -> int:
         DestinationRefused: There is no common version; the message says what to upgrade.
     """
     oldest = f"{protocol.OLDEST}-{protocol.OLDEST}"
-    versions = cluster_transport.spoken.get(client.address, oldest)
+    versions = cluster_transport.protocol_versions.get(client.address, oldest)
     version = protocol.agreed(versions)
     if not version:
         older = client.address if protocol.is_older(versions) else "this node"
@@ -294,7 +294,9 @@ def send_batch(client: cluster_transport.PeerClient, batch: Packed) -> BatchAnsw
 
 def bucket_records(incarnations: Iterable[str]) -> dict[str, dict[str, object]]:
     """Return what a receiver needs in order to create the buckets that it does not know."""
-    buckets = [selectors.find_life(incarnation) for incarnation in incarnations if incarnation]
+    buckets = [
+        selectors.find_generation(incarnation) for incarnation in incarnations if incarnation
+    ]
     return {
         str(bucket.incarnation): creation_record(bucket)
         for bucket in buckets

@@ -2,7 +2,7 @@
 
 from django.db import models
 
-from replication.core.failures import in_words
+from replication.core.failures import explain
 from rs3gw.common.request_ids import request_of
 from rs3gw.storage.fields import KeyField
 
@@ -158,7 +158,7 @@ class Delivery(models.Model):
     def why(self) -> str:
         """Return a readable reason why the event is not delivered."""
         is_open = self.state in (DeliveryState.PARKED, DeliveryState.RETRY)
-        return in_words(self.cause, self.reason) if is_open else str(self.reason)
+        return explain(self.cause, self.reason) if is_open else str(self.reason)
 
 
 class AppliedActor(models.Model):

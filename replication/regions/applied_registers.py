@@ -73,7 +73,9 @@ def apply_setting(name: str, value: registers.Value) -> None:
     if bucket is None:
         return
     home = bucket_state.home_of(bucket)
-    scopes = [f"{BUCKET_SCOPE}:{one.incarnation}" for one in bucket_state.undeleted_lives(home)]
+    scopes = [
+        f"{BUCKET_SCOPE}:{one.incarnation}" for one in bucket_state.undeleted_generations(home)
+    ]
     Bucket.objects.filter(pk=home.pk).update(
         settings_revision=F("settings_revision") + 1, **registers.in_bucket_row(scopes)
     )

@@ -11,7 +11,7 @@ from functools import partial
 from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.core.failures import Cause, tell
+from replication.core.failures import Cause, reason_text
 from replication.log import bucket_state, entries, registers
 from replication.log.core.envelope import ItemResult
 from replication.log.senders import Parcel, Sender
@@ -30,7 +30,7 @@ DELETE_KINDS = frozenset(
 )
 SAMPLE_MAX = 20
 Dot = tuple[int, int]
-REASON = tell(Cause.HELD_DELETES, "more deletes than the safety limit")
+REASON = reason_text(Cause.HELD_DELETES, "more deletes than the safety limit")
 
 
 def default_limits() -> GuardLimits:
@@ -43,7 +43,7 @@ def default_limits() -> GuardLimits:
 
 
 def limits_of(bucket: Bucket) -> GuardLimits:
-    scopes = [f"bucket:{one.incarnation}" for one in bucket_state.undeleted_lives(bucket)]
+    scopes = [f"bucket:{one.incarnation}" for one in bucket_state.undeleted_generations(bucket)]
     value = registers.read_newest(scopes, SETTING)
     if value is None:
         return default_limits()

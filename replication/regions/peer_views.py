@@ -161,7 +161,7 @@ def trace(request: HttpRequest) -> HttpResponse:
         if not sender_of(request).is_member():
             return JsonResponse(tracing.answer_region(query))
         version_id = query["version_id"]
-        question = tracing.Question(
+        question = tracing.TraceQuery(
             bucket=str(query["bucket"]),
             key=str(query["key"]),
             version_id=None if version_id is None else str(version_id),

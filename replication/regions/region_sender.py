@@ -8,7 +8,7 @@ from django.conf import settings
 
 from cluster import transport as cluster_transport
 from replication.core.events import ReplicationEvent
-from replication.core.failures import Cause, tell
+from replication.core.failures import Cause, reason_text
 from replication.log import bucket_state, entries, progress, transport
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.core.envelope import ItemResult
@@ -24,7 +24,7 @@ from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.errors import BodyMissing
 
 _VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
-_UNANSWERED = ("retry", tell(Cause.NO_ANSWER))
+_UNANSWERED = ("retry", reason_text(Cause.NO_ANSWER))
 # The events to send for a parcel, or result code and reason if none is sent.
 Outgoing = list[ReplicationEvent] | tuple[str, str]
 Records = Mapping[str, Mapping[str, object]]
@@ -77,17 +77,19 @@ class RegionSender(PeerSender):
             if rule is None:
                 return [for_region(event, self._secret)]
             return [
-                for_region(rewriting.shaped(_with_earlier_context(former, one), rule), self._secret)
+                for_region(
+                    rewriting.transformed(_with_earlier_context(former, one), rule), self._secret
+                )
                 for one in filter(None, (tagged, event))
             ]
         except SealError as error:
-            return "retry", tell(Cause.SEALED, error.message)
+            return "retry", reason_text(Cause.SEALED, error.message)
         except BodyMissing as error:
-            return "retry", tell(Cause.BODY_MISSING, error.message)
+            return "retry", reason_text(Cause.BODY_MISSING, error.message)
         except Exception as error:
             # A transform may be anybody's code. Its failure must not stop other objects.
             logger.exception("event %s.%s cannot be sent", event.actor, event.seq)
-            return "parked", tell(Cause.CANNOT_SEND, f"{type(error).__name__}: {error}")
+            return "parked", reason_text(Cause.CANNOT_SEND, f"{type(error).__name__}: {error}")
 
 
 def _results(
@@ -132,7 +134,7 @@ def _renamed_buckets(buckets: Records, parcels: Sequence[Parcel]) -> Records:
     records = {}
     for incarnation, record in buckets.items():
         if rule := rules[incarnation]:
-            passage = core.passage_of(rule, settings.RS3GW_REGION)
+            passage = core.route_of(rule, settings.RS3GW_REGION)
             records[passage.incarnation(incarnation)] = {**record, "name": passage.other_bucket}
         else:
             records[incarnation] = dict(record)

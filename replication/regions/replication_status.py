@@ -252,7 +252,7 @@ def save_from_gossip(node_id: str, section: object) -> None:
     _reports.note(node.actor, report)
     for region in reached:
         # A member has reached the region, so probe it now instead of after the backoff.
-        links.region_heard(region)
+        links.on_region_message(region)
 
 
 def forget() -> None:

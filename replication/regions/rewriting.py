@@ -91,7 +91,7 @@ def _registered(paths: tuple[str, ...]) -> dict[str, Transform]:
     return transforms
 
 
-def shaped(event: ReplicationEvent, rule: Rule) -> ReplicationEvent:
+def transformed(event: ReplicationEvent, rule: Rule) -> ReplicationEvent:
     """Return an event as a rule sends it.
 
     Raises:
@@ -112,18 +112,18 @@ def tagged_object(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | Non
     if event.kind != EventKind.PUT_OBJECT_TAGGING or not rule.filter.looks_at_tags():
         return None
     version = _tagged_version(event, rule)
-    return None if version is None else rewriting.brought_back(version, event.hlc)
+    return None if version is None else rewriting.restoration(version, event.hlc)
 
 
 def removal_of_copy(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return the event that removes the copy of an object that no longer matches, if it has one."""
     if event.kind == EventKind.PUT_OBJECT_TAGGING:
         version = _tagged_version(event, rule)
-        return None if version is None else rewriting.taken_away(version, event.hlc)
+        return None if version is None else rewriting.withdrawal(version, event.hlc)
     if event.kind != EventKind.PUT_OBJECT or not event.context:
         return None
     # The write replaces the older copy there, but stays hidden itself.
-    return rewriting.taken_away(event, 0, hides_older=True)
+    return rewriting.withdrawal(event, 0, hides_older=True)
 
 
 def _tagged_version(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:

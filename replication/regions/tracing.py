@@ -34,7 +34,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions import pauses, replication_status, routing
-from replication.regions.core.rewriting import new_key, passage_of
+from replication.regions.core.rewriting import new_key, route_of
 from replication.regions.core.timeline import is_readable
 from replication.regions.core.trace import (
     Answer,
@@ -70,7 +70,7 @@ UNREADABLE = "its answer cannot be read: it may run another version"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Question:
+class TraceQuery:
     """The key to trace; `version_id` is None for the current version."""
 
     bucket: str
@@ -92,7 +92,7 @@ def served_of(entry: Entry) -> Served:
     )
 
 
-def entry_of(bucket: Bucket | None, question: Question) -> Entry | None:
+def entry_of(bucket: Bucket | None, question: TraceQuery) -> Entry | None:
     """Return the version that readers get here, or that has the id; deletes count too."""
     if bucket is None:
         return None
@@ -105,7 +105,7 @@ def entry_of(bucket: Bucket | None, question: Question) -> Entry | None:
     return None
 
 
-def local_report(question: Question) -> dict[str, Any]:
+def local_report(question: TraceQuery) -> dict[str, Any]:
     """Return all that this node knows of a key, as JSON values."""
     entry = entry_of(selectors.find_bucket(question.bucket), question)
     local = () if entry is None or entry.headers.tier else entry.bodies()[:BODIES_MAX]
@@ -116,7 +116,7 @@ def local_report(question: Question) -> dict[str, Any]:
     }
 
 
-def _events(question: Question) -> list[dict[str, Any]]:
+def _events(question: TraceQuery) -> list[dict[str, Any]]:
     """Return the newest changes of the key in this node's log, with their destinations."""
     log = ReplicationEventRecord.objects.filter(bucket=question.bucket, key=question.key)
     ids = list(log.order_by("-id").values_list("pk", flat=True)[:EVENTS_MAX])
@@ -214,7 +214,7 @@ def _ms(moment: datetime | None) -> int:
 _pool = ThreadPoolExecutor(max_workers=THREADS_MAX, thread_name_prefix="trace")
 
 
-def _ask_members(question: Question) -> dict[str, Json]:
+def _ask_members(question: TraceQuery) -> dict[str, Json]:
     """Return what each other member that answers in time knows of a key, by node id."""
     body = json.dumps(asdict(question)).encode()
     peers = cluster_selectors.registered_peers()
@@ -296,7 +296,7 @@ def answer_region(query: Mapping[str, object]) -> dict[str, object]:
     bucket = selectors.find_incarnation(str(UUID(str(incarnation))))
     if bucket is None or bucket.state not in SERVED_STATES:
         return {"served": None}
-    entry = entry_of(bucket, Question(bucket=bucket.name, key=key, version_id=version_id))
+    entry = entry_of(bucket, TraceQuery(bucket=bucket.name, key=key, version_id=version_id))
     return {"served": None if entry is None else served_of(entry).to_json()}
 
 
@@ -315,7 +315,7 @@ def without_versions(rules: Sequence[Rule]) -> tuple[list[str], list[str]]:
     return unversioned, [region for region, answer in answers.items() if isinstance(answer, str)]
 
 
-def trace(question: Question) -> dict[str, Any]:
+def trace(question: TraceQuery) -> dict[str, Any]:
     """Return where a key is, why it is not somewhere, and what is being done about it, as JSON.
 
     Members and regions are asked now; the slowest has about three seconds.
@@ -368,7 +368,7 @@ def _explain(rules: Sequence[Rule], entry: Entry, bucket: Bucket) -> list[Explai
 
 
 def _region_questions(
-    bucket: Bucket, question: Question, rules: Iterable[Rule], explained: Iterable[Explained]
+    bucket: Bucket, question: TraceQuery, rules: Iterable[Rule], explained: Iterable[Explained]
 ) -> dict[str, Json]:
     """Return what to ask each region that a rule of the bucket names; no other is asked."""
     chosen = {rule.rule for rule in explained if rule.is_chosen}
@@ -378,7 +378,7 @@ def _region_questions(
     incarnation = str(bucket.incarnation)
     return {
         rule.region: {
-            "incarnation": passage_of(rule, settings.RS3GW_REGION).incarnation(incarnation),
+            "incarnation": route_of(rule, settings.RS3GW_REGION).incarnation(incarnation),
             "key": new_key(question.key, rule),
             "version_id": question.version_id,
         }

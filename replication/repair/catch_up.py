@@ -29,8 +29,8 @@ from rs3gw.common.database import release_connections
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
-LOOK_SECONDS = 0.5
-LOOK_AGAIN_SECONDS = 0.05
+CHECK_SECONDS = 0.5
+RECHECK_SECONDS = 0.05
 # If a thread sleeps for longer than this, its process or machine was stopped meanwhile.
 PAUSE_SECONDS = 2.0
 ASK_SECONDS = 1.0
@@ -60,7 +60,7 @@ class _Watch:
     def start(self) -> None:
         """Start the watcher thread, assuming that this process has missed changes."""
         now = clock.monotonic()
-        self._due_at = now + LOOK_SECONDS
+        self._due_at = now + CHECK_SECONDS
         self._catch_up = self._after_start = _begin(now)
         threading.Thread(target=self._run, name="catch-up", daemon=True).start()
 
@@ -85,22 +85,22 @@ class _Watch:
             now = clock.monotonic()
             # Another thread may have noticed it a moment ago.
             if now - self._due_at > PAUSE_SECONDS:
-                self._catch_up, self._due_at = _begin(now), now + LOOK_SECONDS
+                self._catch_up, self._due_at = _begin(now), now + CHECK_SECONDS
 
     def _run(self) -> None:
         while True:
             try:
-                self._look()
+                self._check()
             except Exception:
                 # If this thread ended, no request would be answered any more.
                 logger.exception("cannot determine which changes this node is missing")
             finally:
                 release_connections()
-            seconds = LOOK_SECONDS if self._catch_up is None else LOOK_AGAIN_SECONDS
+            seconds = CHECK_SECONDS if self._catch_up is None else RECHECK_SECONDS
             self._due_at = clock.monotonic() + seconds
             clock.sleep(seconds)
 
-    def _look(self) -> None:
+    def _check(self) -> None:
         self.current()
         known, now = self._catch_up, clock.monotonic()
         is_after_start = known is not None and known is self._after_start
@@ -123,7 +123,7 @@ class _Watch:
                 peers = [n for n in peers if not n.is_routable and not n.is_stopping]
         if known is None:
             return
-        _go_on(known, peers)
+        _advance(known, peers)
         with self._changed:
             # A request may have noticed another pause meanwhile.
             if self._catch_up is None or self._catch_up is known:
@@ -133,7 +133,7 @@ class _Watch:
                 self._changed.notify_all()
 
 
-def _go_on(known: CatchUp, peers: Sequence[NodeInfo]) -> None:
+def _advance(known: CatchUp, peers: Sequence[NodeInfo]) -> None:
     """Ask the others for their progress, or check which missing changes have arrived."""
     if not peers:
         known.is_over = True
@@ -141,7 +141,7 @@ def _go_on(known: CatchUp, peers: Sequence[NodeInfo]) -> None:
         theirs = _ask(
             peers, selectors.applied(), is_enough=lambda answers: len(answers) >= len(peers)
         )
-        known.hear(selectors.applied(), theirs, clock.monotonic())
+        known.record(selectors.applied(), theirs, clock.monotonic())
     else:
         known.settle(selectors.applied(), clock.monotonic())
 
@@ -202,7 +202,7 @@ def wait_for_confirmed() -> None:
     lack = lack_of(own, answers)
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
     while lack and clock.monotonic() < deadline:
-        clock.sleep(quorum_reads.TOKEN_LOOK_SECONDS)
+        clock.sleep(quorum_reads.TOKEN_POLL_SECONDS)
         lack = still_lacking(lack, selectors.applied())
     if not lack:
         return

@@ -195,10 +195,10 @@ def _apply_own_eviction(incarnation: int, reason: str, sender: NodeInfo) -> None
         return
     logger.warning("this node was evicted by %s, so it joins again: %s", sender.node_id, reason)
     commit.run(lambda: _record_own_eviction(own, reason, sender))
-    go_on_joining()
+    rejoin()
 
 
-def go_on_joining() -> None:
+def rejoin() -> None:
     """Start to join again, if this node was evicted and has not started yet."""
     if progress.is_rejoining() and progress.is_active_member():
         try:

@@ -13,7 +13,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseBase, JsonRespons
 from cluster import selectors as cluster_selectors
 from cluster.peer.auth import problem, signed
 from replication.log import backfill, progress, quorum_reads, selectors
-from replication.log.core.body_placement import says_held
+from replication.log.core.body_placement import confirms_copy
 from replication.log.core.envelope import MalformedBatch, decode_batch
 from replication.log.peer_views import sender_of
 from replication.log.quorum_reads import claims
@@ -157,10 +157,10 @@ def holding_of(wanted: Mapping[str, int]) -> dict[str, list[str]]:
     held = [
         sha256
         for sha256 in present
-        if says_held(
+        if confirms_copy(
             is_marked=sha256 in unreliable,
             is_on_disk=blobs.is_installed(sha256),
-            is_named=collector.is_named(sha256),
+            is_named=collector.is_referenced(sha256),
         )
     ]
     return {"held": held, "present": present}
@@ -190,7 +190,7 @@ def frontier(request: HttpRequest) -> HttpResponse:
     same. With `told`, a member with that writer id also gets the frontiers that it last reported.
     """
     if "ranges" in request.GET:
-        if not cluster_selectors.self_info().is_whole:
+        if not cluster_selectors.self_info().has_all_writes:
             # Its answer would count towards a majority.
             return problem(409, HasNoVote())
         return JsonResponse(catch_up.answer(request.GET["ranges"]))

@@ -51,7 +51,7 @@ def note_frontiers(node_id: str, theirs: Mapping[int, int]) -> None:
     """Record a member's frontiers."""
     own = frontiers()
     with _lock:
-        _shortfall.hear(node_id, theirs, own, clock.monotonic())
+        _shortfall.record(node_id, theirs, own, clock.monotonic())
 
 
 def _members_to_ask() -> list[NodeInfo]:

@@ -237,7 +237,7 @@ def _carry_out(fates: Sequence[tuple[Entry, Fate]], node: NodeInfo) -> None:
         if fate == Fate.WRITE_AGAIN:
             _write_again(entry, bucket)
         elif fate == Fate.SET_ASIDE:
-            _set_aside(entry, bucket, node)
+            _quarantine_and_remove(entry, bucket, node)
         elif fate == Fate.DROP:
             _remove_from_index(entry)
 
@@ -253,7 +253,7 @@ def _write_again(entry: Entry, bucket: Bucket) -> None:
     outbox.append(event, shard=shard, position=position)
 
 
-def _set_aside(entry: Entry, bucket: Bucket, node: NodeInfo) -> None:
+def _quarantine_and_remove(entry: Entry, bucket: Bucket, node: NodeInfo) -> None:
     if not QuarantinedVersion.objects.filter(actor=entry.actor, seq=entry.seq).exists():
         _quarantine(entry, bucket, node)
     _remove_from_index(entry)

@@ -95,7 +95,7 @@ def _of_node() -> dict[Key, float]:
         "placement_broken": len(bodies.violations),
         "rebuild_withheld": bool(bodies.withheld),
         "quarantined": failures.quarantined(),
-        "tombstones_held": bool(failures.forgetting_held()),
+        "tombstones_held": bool(failures.why_deletes_are_kept()),
         "scrub_age": clock.now() - scrubbed_at if scrubbed_at else 0.0,
         "disk_used": 100.0 * disk_space.used_share(*disk_space.measure()),
     }

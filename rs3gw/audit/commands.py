@@ -18,7 +18,7 @@ def logged(arguments: Sequence[str]) -> Iterator[None]:
     if not arguments or arguments[0] in SERVICES:
         yield
         return
-    with trail.gathering() as changes:
+    with trail.collect_changes() as changes:
         try:
             yield
         finally:
@@ -31,4 +31,4 @@ def _write(arguments: Sequence[str], changes: list[trail.Change]) -> None:
 
     who = os.environ.get("SUDO_USER") or getpass.getuser()
     # Only the command's name: what follows it may be a secret.
-    services.record(services.Doing(who=who, via="command", action=arguments[0], changes=changes))
+    services.record(services.Action(who=who, via="command", action=arguments[0], changes=changes))

@@ -28,7 +28,7 @@ class AuditMiddleware:
     def __call__(self, request: HttpRequest) -> HttpResponse:
         if not request.path.startswith(("/admin/", "/api/")):
             return self._get_response(request)
-        with trail.gathering() as changes:
+        with trail.collect_changes() as changes:
             response = self._get_response(request)
         if self._is_worth_an_entry(request, response, has_changes=bool(changes)):
             self._write(request, response, changes)
@@ -65,7 +65,7 @@ class AuditMiddleware:
         is_login = request.path == LOGIN
         status = response.status_code
         is_refused = status in (401, 403) or (is_login and status == 200)
-        entry = services.Doing(
+        entry = services.Action(
             who=name or (request.POST.get("username", "") if is_login else ""),
             via="api" if request.path.startswith("/api/") else "page",
             address=request.META.get("REMOTE_ADDR", ""),

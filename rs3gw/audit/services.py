@@ -22,7 +22,7 @@ ACTION_MAX = 255
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Doing:
+class Action:
     """What to record.
 
     Attributes:
@@ -50,7 +50,7 @@ class Finding:
     broken_at: int | None
 
 
-def record(entry: Doing) -> None:
+def record(entry: Action) -> None:
     changes = [
         {
             "what": change.what,

@@ -77,7 +77,7 @@ def _bodies(writer: Writer) -> Iterator[bytes]:
         with path.open("rb") as file:
             yield from writer.body(path.name, _chunks(file))
     for sha256 in s3_bodies.names():
-        is_written = blobs.file_path(sha256).exists() or not collector.is_named(sha256)
+        is_written = blobs.file_path(sha256).exists() or not collector.is_referenced(sha256)
         chunks = None if is_written else s3_bodies.read_whole(sha256)
         if chunks is not None:
             yield from writer.body(sha256, chunks)
@@ -99,7 +99,7 @@ def _body_files() -> Iterator[Path]:
         yield from sorted(directory.glob("*"))
     for path in sorted(blobs.trash_path("any").parent.glob("*")):
         # A body in the trash may have been referenced again.
-        if collector.is_named(path.name):
+        if collector.is_referenced(path.name):
             yield path
 
 

@@ -51,7 +51,7 @@ _readings: dict[str, Reading] = {}
 _of_region: dict[str, str] = {}
 
 
-def take_over(values: Mapping[str, str]) -> None:
+def use_region_values(values: Mapping[str, str]) -> None:
     """Use the region's values for variables that are not set on this node."""
     _of_region.clear()
     _of_region.update(values)

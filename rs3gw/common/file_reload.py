@@ -1,6 +1,6 @@
 """Values that are loaded from files, and reloaded when the files change.
 
-`get` checks the files at most once in `LOOK_SECONDS`. While they are unusable, for example when
+`get` checks the files at most once in `CHECK_SECONDS`. While they are unusable, for example when
 only one of two has been replaced, the last value stays.
 """
 
@@ -14,12 +14,12 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
-LOOK_SECONDS = 5.0
+CHECK_SECONDS = 5.0
 T = TypeVar("T")
 _Stamp = tuple[tuple[int, int, int], ...]
 
 
-class Renewed(Generic[T]):
+class Reloading(Generic[T]):
     """A value that `make` loads from files; `make` raises an `Rs3gwError` for unusable ones."""
 
     def __init__(self, paths: Sequence[Path], make: Callable[[], T]) -> None:
@@ -28,7 +28,7 @@ class Renewed(Generic[T]):
         self._lock = threading.Lock()
         self._made: tuple[T] | None = None
         self._stamp: _Stamp = ()
-        self._looked_at = 0.0
+        self._checked_at = 0.0
 
     def get(self) -> T:
         """Return the value.
@@ -37,27 +37,27 @@ class Renewed(Generic[T]):
             Rs3gwError: The files cannot be used and never could.
         """
         made = self._made
-        if made is not None and clock.monotonic() - self._looked_at < LOOK_SECONDS:
+        if made is not None and clock.monotonic() - self._checked_at < CHECK_SECONDS:
             return made[0]
-        return self.look()
+        return self.reload()
 
-    def look(self) -> T:
-        """Look at the files now and return the value.
+    def reload(self) -> T:
+        """Check the files now and return the value.
 
         Raises:
             Rs3gwError: The files cannot be used and never could.
         """
         with self._lock:
-            self._looked_at = clock.monotonic()
+            self._checked_at = clock.monotonic()
             stamp = tuple(map(_stamp_of, self._paths))
             if self._made is None:
                 self._made = (self._make(),)
             elif stamp != self._stamp:
-                self._make_again()
+                self._load_again()
             self._stamp = stamp
             return self._made[0]
 
-    def _make_again(self) -> None:
+    def _load_again(self) -> None:
         names = ", ".join(path.name for path in self._paths)
         try:
             self._made = (self._make(),)

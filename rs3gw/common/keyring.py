@@ -35,7 +35,7 @@ _LINE = re.compile(r"([A-Za-z0-9._-]{1,64})\s*=\s*(\S+)")
 
 def wrap(data_key: bytes) -> tuple[str, str]:
     """Return the name of the first key, and `data_key` encrypted with it, in base64."""
-    given = _given() or {CLUSTER_KEY: _derived()[0]}
+    given = _configured() or {CLUSTER_KEY: _derived()[0]}
     name, key = next(iter(given.items()))
     nonce = secrets.token_bytes(NONCE_BYTES)
     sealed = nonce + AESGCM(key).encrypt(nonce, data_key, name.encode())
@@ -93,7 +93,7 @@ def check() -> None:
     Raises:
         SettingError: It cannot be used.
     """
-    _given()
+    _configured()
     path = os.environ.get(FILE_SETTING, "")
     # Only a warning, because containers mount their secrets this way.
     if path and Path(path).stat().st_mode & stat.S_IROTH:
@@ -102,7 +102,7 @@ def check() -> None:
         )
 
 
-def _given() -> Mapping[str, bytes]:
+def _configured() -> Mapping[str, bytes]:
     return _parse(settings.RS3GW_KEYRING) if settings.RS3GW_KEYRING else {}
 
 
@@ -114,7 +114,7 @@ def _derived() -> list[bytes]:
 
 def _named(name: str) -> list[bytes]:
     """Return the keys that may be meant by a name, best first."""
-    keys = [key for given, key in _given().items() if given == name]
+    keys = [key for given, key in _configured().items() if given == name]
     return [*keys, *_derived()] if name == CLUSTER_KEY else keys
 
 

@@ -65,7 +65,7 @@ def errors_as_messages(request: HttpRequest) -> Iterator[None]:
         messages.error(request, error.message)
 
 
-def back(request: HttpRequest, otherwise: str = "admin:index") -> HttpResponseRedirect:
+def redirect_back(request: HttpRequest, otherwise: str = "admin:index") -> HttpResponseRedirect:
     """Redirect to the referring page, or to `otherwise` if that is unknown or on another host."""
     came_from = request.headers.get("Referer", "")
     is_ours = url_has_allowed_host_and_scheme(

@@ -60,7 +60,7 @@ def begin(trace_parent: str = "", *, task: str = "") -> RequestIds:
     return made
 
 
-def go_on(trace_parent: str) -> None:
+def resume(trace_parent: str) -> None:
     """Continue the request of another node; the caller has authenticated that node."""
     given = _TRACE_PARENT.fullmatch(trace_parent)
     if given:

@@ -6,7 +6,7 @@ from types import FrameType
 
 # Python runs signal handlers only in the main thread, which does not wake up if the kernel delivers
 # the signal to another one.
-LOOK_SECONDS = 1.0
+POLL_SECONDS = 1.0
 _asked = threading.Event()
 
 
@@ -41,5 +41,5 @@ class StopSignals:
 
     def wait(self) -> None:
         """Wait until the process is asked to stop."""
-        while not self.asked.wait(LOOK_SECONDS):
+        while not self.asked.wait(POLL_SECONDS):
             pass

@@ -25,7 +25,7 @@ _gathered: ContextVar[list[Change] | None] = ContextVar("trail", default=None)
 
 
 @contextmanager
-def gathering() -> Iterator[list[Change]]:
+def collect_changes() -> Iterator[list[Change]]:
     """Yield a list that collects the changes noted in the block, at most `CHANGES_MAX`."""
     changes: list[Change] = []
     token = _gathered.set(changes)
@@ -36,7 +36,7 @@ def gathering() -> Iterator[list[Change]]:
 
 
 def note(what: str, name: str, before: Value, after: Value) -> None:
-    """Record a change of a `what`, such as a `rule`; outside of `gathering` this does nothing."""
+    """Record a change of a `what`, such as a `rule`, if `collect_changes` is active."""
     changes = _gathered.get()
     if changes is not None and len(changes) < CHANGES_MAX:
         changes.append(Change(what, name, before, after))

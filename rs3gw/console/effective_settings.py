@@ -12,7 +12,7 @@ from django.conf import settings
 from django.contrib.auth.decorators import permission_required
 from django.http import HttpRequest, HttpResponse
 
-from replication.core.schedule_text import in_words
+from replication.core.schedule_text import format_window
 from replication.log import backlog
 from replication.models import BandwidthLimit, Register
 from rs3gw.common import clock
@@ -67,7 +67,7 @@ def _limit(row: BandwidthLimit) -> dict[str, object]:
     return {
         "title": f"{row.get_scope_display()}{f': {row.name}' if row.name else ''}",
         "now": f"lifted until {row.lifted_until:%H:%M} UTC" if now < limit.lifted_until else text,
-        "hours": [in_words(hours) for hours in limit.schedule],
+        "hours": [format_window(hours) for hours in limit.schedule],
     }
 
 

@@ -11,7 +11,7 @@ from django.views.decorators.http import require_POST
 from replication.log import object_writes
 from replication.models import BucketReplicationConfig
 from rs3gw.common.admin import trace_url
-from rs3gw.common.pages import back, errors_as_messages, page
+from rs3gw.common.pages import errors_as_messages, page, redirect_back
 from rs3gw.console.core.buttons import Button
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -68,7 +68,7 @@ def write_test_object(request: HttpRequest) -> HttpResponse:
     bucket = served.filter(name__in=replicated).first() or served.first()
     if bucket is None:
         messages.error(request, "There is no bucket yet. Create one first.")
-        return back(request)
+        return redirect_back(request)
     with errors_as_messages(request):
         object_writes.put_object(
             bucket=bucket,
@@ -78,4 +78,4 @@ def write_test_object(request: HttpRequest) -> HttpResponse:
         )
         messages.success(request, f"Wrote {TEST_KEY} to {bucket.name}.")
         return redirect(trace_url(bucket.name, TEST_KEY))
-    return back(request)
+    return redirect_back(request)

@@ -255,7 +255,7 @@ def _upkeep(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_tombstones_held",
         "1 when records of deletes cannot be cleaned up now.",
-        float(bool(failures.forgetting_held())),
+        float(bool(failures.why_deletes_are_kept())),
     )
     removed = _counters("rs3gw_upkeep_removed", "Rows removed by garbage collection.", "kind")
     for kind, total in sorted(failures.removed_counts().items()):

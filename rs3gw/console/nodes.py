@@ -132,7 +132,7 @@ def show(request: HttpRequest) -> HttpResponse:
         selectors.closed_because(),
         *foreign_seeds.problems(),
         plan.withheld,
-        secret_rotation.news(),
+        secret_rotation.status_text(),
     ]
     context = {
         "title": "Nodes",

@@ -29,7 +29,7 @@ from replication.log import (
 )
 from replication.log import selectors as replication
 from replication.log.core.backpressure import decide
-from replication.log.link_history import Past
+from replication.log.link_history import History
 from replication.models import ReplicationRegion
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common import clock, identity
@@ -127,7 +127,7 @@ def _worst_first(link: LinkFacts) -> tuple[int, float, str, str]:
     return TONES_WORST_FIRST.index(link.tone), -link.lag_seconds, link.kind, link.destination
 
 
-def _with_targets_and_limits(links: Sequence[LinkFacts], history: Past) -> list[LinkFacts]:
+def _with_targets_and_limits(links: Sequence[LinkFacts], history: History) -> list[LinkFacts]:
     """Add lag targets, bandwidth limits and measured latencies to links."""
     strictest = rpo_targets.strictest()
     completed = []
@@ -167,7 +167,7 @@ def _with_limit_of_rule(links: list[LinkFacts]) -> list[LinkFacts]:
     return [limited if link is slowest else link for link in links]
 
 
-def _rows(links: Sequence[LinkFacts], history: Past) -> list[LinkRow]:
+def _rows(links: Sequence[LinkFacts], history: History) -> list[LinkRow]:
     this_node = identity.load().node_id
     return [
         LinkRow(
@@ -183,7 +183,7 @@ def _lag(figures: Figures | None) -> float | None:
     return None if figures is None else figures.lag_seconds or 0.0
 
 
-def _lag_by_link(history: Past) -> tuple[Chart | None, str]:
+def _lag_by_link(history: History) -> tuple[Chart | None, str]:
     """Return the chart of lag by link, or the reason why there is none."""
     if not any(history.whole):
         return None, "No figures yet. The worker records them once a minute."
@@ -217,7 +217,7 @@ def _signals() -> Signals:
         newcomers=tokens.waiting_count(),
         wrong_seed=next(iter(foreign_seeds.problems()), ""),
         certificate=certificates.problem(),
-        differing_settings=shared_settings.in_words(cluster.differing_settings()),
+        differing_settings=shared_settings.describe(cluster.differing_settings()),
         late_rule=_late_rule(link_history.late_rules(sample)),
         parked=[_parked(failure) for failure in failures.parked()[:PARKED_GROUPS_MAX]],
     )

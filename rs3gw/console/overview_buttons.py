@@ -11,7 +11,7 @@ from django.views.decorators.http import require_POST
 
 from replication.log import bandwidth, failures, operator_actions
 from replication.models import Delivery, Lane
-from rs3gw.common.pages import back, errors_as_messages, page
+from rs3gw.common.pages import errors_as_messages, page, redirect_back
 from rs3gw.common.undo import Undo, show_success
 
 # For each action: the function applied to each lane, the success message, and the undo action.
@@ -36,7 +36,7 @@ def change_link(request: HttpRequest, action: str) -> HttpResponse:
     lanes = failures.lanes_of(kind, destination)
     if action not in LINK_ACTIONS or not lanes:
         messages.error(request, "This link no longer exists.")
-        return back(request)
+        return redirect_back(request)
     change, success, undo_action = LINK_ACTIONS[action]
     if action == "pause":
         change = partial(operator_actions.pause_lane, author=request.user.get_username())
@@ -44,7 +44,7 @@ def change_link(request: HttpRequest, action: str) -> HttpResponse:
         change(lane)
     undo = Undo(reverse("admin:link", args=[undo_action]), "link", link) if undo_action else None
     show_success(request, success.format(destination), undo)
-    return back(request)
+    return redirect_back(request)
 
 
 @page("limits/<str:action>/", "limit")
@@ -55,14 +55,14 @@ def change_limit(request: HttpRequest, action: str) -> HttpResponse:
     scope, _, name = limit.partition("/")
     if action not in LIMIT_ACTIONS:
         messages.error(request, "There is no such action.")
-        return back(request)
+        return redirect_back(request)
     seconds, success, undo_action = LIMIT_ACTIONS[action]
     with errors_as_messages(request):
         author = request.user.get_username()
         bandwidth.lift_limit(scope=scope, name=name, seconds=seconds, author=author)
         undo = Undo(reverse("admin:limit", args=[undo_action]), "limit", limit)
         show_success(request, success, undo)
-    return back(request)
+    return redirect_back(request)
 
 
 @page("parked/<str:action>/", "parked")
@@ -80,7 +80,7 @@ def retry_or_skip(request: HttpRequest, action: str) -> HttpResponse:
         messages.success(request, f"Skipped: {count} changes.")
     else:
         messages.error(request, "There is no such action.")
-    return back(request)
+    return redirect_back(request)
 
 
 def _parked(which: str) -> list[Delivery]:

@@ -56,7 +56,7 @@ def share() -> None:
     if not settings.RS3GW_CLUSTER_ENABLED or cluster.closed_because() or not any(_changes()):
         return
     # The audit log has these changes already, so the ones gathered here are dropped.
-    with trail.gathering(), transaction.atomic():
+    with trail.collect_changes(), transaction.atomic():
         list(User.objects.select_for_update().order_by("pk"))
         for change in _changes():
             change()

@@ -8,7 +8,7 @@ from cluster.core.node import Liveness, NodeInfo, NodeState
 from replication.core.pause import Pause
 from replication.log import failures
 from replication.log import selectors as replication
-from replication.log.core.link_reports import ReportedLink, Way
+from replication.log.core.link_reports import LinkStatus, ReportedLink
 from replication.log.link_reports import LinkReport
 from replication.regions import pauses
 from rs3gw.common.build_info import release
@@ -89,7 +89,7 @@ def reported_links(reports: Sequence[LinkReport], nodes: Sequence[NodeFacts]) ->
 
 def facts_of(reported: ReportedLink) -> LinkFacts:
     """Return a link that another node or region reported."""
-    is_stuck = reported.way in (Way.HELD, Way.FAILS)
+    is_stuck = reported.way in (LinkStatus.HELD, LinkStatus.FAILS)
     return LinkFacts(
         destination=reported.destination,
         kind=reported.kind,
@@ -98,8 +98,8 @@ def facts_of(reported: ReportedLink) -> LinkFacts:
         lag_seconds=reported.lag_seconds,
         rate_bytes_per_second=reported.rate_bytes_per_second,
         parked=reported.parked,
-        lanes_paused=int(reported.way is Way.PAUSED),
-        lanes_held=int(reported.way is Way.HELD),
+        lanes_paused=int(reported.way is LinkStatus.PAUSED),
+        lanes_held=int(reported.way is LinkStatus.HELD),
         error=(reported.problem or "The link fails. The admin of its region shows why.")
         if is_stuck
         else "",
@@ -113,7 +113,7 @@ def node_facts(members: Sequence[NodeInfo], *, evicted: Collection[str] = ()) ->
 
 
 def _node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:
-    state, tone = node.state_in_words.capitalize(), NODE_TONES[node.shown_state]
+    state, tone = node.state_label.capitalize(), NODE_TONES[node.shown_state]
     if node.liveness == Liveness.SUSPECT:
         state, tone = f"{state}, not seen recently", "warn"
     if is_evicted:

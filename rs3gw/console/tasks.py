@@ -11,7 +11,7 @@ from rs3gw.console import shared_people
 def end_pauses(**_: object) -> None:
     pauses.end_expired()
     # On the same tick, so that an idle node does not wake up once more.
-    failover.tend()
+    failover.supervise()
 
 
 @shared_task(time_limit=60)

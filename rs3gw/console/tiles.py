@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from django.conf import settings
 
 from replication.core.link_history import Figures
-from replication.log.link_history import Past
+from replication.log.link_history import History
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.console.core.charts import Spark, spark
@@ -26,7 +26,7 @@ class Tile:
     spark: Spark | None = None
 
 
-def overview_tiles(links: Sequence[LinkFacts], signals: Signals, history: Past) -> list[Tile]:
+def overview_tiles(links: Sequence[LinkFacts], signals: Signals, history: History) -> list[Tile]:
     def last_hour(read: Callable[[Figures], float]) -> Spark:
         return spark([None if figures is None else read(figures) for figures in history.whole])
 

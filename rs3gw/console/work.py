@@ -23,7 +23,7 @@ from replication.jobs import steering
 from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob
 from replication.regions.importing import imports
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import back, page, respond
+from rs3gw.common.pages import page, redirect_back, respond
 from rs3gw.common.undo import Undo, show_success
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.console.core.buttons import Button
@@ -309,8 +309,8 @@ def run_action(request: HttpRequest, action: str) -> HttpResponse:
         raise PermissionDenied from None
     except Rs3gwError as error:
         messages.error(request, error.message)
-        return back(request, "admin:work")
+        return redirect_back(request, "admin:work")
     success, undo_action = RESULTS[action]
     undo = Undo(reverse("admin:work-action", args=[undo_action or action]), "work", work_id)
     show_success(request, success.format(changed.title), undo if undo_action else None)
-    return back(request, "admin:work")
+    return redirect_back(request, "admin:work")

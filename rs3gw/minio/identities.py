@@ -76,19 +76,19 @@ class IdentityImport:
         return False
 
     def _policy(self, item: Item, document: str) -> None:
-        users.refuse(checks.policy_name_problem(item.name))
+        users.raise_if_problem(checks.policy_name_problem(item.name))
         if self._must_create(item, policies.POLICY_SCOPE, document=document):
             policies.put_policy(item.name, document, author=self.order.author)
 
     def _group(self, item: Item, group: Principal, attached: list[str]) -> None:
-        users.refuse(checks.group_name_problem(item.name))
+        users.raise_if_problem(checks.group_name_problem(item.name))
         values: dict[str, Any] = {"attached_policies": attached, "is_enabled": group.is_enabled}
         if self._must_create(item, policies.GROUP_SCOPE, **values):
             policies.put_group(item.name, **values, author=self.order.author)
 
     def _user(self, item: Item, user: Principal, attached: list[str], groups: list[str]) -> None:
         name, account, author = item.name, self.order.name, self.order.author
-        users.refuse(checks.user_id_problem(name))
+        users.raise_if_problem(checks.user_id_problem(name))
         if name in (account, checks.ROOT):
             raise Skipped("An account has this name here.")
         disabled = [group for group in user.groups if not self.iam.groups[group].is_enabled]
@@ -115,7 +115,7 @@ class IdentityImport:
             users.update_user(users.get_user(name), display_name=name, **values, author=author)
 
     def _key(self, item: Item, key: Key, owner: str) -> None:
-        users.refuse(
+        users.raise_if_problem(
             checks.access_key_id_problem(item.name) or checks.secret_key_problem(key.secret)
         )
         if key.ends_at and key.ends_at <= clock.utcnow():

@@ -60,7 +60,7 @@ def _s3_call(rule: "Rule") -> "S3Call":
     # Imported when needed, because not every process serves S3.
     from rs3gw.s3.replication_rules import operations as replication_rules
 
-    return replication_rules.call_of(rule)
+    return replication_rules.aws_command_of(rule)
 
 
 def _apply_defaults(bucket: "Bucket", headers: "ObjectHeaders") -> "ObjectHeaders":

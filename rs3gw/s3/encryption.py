@@ -40,7 +40,7 @@ CUSTOMER_KIND = "SSE-C"
 # Headers that contain a key of the client.
 CUSTOMER_KEYS = frozenset({CUSTOMER_KEY, f"{COPY_SOURCE_CUSTOMER}key"})
 # Headers about the encryption of an object.
-ASKING = frozenset(
+REQUEST_HEADERS = frozenset(
     {HEADER, *KEY_SERVICE_HEADERS, CUSTOMER_KEY, f"{CUSTOMER}algorithm", f"{CUSTOMER}key-md5"}
 )
 SALT_BYTES = 16
@@ -66,7 +66,7 @@ PLAIN = Sealing(None, {})
 
 def begin(headers: Mapping[str, str], bucket: Bucket) -> Sealing:
     """Return how a new object is encrypted: as its request says, else as the bucket says."""
-    if ASKING.isdisjoint(headers):
+    if REQUEST_HEADERS.isdisjoint(headers):
         return _with_server_key() if SETTING in bucket_settings.of(bucket).texts else PLAIN
     customer_key = _customer_key(headers, CUSTOMER)
     asked = headers.get(HEADER)

@@ -83,7 +83,7 @@ def check(
 def usage_of(bucket: Bucket) -> list[QuotaUsage]:
     """Return how full the quotas of a bucket and of its account are."""
     return [
-        QuotaUsage(kind=kind, name=name, quota=quota, held=usage.held_now(buckets()))
+        QuotaUsage(kind=kind, name=name, quota=quota, held=usage.current_usage(buckets()))
         for kind, name, quota, buckets in _quotas_of(bucket)
     ]
 
@@ -104,7 +104,7 @@ def _ask(name: str, buckets: Callable[[], Sequence[int]], *, is_exact: bool) -> 
     if known is None or now - known.asked_at > FRESH_SECONDS or is_exact > known.is_exact:
         if len(_held) >= KEPT_MAX:
             _held.clear()
-        known = _Held(usage.held_now(buckets(), is_exact=is_exact), now, is_exact)
+        known = _Held(usage.current_usage(buckets(), is_exact=is_exact), now, is_exact)
         _held[name] = known
     return known
 

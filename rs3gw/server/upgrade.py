@@ -188,7 +188,7 @@ def _downtime(peers: list[NodeInfo]) -> Check:
     if down:
         return _absence(
             Verdict.FAILED,
-            "; ".join(f"{peer.node_id} is {peer.state_in_words} as well" for peer in down),
+            "; ".join(f"{peer.node_id} is {peer.state_label} as well" for peer in down),
             meaning=" ".join(peer.waits_because for peer in down).strip(),
             advice="Wait until that node is active, or remove it if it is lost.",
         )

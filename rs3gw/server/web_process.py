@@ -80,7 +80,7 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
 
 def reload_certificates(certificate: Certificate | None) -> None:
     if certificates.mode() is not TlsMode.OFF:
-        certificates.own().look()
+        certificates.own().reload()
     if certificate is None:
         return
     try:
@@ -132,7 +132,7 @@ def retire(server: HttpServer, signals: StopSignals, *, tells_peers: bool = True
         quiet_at = clock.monotonic() + settings.RS3GW_DRAIN_SECONDS
         try:
             if tells_peers:
-                joining.say_stopping()
+                joining.announce_stop()
         except (DatabaseError, Rs3gwError):
             logger.exception("cannot notify the other nodes that this one is stopping")
         signals.forced.wait(max(0.0, quiet_at - clock.monotonic()))

@@ -21,7 +21,7 @@ _IN_UPLOAD = "SELECT 1 FROM storage_uploadpart WHERE sha256 = %s LIMIT 1"
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class CheckResult:
     """The result of checking a whole body against its hash.
 
     Attributes:
@@ -77,7 +77,7 @@ def _drop_file(sha256: str, *, older_than: float) -> bool:
     return not blobs.file_path(sha256).exists()
 
 
-def read_file(sha256: str) -> Reading | None:
+def read_file(sha256: str) -> CheckResult | None:
     """Check a large body against its hash; None if this node does not have it."""
     try:
         file = blobs.file_path(sha256).open("rb", buffering=0)
@@ -86,28 +86,30 @@ def read_file(sha256: str) -> Reading | None:
         return None if chunks is None else _verify(chunks, sha256, AT_ENDPOINT)
     except OSError as error:
         problem = f"it cannot be opened: {error.strerror}"
-        return Reading(0, problem, _inode(sha256), is_certain=False)
+        return CheckResult(0, problem, _inode(sha256), is_certain=False)
     with file:
         inode = os.fstat(file.fileno()).st_ino
         return _verify(iter(partial(file.read, file_sums.READ_BYTES), b""), sha256, inode)
 
 
-def read_inline(sha256: str) -> Reading | None:
+def read_inline(sha256: str) -> CheckResult | None:
     """Check a small body against its hash; None if the database does not have it."""
     data = rows.read_inline_unchecked(sha256)
     return None if data is None else _verify([data], sha256, inode=0)
 
 
-def _verify(chunks: Iterable[bytes], sha256: str, inode: int) -> Reading:
+def _verify(chunks: Iterable[bytes], sha256: str, inode: int) -> CheckResult:
     digest, size_bytes = hashlib.sha256(), 0
     try:
         for chunk in chunks:
             digest.update(chunk)
             size_bytes += len(chunk)
     except OSError as error:
-        return Reading(size_bytes, f"it cannot be read: {error.strerror}", inode, is_certain=False)
+        return CheckResult(
+            size_bytes, f"it cannot be read: {error.strerror}", inode, is_certain=False
+        )
     is_intact = digest.hexdigest() == sha256
-    return Reading(size_bytes, "" if is_intact else "its bytes have another hash", inode)
+    return CheckResult(size_bytes, "" if is_intact else "its bytes have another hash", inode)
 
 
 def _inode(sha256: str) -> int:
@@ -117,12 +119,12 @@ def _inode(sha256: str) -> int:
         return 0
 
 
-def aside_directory() -> Path:
+def quarantine_directory() -> Path:
     """Return the directory of damaged bodies."""
     return Path(settings.RS3GW_DATA_DIR) / "quarantine"
 
 
-def set_file_aside(sha256: str, *, inode: int, now_ms: int) -> Path | None:
+def quarantine_file(sha256: str, *, inode: int, now_ms: int) -> Path | None:
     """Move a damaged body to the quarantine; return its new path.
 
     Returns:
@@ -130,7 +132,7 @@ def set_file_aside(sha256: str, *, inode: int, now_ms: int) -> Path | None:
     """
     target = _quarantine_path(sha256, now_ms)
     if inode == AT_ENDPOINT:
-        return target if s3_bodies.set_aside(sha256, target) else None
+        return target if s3_bodies.quarantine(sha256, target) else None
     source = blobs.file_path(sha256)
     try:
         source.replace(target)
@@ -143,7 +145,7 @@ def set_file_aside(sha256: str, *, inode: int, now_ms: int) -> Path | None:
     return target
 
 
-def keep_inline_aside(sha256: str, *, now_ms: int) -> Path | None:
+def quarantine_inline(sha256: str, *, now_ms: int) -> Path | None:
     """Write a damaged small body into the quarantine; its row is left to the caller."""
     data = rows.read_inline_unchecked(sha256)
     if data is None:
@@ -159,7 +161,7 @@ def delete_inline(sha256: str) -> None:
 
 
 def _quarantine_path(sha256: str, now_ms: int) -> Path:
-    directory = aside_directory()
+    directory = quarantine_directory()
     directory.mkdir(parents=True, exist_ok=True)
     return directory / f"{sha256}.{now_ms}"
 

@@ -42,7 +42,7 @@ _DELETE_INLINE = (
 )
 
 
-def is_named(sha256: str) -> bool:
+def is_referenced(sha256: str) -> bool:
     """Return whether anything on this node needs a body."""
     if database.fetch_one(_IS_NAMED, (sha256,) * 4) is not None:
         return True
@@ -108,7 +108,7 @@ def _locked(flags: int) -> Iterator[bool]:
 def _collect_files(cutoff: float) -> int:
     deleted = _empty_trash(cutoff)
     for path in _files(Path(settings.RS3GW_DATA_DIR) / "blobs"):
-        if _is_older(path, cutoff) and not is_named(path.name):
+        if _is_older(path, cutoff) and not is_referenced(path.name):
             _move_to_trash(path, cutoff)
     return deleted
 
@@ -116,7 +116,7 @@ def _collect_files(cutoff: float) -> int:
 def _is_needed_at_endpoint(sha256: str) -> bool:
     """Return whether a body must stay at the endpoint: not when it has moved back to this node."""
     has_moved = settings.RS3GW_BODY_STORE == "file" and is_on_node(sha256)
-    return not has_moved and is_named(sha256)
+    return not has_moved and is_referenced(sha256)
 
 
 def is_on_node(sha256: str) -> bool:
@@ -132,7 +132,7 @@ def _move_to_trash(path: Path, cutoff: float) -> None:
     except FileNotFoundError:
         return
     # The same bytes may have arrived again between the check and the move.
-    if not _is_older(target, cutoff) or is_named(target.name):
+    if not _is_older(target, cutoff) or is_referenced(target.name):
         put_back(target)
 
 
@@ -148,7 +148,7 @@ def put_back(trashed: Path) -> None:
 def _empty_trash(cutoff: float) -> int:
     deleted = 0
     for path in _files(Path(settings.RS3GW_DATA_DIR) / "trash"):
-        if is_named(path.name):
+        if is_referenced(path.name):
             put_back(path)
         elif path.stat().st_ctime < cutoff:
             path.unlink(missing_ok=True)
@@ -166,7 +166,7 @@ def _collect_inline(*, now: float, grace_seconds: float) -> int:
             .values_list("sha256", flat=True)[:BATCH_ROWS]
         )
         for sha256 in batch:
-            if not is_named(sha256):
+            if not is_referenced(sha256):
                 database.execute(_DELETE_INLINE, (sha256, cutoff, *(sha256,) * 4))
                 deleted += 1
         if len(batch) < BATCH_ROWS:

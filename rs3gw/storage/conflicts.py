@@ -34,7 +34,7 @@ BATCH_ROWS = 200
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Move:
+class KeyChange:
     """How the values of a key changed.
 
     Attributes:
@@ -52,7 +52,7 @@ class Move:
     write: Entry | None = None
 
 
-def follow(move: Move) -> None:
+def update_records(move: KeyChange) -> None:
     """Update the conflict records of a key after its values have changed."""
     old_identity, new_identity = (
         identity_of(move.key, [s.stamp for s in values]) if values else ""
@@ -74,7 +74,7 @@ def follow(move: Move) -> None:
         _close(former, clock.utcnow())
 
 
-def _open(identity: str, move: Move, former: ConflictRecord | None) -> None:
+def _open(identity: str, move: KeyChange, former: ConflictRecord | None) -> None:
     if ConflictRecord.objects.filter(identity=identity).exists():
         return
     record = ConflictRecord(identity=identity, bucket_id=move.bucket_id, key=move.key)
@@ -211,7 +211,7 @@ def read_entry(value: ConflictValue) -> Entry | None:
     return entry_from_json(value.entry, value.record.bucket_id, written_at)
 
 
-def judge_again(record: ConflictRecord, rule: str, siblings: Sequence[Sibling]) -> None:
+def reapply_strategy(record: ConflictRecord, rule: str, siblings: Sequence[Sibling]) -> None:
     """Decide a standing conflict by another strategy."""
     was_open = record.state == ConflictState.OPEN
     _apply_strategy(record, rule, siblings)

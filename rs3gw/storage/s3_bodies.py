@@ -140,7 +140,7 @@ def drop(sha256: str, *, older_than: float) -> bool:
     return True
 
 
-def set_aside(sha256: str, target: Path) -> bool:
+def quarantine(sha256: str, target: Path) -> bool:
     """Move a damaged body to a file; return False if it is intact after all, or gone."""
     store, mark = endpoint(), _deleting(sha256)
     if store is None or mark.exists():

@@ -33,8 +33,8 @@ SERVED_STATES = (BucketState.LIVE, BucketState.DELETE_CONFLICT)
 _BUCKET_FIELDS = [field.attname for field in Bucket._meta.concrete_fields]
 _BUCKETS = f"SELECT {', '.join(_BUCKET_FIELDS)} FROM storage_bucket b WHERE "  # noqa: S608
 _BUCKET_SQL = _BUCKETS + "name = %s AND state IN ('live', 'delete_conflict')"
-_LIFE_SQL = _BUCKETS + "incarnation = %s"
-_IS_ONLY_LIFE = (
+_GENERATION_SQL = _BUCKETS + "incarnation = %s"
+_IS_ONLY_GENERATION = (
     " AND create_seq > 0 AND alias_of_id IS NULL "
     "AND NOT EXISTS (SELECT 1 FROM storage_bucket a WHERE a.alias_of_id = b.id)"
 )
@@ -62,7 +62,7 @@ def find_bucket(name: str) -> Bucket | None:
     return None if row is None else _bucket_of(row)
 
 
-def find_life(incarnation: str, *, only: bool = False) -> Bucket | None:
+def find_generation(incarnation: str, *, only: bool = False) -> Bucket | None:
     """Return one incarnation of a bucket, even a deleted one; None if it is unknown.
 
     Args:
@@ -73,7 +73,7 @@ def find_life(incarnation: str, *, only: bool = False) -> Bucket | None:
         ValueError: `incarnation` is no UUID.
     """
     value = Bucket._meta.get_field("incarnation").get_db_prep_value(UUID(incarnation), connection)
-    row = database.fetch_one(_LIFE_SQL + (_IS_ONLY_LIFE if only else ""), (value,))
+    row = database.fetch_one(_GENERATION_SQL + (_IS_ONLY_GENERATION if only else ""), (value,))
     return None if row is None else _bucket_of(row)
 
 

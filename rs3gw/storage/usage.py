@@ -7,7 +7,7 @@ Every change of a bucket adds a row to the index, so a bucket without a new row 
 before `RECOUNT_AFTER`. A row gets its id before its commit, so a count only relies on having seen
 the ids up to the newest one of the previous run.
 
-Quotas need to know what buckets hold now: `held_now` adds the rows that are newer than the count.
+Quotas need what buckets hold now: `current_usage` adds the rows that are newer than the count.
 """
 
 from collections.abc import Sequence
@@ -143,7 +143,7 @@ def _finish(usage: BucketUsage) -> None:
     usage.measured_at = clock.utcnow()
 
 
-def held_now(buckets: Sequence[int], *, is_exact: bool = False) -> Amount:
+def current_usage(buckets: Sequence[int], *, is_exact: bool = False) -> Amount:
     """Return what buckets hold together, with the writes since they were counted.
 
     Objects that were replaced or deleted since then still count, unless `is_exact`: then buckets of

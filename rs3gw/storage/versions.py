@@ -15,7 +15,7 @@ from rs3gw.common.database import execute_many
 from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
 from rs3gw.storage import attributes, commit, conflicts, resolution, rows
 from rs3gw.storage.clock_shards import shard_of
-from rs3gw.storage.conflicts import Move
+from rs3gw.storage.conflicts import KeyChange
 from rs3gw.storage.core.objects import NULL_VERSION, Entry, Settlement
 from rs3gw.storage.core.placing import HERE
 from rs3gw.storage.core.siblings import (
@@ -204,8 +204,8 @@ def _put(entry: Entry, siblings: Sequence[Sibling], inline: bytes | None) -> tup
         rows.upsert_inline(entry.sha256, inline)
     before, after = in_conflict(siblings), in_conflict([*others, incoming])
     if before or after or entry.settles:
-        conflicts.follow(
-            Move(
+        conflicts.update_records(
+            KeyChange(
                 bucket_id=entry.bucket_id,
                 key=entry.key,
                 before=before,
@@ -250,7 +250,9 @@ def take_out(bucket_id: int, key: str, row_ids: Collection[int]) -> None:
     left = [s for s in siblings if s.row_id not in row_ids]
     before, after = in_conflict(siblings), in_conflict(left)
     if before:
-        conflicts.follow(Move(bucket_id=bucket_id, key=key, before=before, after=after))
+        conflicts.update_records(
+            KeyChange(bucket_id=bucket_id, key=key, before=before, after=after)
+        )
     rows.delete_versions(list(row_ids))
     show_latest(bucket_id, key, left)
 
@@ -274,7 +276,7 @@ def decide_again(record: ConflictRecord) -> None:
     if not rivals:
         conflicts.drop([record])
         return
-    conflicts.judge_again(record, resolution.strategy_text(record.bucket_id), rivals)
+    conflicts.reapply_strategy(record, resolution.strategy_text(record.bucket_id), rivals)
     show_latest(record.bucket_id, record.key, siblings)
 
 

@@ -162,7 +162,7 @@ def test_a_page_from_a_bucket_cannot_act_in_the_admin(photos, open_page):
     address = url.split("&response-content-disposition")[0]
     assert address != url
     link = objects_links.make_link(
-        photos, objects_links.Wish(key="evil.html"), endpoint=url.split("/photos/")[0]
+        photos, objects_links.LinkRequest(key="evil.html"), endpoint=url.split("/photos/")[0]
     )
     page.goto(link.url)
     page.locator("#found", has_text="refused").wait_for()

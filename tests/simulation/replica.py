@@ -17,7 +17,7 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.bucket_names import (
     BucketFamily,
-    BucketLife,
+    BucketGeneration,
     BucketStanding,
     delete_context,
     families,
@@ -108,7 +108,7 @@ class Disk:
     lanes: dict[str, LaneRow] = field(default_factory=dict)
     applied: dict[int, AppliedRanges] = field(default_factory=dict)
     keys: dict[tuple[str, str], tuple[Sibling, ...]] = field(default_factory=dict)
-    lives: dict[str, BucketLife] = field(default_factory=dict)
+    lives: dict[str, BucketGeneration] = field(default_factory=dict)
     bodies: dict[str, bytes] = field(default_factory=dict)
     times_applied: dict[Dot, int] = field(default_factory=dict)
 
@@ -217,7 +217,7 @@ class Replica:
         stamp = self._take_stamp(now)
         event = self._event(EventKind.CREATE_BUCKET, stamp, incarnation, name)
         event = replace(event, payload={"owner": owner, "region": "here"})
-        self._know(BucketLife(incarnation=incarnation, name=name, owner=owner, created=stamp))
+        self._know(BucketGeneration(incarnation=incarnation, name=name, owner=owner, created=stamp))
         return self._commit(event, now, frozenset())
 
     def delete_bucket(self, name: str, now: float) -> Write | None:
@@ -426,7 +426,7 @@ class Replica:
         record = batch.bucket_records.get(event.bucket_incarnation)
         if record is not None:
             self._know(
-                BucketLife(
+                BucketGeneration(
                     incarnation=event.bucket_incarnation,
                     name=record["name"],
                     owner=record["owner"],
@@ -441,14 +441,14 @@ class Replica:
         seen = self.disk.lives[event.bucket_incarnation].delete_seen
         return "stale_bucket" if seen.covers(event.actor, event.seq) else outcome
 
-    def _know(self, life: BucketLife) -> None:
+    def _know(self, life: BucketGeneration) -> None:
         known = self.disk.lives.get(life.incarnation)
         self.disk.lives[life.incarnation] = life if known is None else merge_lives(known, life)
 
     def _apply_delete_bucket(self, event: ReplicationEvent) -> None:
         seen = VectorClock.from_json(event.payload["context"])
         for incarnation in event.payload["incarnations"]:
-            life = BucketLife(incarnation=incarnation, name=event.bucket)
+            life = BucketGeneration(incarnation=incarnation, name=event.bucket)
             self._know(deleted(life, event.hlc, seen))
 
     def _join_object(self, event: ReplicationEvent) -> str:

@@ -83,7 +83,7 @@ class Command(ReportCommand):
         )
 
     def _retire(self, directory: Path, options: dict[str, Any]) -> None:
-        authority.load(directory).alone().save(directory)
+        authority.load(directory).without_former().save(directory)
         self.stdout.write(
             f"Copy {directory / authority.TRUST_NAME} to each node: with it, a node no longer "
             "trusts the old authority."

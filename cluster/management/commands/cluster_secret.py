@@ -33,7 +33,9 @@ class Command(ReportCommand):
         elif action == "export":
             self.stdout.write(json.dumps(secret_rotation.export()))
         else:
-            progress = secret_rotation.take(sys.stdin.read()) if action == "take" else None
+            progress = (
+                secret_rotation.import_secrets(sys.stdin.read()) if action == "take" else None
+            )
             progress = progress or secret_rotation.progress()
             self.show(asdict(progress), _lines(progress))
 
@@ -44,7 +46,7 @@ def _lines(progress: Progress) -> Iterator[str]:
         return
     yield from table(COLUMNS, map(_cells, progress.members))
     yield f"\nThis node accepts {' and '.join(progress.accepted)}."
-    yield secret_rotation.news() or "The rotation is finished."
+    yield secret_rotation.status_text() or "The rotation is finished."
 
 
 def _cells(use: MemberUse) -> tuple[str, ...]:

@@ -43,7 +43,7 @@ class Command(ReportCommand):
                 lines.append(f"{node.node_id} is not a member yet. {node.waits_because}")
         if cluster.closed_because:
             lines.append(cluster.closed_because)
-        if differing := shared_settings.in_words(selectors.differing_settings()):
+        if differing := shared_settings.describe(selectors.differing_settings()):
             lines.append(f"All nodes should have the same settings. {differing}")
         self.show({**summary, "nodes": nodes}, lines)
 
@@ -53,4 +53,4 @@ def _cells(node: NodeInfo) -> tuple[str, ...]:
     seen = "this node" if node.is_self else f"{format_duration(silence)} ago"
     member = "yes" if node.is_member else "no"
     built = release(node.version, node.commit)
-    return node.node_id, node.state_in_words, member, node.address, built, seen
+    return node.node_id, node.state_label, member, node.address, built, seen

@@ -8,7 +8,7 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
-from replication.core.schedule_text import in_words
+from replication.core.schedule_text import format_window
 from replication.log import bandwidth
 from replication.log.admin.schedule_field import ScheduleField
 from replication.models import BandwidthLimit, LimitScope
@@ -75,7 +75,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
 
     @admin.display(description="At certain hours")
     def hours(self, limit: BandwidthLimit) -> str:
-        return "; ".join(map(in_words, limit.to_limit().schedule)) or "–"
+        return "; ".join(map(format_window, limit.to_limit().schedule)) or "–"
 
     @admin.display(description="Lifted until", ordering="lifted_until")
     def lifted(self, limit: BandwidthLimit) -> str:

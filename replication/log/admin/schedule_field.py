@@ -53,7 +53,9 @@ class ScheduleField(forms.Field):
             return value
         windows = parse_schedule(value or [])
         zone = windows[0].zone if windows else "UTC"
-        return Typed("\n".join(schedule_text.in_words(window, zone) for window in windows), zone)
+        return Typed(
+            "\n".join(schedule_text.format_window(window, zone) for window in windows), zone
+        )
 
     def to_python(self, value: Any) -> list[dict[str, Any]]:
         try:

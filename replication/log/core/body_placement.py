@@ -165,7 +165,7 @@ def judge(
     return Verdict.KEEP if is_holder else Verdict.OFFER
 
 
-def says_held(*, is_marked: bool, is_on_disk: bool, is_named: bool) -> bool:
+def confirms_copy(*, is_marked: bool, is_on_disk: bool, is_named: bool) -> bool:
     """Return whether a node answers that it has a body.
 
     Read the mark before the disk. Otherwise a body could be confirmed that was marked, dropped and
@@ -284,7 +284,7 @@ def next_walk(
     return None
 
 
-def rest_seconds(worked_seconds: float, tranquility: float) -> float:
+def pause_seconds(worked_seconds: float, tranquility: float) -> float:
     """Return how long to sleep after some work; with a tranquility of 2, twice as long."""
     return max(0.0, worked_seconds) * max(0.0, tranquility)
 

@@ -1,16 +1,16 @@
 """Decides which bucket has a name if several nodes create and delete it.
 
-A name may have several lives, from a creation to a deletion, each with an incarnation of its own.
-Nodes only learn more about a life: its creation, and what its deletes had seen. Everything else is
-computed from all lives of a name and the objects in them, so nodes that know the same serve the
-same buckets.
+A name may have several generations, each from a creation to a deletion and with its own id, the
+incarnation. Nodes only learn more about a generation: its creation, and what its deletes had seen.
+All else is computed from the generations of a name and their objects, so nodes that know the same
+serve the same buckets.
 
-- The lives of one name and owner are one bucket with one content, a family. New events name its
-home: the smallest incarnation that was not deleted.
-- A delete removes what it had seen and nothing else. If all lives were deleted but an object is
-left, the bucket stays in state `delete_conflict` until a person decides.
+- The generations of one name and owner are one bucket with one content, a family. New events name
+  its home: the smallest incarnation that was not deleted.
+- A delete removes what it had seen and nothing else. If all generations were deleted but an object
+  is left, the bucket stays in state `delete_conflict` until a person decides.
 - If two owners have the name at the same time, the earlier creation keeps it and the other bucket
-is renamed. "At the same time" means that neither creation follows the other's deletion.
+  is renamed. "At the same time" means that neither creation follows the other's deletion.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -31,11 +31,11 @@ class BucketStanding(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class BucketLife:
-    """One life of a bucket name.
+class BucketGeneration:
+    """One generation of a bucket name.
 
     Attributes:
-        incarnation: A UUID that identifies this life on all nodes.
+        incarnation: A UUID that identifies this generation on all nodes.
         name: The name under which it was created.
         owner: Who created it; "" while only its delete has arrived.
         created: Stamp of the creation; None while only its delete has arrived.
@@ -53,7 +53,7 @@ class BucketLife:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BucketFamily:
-    """All lives of one name and owner, which are one bucket.
+    """All generations of one name and owner, which are one bucket.
 
     Attributes:
         name: The name that clients use; another one if the bucket lost its own.
@@ -90,65 +90,76 @@ def delete_context(
 
 
 def families(
-    lives: Iterable[BucketLife], showing: Collection[tuple[str, str]]
+    generations: Iterable[BucketGeneration], showing: Collection[tuple[str, str]]
 ) -> list[BucketFamily]:
-    """Return the buckets of these lives, including deleted ones, ascending by name and owner.
+    """Return the buckets of these generations, including deleted ones, ascending by name and owner.
 
     Args:
-        lives: All lives of some names. A life without a creation belongs to no bucket yet.
+        generations: All of some names. One without a creation belongs to no bucket yet.
         showing: Name and owner of the buckets in which readers would see an object.
     """
-    members: dict[tuple[str, str], list[BucketLife]] = {}
-    for life in lives:
-        if life.created is not None:
-            members.setdefault((life.name, life.owner), []).append(life)
+    members: dict[tuple[str, str], list[BucketGeneration]] = {}
+    for generation in generations:
+        if generation.created is not None:
+            members.setdefault((generation.name, generation.owner), []).append(generation)
     holders = {
         key: _name_holders(family, is_showing=key in showing) for key, family in members.items()
     }
-    current_holders = {life.incarnation for family in holders.values() for life in family}
+    current_holders = {
+        generation.incarnation for family in holders.values() for generation in family
+    }
     first: set[str] = set()
     for name in {name for name, _ in members}:
-        rivals = [life for key, family in members.items() if key[0] == name for life in family]
+        rivals = [
+            generation for key, family in members.items() if key[0] == name for generation in family
+        ]
         first |= _first_with_name(rivals, current_holders)
     return [_family(key, members[key], holders[key], first) for key in sorted(members)]
 
 
-def _name_holders(lives: Sequence[BucketLife], *, is_showing: bool) -> list[BucketLife]:
-    """Return the lives that hold the name: those not deleted, or the last if an object is left."""
-    alive = [life for life in lives if not life.deleted_hlc]
+def _name_holders(
+    generations: Sequence[BucketGeneration], *, is_showing: bool
+) -> list[BucketGeneration]:
+    """Return the undeleted generations, or else the last one if an object is left."""
+    alive = [generation for generation in generations if not generation.deleted_hlc]
     if alive or not is_showing:
         return alive
-    return [max(lives, key=_deletion_order)]
+    return [max(generations, key=_deletion_order)]
 
 
-def _first_with_name(rivals: Iterable[BucketLife], current_holders: Collection[str]) -> set[str]:
-    """Return the lives that were alone with the name when they were created."""
-    kept: list[BucketLife] = []
-    for life in sorted(rivals, key=_creation_order):
-        created_hlc = _creation_order(life)[0]
+def _first_with_name(
+    rivals: Iterable[BucketGeneration], current_holders: Collection[str]
+) -> set[str]:
+    """Return the generations that were alone with the name when they were created."""
+    kept: list[BucketGeneration] = []
+    for generation in sorted(rivals, key=_creation_order):
+        created_hlc = _creation_order(generation)[0]
         is_free = all(
-            other.owner == life.owner
+            other.owner == generation.owner
             or (other.incarnation not in current_holders and other.deleted_hlc < created_hlc)
             for other in kept
         )
         if is_free:
-            kept.append(life)
-    return {life.incarnation for life in kept}
+            kept.append(generation)
+    return {generation.incarnation for generation in kept}
 
 
 def _family(
     key: tuple[str, str],
-    lives: Sequence[BucketLife],
-    holders: Sequence[BucketLife],
+    generations: Sequence[BucketGeneration],
+    holders: Sequence[BucketGeneration],
     first: Collection[str],
 ) -> BucketFamily:
     name, owner = key
-    home = min(holders or [max(lives, key=_deletion_order)], key=lambda life: life.incarnation)
+    home = min(
+        holders or [max(generations, key=_deletion_order)],
+        key=lambda generation: generation.incarnation,
+    )
     seen = VectorClock()
-    for life in lives:
-        seen = seen.merge(life.delete_seen)
+    for generation in generations:
+        seen = seen.merge(generation.delete_seen)
     standing = BucketStanding.DELETED
-    if holders and not any(life.incarnation in first for life in holders):
+    if holders and not any(generation.incarnation in first for generation in holders):
         standing = BucketStanding.RENAMED
         name = conflict_name(name, home.incarnation)
     elif holders:
@@ -158,19 +169,19 @@ def _family(
         name=name,
         owner=owner,
         home=home.incarnation,
-        incarnations=tuple(sorted(life.incarnation for life in lives)),
+        incarnations=tuple(sorted(generation.incarnation for generation in generations)),
         standing=standing,
         seen=seen,
     )
 
 
-def _creation_order(life: BucketLife) -> tuple[int, int, int]:
-    assert life.created is not None
-    return life.created.order_key()
+def _creation_order(generation: BucketGeneration) -> tuple[int, int, int]:
+    assert generation.created is not None
+    return generation.created.order_key()
 
 
-def _deletion_order(life: BucketLife) -> tuple[int, str]:
-    return (life.deleted_hlc, life.incarnation)
+def _deletion_order(generation: BucketGeneration) -> tuple[int, str]:
+    return (generation.deleted_hlc, generation.incarnation)
 
 
 def conflict_name(name: str, incarnation: str) -> str:

@@ -15,7 +15,7 @@ import zstandard
 
 from cluster.core import protocol
 from replication.core.events import MalformedEvent, ReplicationEvent, UnknownEventKind
-from replication.core.failures import Cause, tell
+from replication.core.failures import Cause, reason_text
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.siblings import Newer
 
@@ -134,9 +134,13 @@ def _read(header: Mapping[str, Any], tail: bytes) -> Batch:
         try:
             events.append(ReplicationEvent.from_wire(wire))
         except UnknownEventKind as error:
-            unknown.append((int(wire["actor"]), int(wire["seq"]), tell(Cause.NEEDS_UPGRADE, error)))
+            unknown.append(
+                (int(wire["actor"]), int(wire["seq"]), reason_text(Cause.NEEDS_UPGRADE, error))
+            )
         except MalformedEvent as error:
-            unknown.append((int(wire["actor"]), int(wire["seq"]), tell(Cause.MALFORMED, error)))
+            unknown.append(
+                (int(wire["actor"]), int(wire["seq"]), reason_text(Cause.MALFORMED, error))
+            )
     return Batch(
         sender_node=str(header["node"]),
         sender_region=str(header["region"]),

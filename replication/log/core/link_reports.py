@@ -11,7 +11,7 @@ NAME_CHARS_MAX = 63
 PROBLEM_CHARS_MAX = 200
 
 
-class Way(StrEnum):
+class LinkStatus(StrEnum):
     """The state of a link, the worst last."""
 
     GOES = "goes"
@@ -33,7 +33,7 @@ class ReportedLink:
 
     kind: str
     destination: str
-    way: Way = Way.GOES
+    way: LinkStatus = LinkStatus.GOES
     waiting: int = 0
     waiting_bytes: int = 0
     lag_seconds: float = 0.0
@@ -67,7 +67,7 @@ def _reported_link(fields: object) -> ReportedLink:
     return ReportedLink(
         kind=kind,
         destination=destination,
-        way=Way(way),
+        way=LinkStatus(way),
         waiting=int(waiting),
         waiting_bytes=int(waiting_bytes),
         lag_seconds=lag,
@@ -102,7 +102,7 @@ def of_region(
         ReportedLink(
             kind="region",
             destination=name,
-            way=max((link.way for link in links), key=list(Way).index),
+            way=max((link.way for link in links), key=list(LinkStatus).index),
             waiting=sum(link.waiting for link in links),
             waiting_bytes=sum(link.waiting_bytes for link in links),
             lag_seconds=max(0.0, *(link.lag_seconds for link in links)),

@@ -4,7 +4,7 @@ import argparse
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from replication.regions.tracing import Question, trace
+from replication.regions.tracing import TraceQuery, trace
 from rs3gw.common.report import ReportCommand, add_json
 
 
@@ -18,7 +18,7 @@ class Command(ReportCommand):
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        question = Question(
+        question = TraceQuery(
             bucket=options["bucket"], key=options["key"], version_id=options["version_id"]
         )
         result = trace(question)

@@ -17,7 +17,7 @@ from replication.log.errors import ControlError
 from replication.log.quorum_reads import entries_of
 from replication.regions import conflicts
 from replication.regions.core.trace_summary import summarise
-from replication.regions.tracing import Question, trace
+from replication.regions.tracing import TraceQuery, trace
 from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pages import respond
@@ -96,7 +96,7 @@ def undoing_write(record: ConflictRecord) -> str:
 def places(record: ConflictRecord) -> list[dict[str, str]]:
     """Return what each node and region serves now, by the names of the writes."""
     try:
-        summary = summarise(trace(Question(bucket=record.bucket.name, key=record.key)))
+        summary = summarise(trace(TraceQuery(bucket=record.bucket.name, key=record.key)))
     except Rs3gwError as error:
         return [{"name": record.bucket.name, "text": error.message, "tone": "bad"}]
     labels = {side["write"]: f"The version of {side['label']}" for side in sides(record)}

@@ -13,7 +13,7 @@ from replication.models import ReplicationRegion
 from replication.regions import pauses
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import MomentField
-from rs3gw.common.pages import back, page, respond
+from rs3gw.common.pages import page, redirect_back, respond
 
 may_pause = permission_required("replication.change_lane", raise_exception=True)
 
@@ -70,4 +70,4 @@ def resume(request: HttpRequest) -> HttpResponse:
         messages.success(request, f"Resumed replication to {', '.join(names)}.")
     except Rs3gwError as error:
         messages.error(request, error.message)
-    return back(request)
+    return redirect_back(request)

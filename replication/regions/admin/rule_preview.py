@@ -16,7 +16,7 @@ from replication.regions import region_writes
 from replication.regions.admin.filter_field import FilterWidget, editors_context
 from replication.regions.core.conditions import Conditions
 from replication.regions.core.rule_wording import SINCE
-from replication.regions.insight.draft import look_at, parse_tags
+from replication.regions.insight.draft import parse_tags, preview_draft
 from rs3gw.common import clock, hlc
 from rs3gw.common.admin import AdminMixin
 from rs3gw.common.pages import respond
@@ -77,7 +77,7 @@ class RulePreviewMixin(AdminMixin):
             if invalid := [name for name in form.errors if name != "name"]:
                 return {"missing": [(_label(form, name), form.errors[name]) for name in invalid]}
             rule = _rule_of(form)
-        draft = look_at(
+        draft = preview_draft(
             rule,
             key=request.POST.get("try-key", "").replace("\0", "")[:KEY_CHARS_MAX],
             tags=parse_tags(request.POST.get("try-tags", "")),

@@ -27,13 +27,13 @@ from replication.regions import region_writes
 from replication.regions.admin.filter_field import FilterField
 from replication.regions.admin.rule_history import RuleHistoryMixin
 from replication.regions.admin.rule_preview import RulePreviewMixin
-from replication.regions.core.rule_wording import words_of
+from replication.regions.core.rule_wording import describe_filter
 from replication.regions.insight import preview
 from replication.regions.insight.rule_states import states
 from rs3gw.common.admin import AdminMixin, ServiceModelAdmin, badge, long_text
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import DurationField, RateField
-from rs3gw.common.pages import back
+from rs3gw.common.pages import redirect_back
 from rs3gw.common.undo import Undo, show_success
 from rs3gw.common.units import format_duration
 from rs3gw.storage import selectors
@@ -72,7 +72,7 @@ class RuleListMixin(AdminMixin):
 
     @admin.display(description="Objects")
     def objects(self, rule: BucketReplicationConfig) -> SafeString | str:
-        text = words_of(ReplicationFilter.from_json(rule.filter))
+        text = describe_filter(ReplicationFilter.from_json(rule.filter))
         return long_text(text[:1].upper() + text[1:] if text else "All")
 
     @admin.display(description="From and to", ordering="bucket")
@@ -136,7 +136,7 @@ class RuleListMixin(AdminMixin):
             show_success(request, message, Undo(url, "rule", rule.name))
         except Rs3gwError as error:
             messages.error(request, error.message)
-        return back(request, f"admin:{_NAME}_changelist")
+        return redirect_back(request, f"admin:{_NAME}_changelist")
 
 
 class RuleForm(forms.ModelForm):  # type: ignore[type-arg]

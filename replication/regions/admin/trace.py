@@ -16,7 +16,7 @@ from replication.models import DestinationKind
 from replication.regions.copying import single_object
 from replication.regions.core.timeline import steps
 from replication.regions.core.trace_summary import newest_of, summarise
-from replication.regions.tracing import Question, trace
+from replication.regions.tracing import TraceQuery, trace
 from rs3gw.common import identity
 from rs3gw.common.admin import trace_url
 from rs3gw.common.errors import Rs3gwError
@@ -62,7 +62,7 @@ def trace_page(request: HttpRequest) -> HttpResponse:
 
 
 def _trace_context(data: dict[str, str]) -> dict[str, Any]:
-    question = Question(
+    question = TraceQuery(
         bucket=data["bucket"], key=data["key"], version_id=data["version_id"] or None
     )
     try:

@@ -13,7 +13,7 @@ from replication.regions.core.outage import Outage
 from replication.regions.core.preview import Leaving
 from replication.regions.core.topology import Place
 from replication.regions.insight import canaries, outage, topology
-from replication.regions.insight.draft import Calls, S3Call, look_at
+from replication.regions.insight.draft import Calls, S3Call, preview_draft
 from replication.regions.insight.outage import Answer
 from replication.regions.insight.preview import Preview, Trial
 from replication.regions.region_writes import checked_rule
@@ -79,7 +79,7 @@ class RulePreviewView(APIView):
         rule, _ = checked_rule(**{"name": "", **data})
         if copies_existing is False:
             rule = replace(rule, since_hlc=hlc.pack(clock.now_ms()))
-        draft = look_at(rule, key=key, tags=tags)
+        draft = preview_draft(rule, key=key, tags=tags)
         values = {name: getattr(draft, name) for name in ("words", "notes", "tried", "calls")}
         return {**asdict(draft.preview), **values}
 

@@ -8,7 +8,7 @@ from rest_framework.views import APIView
 from replication.regions.api.jobs import CopyJobSerializer
 from replication.regions.copying import single_object
 from replication.regions.core.trace_summary import Explained
-from replication.regions.tracing import Question, trace
+from replication.regions.tracing import TraceQuery, trace
 from rs3gw.common.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.storage.selectors import get_bucket
 
@@ -122,7 +122,7 @@ class TraceView(APIView):
     @operation("trace", query=TraceQuerySerializer, answer=TraceSerializer)
     def get(self, request: Request, data: Data) -> Response:
         """Ask all members and destination regions for a key, and report what is missing."""
-        return Response(trace(Question(**data)))
+        return Response(trace(TraceQuery(**data)))
 
 
 class CopyOnceSerializer(Serializer):

@@ -14,7 +14,7 @@ from replication.log.outbox import LogEntry
 from replication.log.senders import Original, Parcel
 from replication.models import AppliedActor, Register
 from replication.regions.core.copies import ATTRIBUTE, change_detail
-from replication.regions.core.rewriting import brought_back, new_key
+from replication.regions.core.rewriting import new_key, restoration
 from rs3gw.common import database, hlc, identity, request_ids
 from rs3gw.storage import clock_shards, rows
 from rs3gw.storage.core.attributes import TAGGING, Attribute
@@ -172,7 +172,7 @@ def _of_entry(selection: Selection, page: Page, entry: Entry) -> Iterator[Origin
     changes = page.changes.get((entry.actor, entry.seq), ())
     event = entries.entry_event(entry, selection.bucket, origin_region=region)
     if not entry.is_tombstone:
-        event = brought_back(event, decided_hlc(selection.ranked, tagged_hlc(changes)))
+        event = restoration(event, decided_hlc(selection.ranked, tagged_hlc(changes)))
     yield from _original(selection, entry_item(entry), event)
     for change in changes:
         event = entries.attribute_event(

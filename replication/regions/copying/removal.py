@@ -5,7 +5,7 @@ deleted here. This region writes each such delete again, as a new change that su
 version, and replicates it normally.
 
 After a rule was edited, a job walks the local bucket and withdraws each copy that the old rule sent
-and no current rule sends (`replication.regions.core.rewriting.taken_away`). A withdrawn copy can be
+and no current rule sends (`replication.regions.core.rewriting.withdrawal`). A withdrawn copy can be
 restored later. Versions that the other region wrote itself are kept.
 """
 
@@ -37,7 +37,7 @@ from replication.models import (
 from replication.regions.copying import originals
 from replication.regions.copying.originals import Page, Selection, parcel_of, tagged_hlc
 from replication.regions.copying.sending import send
-from replication.regions.core.rewriting import choose_former, place_of, taken_away
+from replication.regions.core.rewriting import choose_former, place_of, withdrawal
 from replication.regions.delete_guard import REASON
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.vector_clock import VectorClock
@@ -146,7 +146,7 @@ def remove_copies(turn: Turn[CopyJob], sender: Sender) -> None:
     copies = _copies(job, bucket)
     if not job.total_objects:
         job.total_objects = ObjectVersion.objects.filter(bucket=bucket).count()
-    while turn.goes_on():
+    while turn.should_continue():
         if _has_held_deletes(job):
             turn.set_error(HELD.format(region=job.region))
             return
@@ -218,7 +218,7 @@ def _withdrawals(copies: _Copies, page: Page) -> Iterator[Parcel]:
             event = entries.entry_event(
                 entry, copies.bucket, origin_region=copies.region_of(entry.actor)
             )
-            event = taken_away(event, decided, hides_older=hides_older)
+            event = withdrawal(event, decided, hides_older=hides_older)
             yield parcel_of(event, _removal_rule(copies, rule, entry.key))
 
 

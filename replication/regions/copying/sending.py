@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from django.conf import settings
 
-from replication.core.failures import Cause, in_words, read, tell
+from replication.core.failures import Cause, explain, read, reason_text
 from replication.core.rules import PriorityClass, Rule
 from replication.jobs.turns import Turn
 from replication.log import flow_control
@@ -60,7 +60,7 @@ def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict
         key, answer = next(iter(failed.items()))
         turn.set_error(
             f"{len(failed)} were not accepted by the destination, such as {key or 'a setting'}: "
-            f"{in_words(*read(answer))}"
+            f"{explain(*read(answer))}"
         )
     return failed
 
@@ -89,7 +89,10 @@ def _send_batch(
         parcel.event.kind in OBJECT_KINDS and result is not None and result.code in DELIVERED_CODES
         for parcel, result in zip(batch, answers, strict=True)
     )
-    return [("retry", tell(Cause.NO_ANSWER)) if r is None else (r.code, r.reason) for r in answers]
+    return [
+        ("retry", reason_text(Cause.NO_ANSWER)) if r is None else (r.code, r.reason)
+        for r in answers
+    ]
 
 
 def _within_limits(

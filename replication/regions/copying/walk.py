@@ -22,7 +22,7 @@ from replication.regions.copying import originals, remote_index, removal
 from replication.regions.copying.originals import Selection
 from replication.regions.copying.sending import send
 from replication.regions.core.copies import Answer, Span, judge
-from replication.regions.core.rewriting import passage_of
+from replication.regions.core.rewriting import route_of
 from rs3gw.common import clock, hlc
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ObjectState, ObjectVersion
@@ -64,7 +64,7 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
             job.cursor_bucket, job.cursor_key = selection.bucket.name, ""
         if not job.cursor_key and not job.is_dry_run:
             send(turn, sender, originals.settings_of(selection))
-        while turn.goes_on():
+        while turn.should_continue():
             job.cursor_key = _compare_next(turn, sender, selection)
             turn.save()
             if not job.cursor_key:
@@ -131,7 +131,7 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
         has_same_keys=selection.has_same_keys,
         since_hlc=bucket_state.served_since_hlc(selection.bucket),
     )
-    passage = passage_of(selection.ranked[0], settings.RS3GW_REGION)
+    passage = route_of(selection.ranked[0], settings.RS3GW_REGION)
     incarnation = passage.incarnation(str(selection.bucket.incarnation))
     answer = remote_index.compare(sender, passage.other_bucket, incarnation, span, expected)
     # Two buckets may be copied to one: leave out the versions of the other one.

@@ -49,7 +49,7 @@ def work() -> bool:
     return work_on_all(job for job in waiting_longest if is_ours(job.name, job.node))
 
 
-def is_anything_there() -> bool:
+def has_work() -> bool:
     """Return whether any rule, job or held delete exists."""
     return (
         BucketReplicationConfig.objects.exists()

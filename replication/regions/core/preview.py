@@ -46,7 +46,7 @@ class Tally:
             if is_new and len(self.unmatched) < SAMPLES_MAX:
                 self.unmatched.append(Sample(facts.key, facts.size_bytes, reason))
             return
-        decides = deciding(self.rule, self.others, facts)
+        decides = winning_rule(self.rule, self.others, facts)
         if decides is not self.rule:
             self.overlaps[decides.name] = self.overlaps.get(decides.name, 0) + 1
             return
@@ -56,7 +56,7 @@ class Tally:
             self.matched.append(Sample(facts.key, facts.size_bytes, "it matches"))
 
 
-def deciding(rule: Rule, others: Sequence[Rule], facts: Facts) -> Rule:
+def winning_rule(rule: Rule, others: Sequence[Rule], facts: Facts) -> Rule:
     """Return the rule that wins for an object, among `rule` and the others to its region."""
     rivals = [other for other in others if other.is_enabled]
     ranked = by_rank([rule, *rivals])

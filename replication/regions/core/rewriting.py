@@ -68,7 +68,7 @@ class Passage:
         return str(UUID(int=UUID(own).int ^ int.from_bytes(mask, "big")))
 
 
-def passage_of(rule: Rule, own_region: str) -> Passage:
+def route_of(rule: Rule, own_region: str) -> Passage:
     return Passage(own_region, rule.bucket, rule.region, rule.target_bucket)
 
 
@@ -159,7 +159,7 @@ def digest_of(steps: Sequence[Step]) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
-def taken_away(
+def withdrawal(
     event: ReplicationEvent, decided_hlc: int, *, hides_older: bool = False
 ) -> ReplicationEvent:
     """Return the event that withdraws a version's copy from the destination.
@@ -188,7 +188,7 @@ def taken_away(
     )
 
 
-def brought_back(event: ReplicationEvent, decided_hlc: int) -> ReplicationEvent:
+def restoration(event: ReplicationEvent, decided_hlc: int) -> ReplicationEvent:
     """Return the event that restores a removed copy, which is wanted since `decided_hlc`."""
     placing = max(placed(decided_hlc, is_here=True), int(event.payload.get(PLACED, HERE)))
     return replace(event, payload={**event.payload, COPIED: True, PLACED: placing})
@@ -228,7 +228,7 @@ def reshape(event: ReplicationEvent, rule: Rule, *, own_region: str) -> Replicat
     keeps_name = event.bucket == rule.bucket == rule.target_bucket
     if keeps_name and not rule.transforms and not rule.storage_class:
         return event
-    passage = passage_of(rule, own_region)
+    passage = route_of(rule, own_region)
     payload = dict(event.payload)
     if event.kind == EventKind.DELETE_BUCKET and isinstance(payload.get("incarnations"), list):
         payload["incarnations"] = [passage.incarnation(one) for one in payload["incarnations"]]

@@ -27,7 +27,7 @@ _PHRASES: Mapping[str, tuple[str, str]] = {
 SINCE = "since_hlc"
 
 
-def words_of(objects: ReplicationFilter) -> str:
+def describe_filter(objects: ReplicationFilter) -> str:
     """Return what a filter asks for, such as `the key starts with “a/”`; "" for all objects."""
     return " and ".join(_requirements(objects))
 
@@ -58,7 +58,7 @@ def _excluded(objects: ReplicationFilter) -> str:
     inner = (*objects.parts, *objects.any_of, *objects.none_of)
     if len(items) == 1 and not inner:
         return _phrase(items[0], is_negated=True)
-    return f"not ({words_of(objects) or 'any object'})"
+    return f"not ({describe_filter(objects) or 'any object'})"
 
 
 def _phrase(item: Condition, *, is_negated: bool) -> str:
@@ -91,12 +91,12 @@ def notes_of(rule: Rule) -> list[str]:
 def format_option(name: str, value: Any) -> str:
     """Format an option's value from a rule's register for people."""
     if name == "filter":
-        return words_of(ReplicationFilter.from_json(value)) or "all objects"
+        return describe_filter(ReplicationFilter.from_json(value)) or "all objects"
     if name == "bandwidth_bytes_per_second":
         return format_rate(value) if value else "no limit"
     if name == "schedule":
         with suppress(BadLimit):
-            return "; ".join(map(schedule_text.in_words, parse_schedule(value))) or "none"
+            return "; ".join(map(schedule_text.format_window, parse_schedule(value))) or "none"
     if name == "rpo_seconds":
         return format_duration(value) if value else "none"
     if isinstance(value, bool) or name == "since_hlc":

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any
 
-from replication.core.failures import in_words
+from replication.core.failures import explain
 from rs3gw.common.hlc import physical_ms
 from rs3gw.common.units import format_duration
 
@@ -120,7 +120,7 @@ class Leg:
     @property
     def explanation(self) -> str:
         """Return why the change has not arrived yet."""
-        return in_words(self.cause, self.reason).strip().rstrip(".")
+        return explain(self.cause, self.reason).strip().rstrip(".")
 
     def to_json(self) -> dict[str, Any]:
         return {

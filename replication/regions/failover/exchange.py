@@ -116,11 +116,11 @@ def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
             newer.append(decision)
     if not newer:
         return
-    with trail.gathering() as changes:
+    with trail.collect_changes() as changes:
         decisions.record(region, newer)
     if changes and not all(decision.bucket.startswith(DRILL_PREFIX) for decision in newer):
         who = f"region {region}"
-        audit.record(audit.Doing(who=who, via="api", action=f"POST {PATH}", changes=changes))
+        audit.record(audit.Action(who=who, via="api", action=f"POST {PATH}", changes=changes))
 
 
 def is_common(region: str, bucket: str) -> bool:

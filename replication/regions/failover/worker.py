@@ -34,7 +34,7 @@ ABANDONED_SECONDS = drills.SECONDS_MAX + 120
 _threads: dict[str, threading.Thread] = {}
 
 
-def tend() -> None:
+def supervise() -> None:
     """Start missing threads, and clean up after ended agreements and drills."""
     partners = exchange.partners()
     for region in partners:
@@ -81,7 +81,7 @@ def _watch_region(region: str) -> None:
             exchange.sync(region)
             if _is_coordinator():
                 take_steps(region)
-            tend_drills(region)
+            run_drills(region)
             seen, due_at = known, clock.monotonic() + REPORT_SECONDS
         release_connections()
         clock.sleep(STEP_SECONDS)
@@ -115,7 +115,7 @@ def take_steps(region: str) -> None:
             exchange.sync(region)
 
 
-def tend_drills(region: str) -> None:
+def run_drills(region: str) -> None:
     """Run this node's drills, fail the interrupted ones, and order the next one by schedule."""
     # Read first: a drill saves its result before its thread ends.
     alive = set(_threads)

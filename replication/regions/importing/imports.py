@@ -189,7 +189,7 @@ class _Walk:
     def run(self) -> None:
         if self._job.phase in ("", Phase.READY):
             self._begin(Phase.LAST if self._job.phase else Phase.COUNT)
-        while self._turn.goes_on():
+        while self._turn.should_continue():
             keys, is_last = self._page()
             if self._job.phase == Phase.COUNT:
                 self._count(keys)
@@ -244,7 +244,7 @@ class _Walk:
     def _copy(self, keys: Sequence[Sequence[Listed]], *, is_last: bool) -> bool:
         """Bring some keys up to date; return False when the turn ended before the last of them."""
         for start in range(0, len(keys), KEYS_AT_ONCE):
-            if start and not self._turn.goes_on():
+            if start and not self._turn.should_continue():
                 return False
             chunk = keys[start : start + KEYS_AT_ONCE]
             before = self._job.cursor_key

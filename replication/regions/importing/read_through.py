@@ -77,7 +77,7 @@ def seek(
 ) -> Entry | None:
     """Return an object that has not arrived yet; None if the source does not have it either.
 
-    Without `is_stored`, the result may be `is_away`. `held` is the imported version that the caller
+    Without `is_stored`, the result may be `is_at_source`. `held` is the imported version that the caller
     has found here.
 
     Raises:
@@ -102,7 +102,7 @@ def seek(
         if source_object is None:
             return None
         if not is_stored:
-            return _away(bucket, source_object)
+            return _entry_at_source(bucket, source_object)
         consistency.preflight(bucket)
         with suppress(Overtaken):
             import_version(source, bucket, source_object.listed, Transfer())
@@ -139,12 +139,12 @@ def _seek_exact(
         source_object = source.head(key, listed.version_id)
     if source_object is None:
         raise SourceUnavailable
-    away = _away(bucket, source_object)
+    away = _entry_at_source(bucket, source_object)
     return replace(away, headers=replace(away.headers, lock=source_object.lock))
 
 
 def fetch(bucket: Bucket, entry: Entry) -> Entry:
-    """Store an object that `is_away` and return its entry; raises the errors of `seek`.
+    """Store an object that `is_at_source` and return its entry; raises the errors of `seek`.
 
     A large object stays at the source, and so does one whose older versions must be imported first.
     """
@@ -158,12 +158,12 @@ def fetch(bucket: Bucket, entry: Entry) -> Entry:
     return selectors.find_version(bucket, entry.key) or entry
 
 
-def is_away(entry: Entry) -> bool:
+def is_at_source(entry: Entry) -> bool:
     """Return whether an object is known from its source only."""
     return entry.row_id is None and bool(entry.headers.imported)
 
 
-def open_away(bucket: Bucket, entry: Entry, start: int, length: int) -> Iterator[bytes]:
+def open_at_source(bucket: Bucket, entry: Entry, start: int, length: int) -> Iterator[bytes]:
     """Stream a range from the source; raise `SourceUnavailable` if it fails or has changed."""
     job = _imports.get().get(bucket.name)
     if job is None:
@@ -210,7 +210,7 @@ def _connected(job: CopyJob) -> Iterator["Source"]:
         _fetches.release()
 
 
-def _away(bucket: Bucket, source_object: Found) -> Entry:
+def _entry_at_source(bucket: Bucket, source_object: Found) -> Entry:
     return Entry(
         bucket_id=bucket.pk,
         key=source_object.listed.key,

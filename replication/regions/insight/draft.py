@@ -8,7 +8,7 @@ from django.conf import settings
 from replication.core.rules import Rule
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions.core.rule_commands import NoMirror, mirrored, rest_call
-from replication.regions.core.rule_wording import notes_of, words_of
+from replication.regions.core.rule_wording import describe_filter, notes_of
 from replication.regions.insight.preview import Preview, Trial, preview, try_key
 
 # Shell variables in the commands: the page does not know by which address a node is reached.
@@ -93,13 +93,13 @@ class Draft:
     calls: Calls
 
 
-def look_at(
+def preview_draft(
     rule: Rule, *, key: str = "", tags: Mapping[str, str], seconds_max: float | None = None
 ) -> Draft:
     """Preview an unsaved rule, and test it with `key`; raise `ControlError` without its bucket."""
     return Draft(
         rule=rule,
-        words=words_of(rule.filter),
+        words=describe_filter(rule.filter),
         notes=tuple(notes_of(rule)),
         preview=preview(rule, seconds_max=seconds_max),
         tried=try_key(rule, key, tags) if key else None,

@@ -14,7 +14,7 @@ from replication.log.entries import facts_of_entry
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, Lane, ReplicationRegion
 from replication.regions import routing
-from replication.regions.core.preview import Leaving, Sample, Tally, deciding, time_left_seconds
+from replication.regions.core.preview import Leaving, Sample, Tally, time_left_seconds, winning_rule
 from replication.regions.core.rewriting import choose_former, may_leave
 from rs3gw.common import clock, database
 from rs3gw.storage import rows, selectors
@@ -90,7 +90,7 @@ def try_key(rule: Rule, key: str, tags: Mapping[str, str]) -> Trial:
         facts = replace(facts, tags=tags)
     reason = rule.filter.mismatch(facts) if rule.is_enabled else "the rule is off"
     if not reason:
-        winner = deciding(rule, _rivals(rule), facts)
+        winner = winning_rule(rule, _rivals(rule), facts)
         if winner is not rule:
             reason = f"the rule {winner.name} has a higher priority, and decides"
     return Trial(key=key, is_sent=not reason, reason=reason, is_there=entry is not None)

@@ -105,7 +105,7 @@ def connect(region: ReplicationRegion, bucket: str) -> Connection:
     )
 
 
-def is_there(connection: Connection, name: str) -> bool:
+def exists(connection: Connection, name: str) -> bool:
     """Return whether a bucket exists; this needs fewer permissions than creating it again."""
     with ignoring(is_absent):
         connection.client.head_bucket(Bucket=name)

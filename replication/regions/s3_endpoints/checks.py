@@ -79,7 +79,7 @@ class Checks(FeatureTests):
         return self.checks
 
     def _find_bucket(self) -> str:
-        if buckets.is_there(self._connection, self._bucket):
+        if buckets.exists(self._connection, self._bucket):
             return f"{self._bucket} is there"
         if not self._connection.creates_buckets:
             raise CheckFailed(f"{self._bucket} is missing and may not be created")

@@ -17,7 +17,7 @@ from botocore.exceptions import ConnectionError as BotocoreConnectionError
 from django.db import OperationalError
 
 from cluster.errors import PeerError, PeerUnreachable
-from replication.core.failures import Cause, tell
+from replication.core.failures import Cause, reason_text
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.lanes import UNFINISHED_CODE
 from replication.log.errors import DestinationRefused, EventRefused, KeyClaimed, NotStored
@@ -103,7 +103,7 @@ def message_of(error: ClientError) -> str:
     return str(error.response.get("Error", {}).get("Message", ""))[:300]
 
 
-def judged(error: ClientError, address: str) -> PeerError | EventRefused:
+def classify(error: ClientError, address: str) -> PeerError | EventRefused:
     """Classify an error as one of the whole link, or of a single change."""
     code, status = code_of(error), status_of(error)
     text = message_of(error)
@@ -140,7 +140,7 @@ def translated(address: str) -> Iterator[None]:
     try:
         yield
     except ClientError as error:
-        raise judged(error, address) from None
+        raise classify(error, address) from None
     except SSLError as error:
         reason = f"{address} cannot be trusted: {error}"
         raise DestinationRefused(reason, Outcome.UNTRUSTED) from None
@@ -187,18 +187,18 @@ def result_of(error: Exception) -> Result | None:
         return Result(UNFINISHED_CODE, str(error))
     if isinstance(error, DestinationRefused) and error.outcome is Outcome.FAILED:
         cause = Cause.NOT_STORED if isinstance(error, NotStored) else Cause.FAILED
-        return Result("retry", tell(cause, error.message), failure=error)
+        return Result("retry", reason_text(cause, error.message), failure=error)
     if isinstance(error, PeerError | Halted):
         return None
     for kind, cause in _TRANSIENT.items():
         if isinstance(error, kind):
-            return Result("retry", tell(cause, error))
+            return Result("retry", reason_text(cause, error))
     if isinstance(error, EventRefused):
-        return Result("parked", tell(error.cause, error.message))
+        return Result("parked", reason_text(error.cause, error.message))
     if isinstance(error, BodySealed | SealError):
-        return Result("parked", tell(Cause.SEALED))
+        return Result("parked", reason_text(Cause.SEALED))
     if isinstance(error, BodyBroken):
-        return Result("parked", tell(Cause.BODY_BROKEN))
+        return Result("parked", reason_text(Cause.BODY_BROKEN))
     # An unexpected error with one key must not stop the others.
     logger.error("a key cannot be sent", exc_info=error)
-    return Result("parked", tell(Cause.CANNOT_SEND, f"{type(error).__name__}: {error}"))
+    return Result("parked", reason_text(Cause.CANNOT_SEND, f"{type(error).__name__}: {error}"))

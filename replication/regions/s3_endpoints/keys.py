@@ -29,7 +29,7 @@ from replication.log import quorum_reads
 from replication.log.errors import EventRefused, ReadRefused
 from replication.log.quorum_reads import CLAIM_SECONDS
 from replication.models import AppliedActor
-from replication.regions.core.rewriting import new_key, passage_of
+from replication.regions.core.rewriting import new_key, route_of
 from replication.regions.core.s3_endpoint import Found, Identity, Step, next_step, place_of
 from replication.regions.s3_endpoints import buckets, copy_marks, uploads
 from replication.regions.s3_endpoints.buckets import Connection, RemoteKey
@@ -229,7 +229,7 @@ def _was_here(remote: RemoteKey, update: KeyUpdate, found: Found | None) -> bool
 
 def _is_own(remote: RemoteKey, update: KeyUpdate, found: Found | None) -> bool:
     """Return whether this region wrote the object to this key; CopyObject copies marks too."""
-    passage = passage_of(update.rule, settings.RS3GW_REGION)
+    passage = route_of(update.rule, settings.RS3GW_REGION)
     place = place_of(passage.incarnation(str(update.bucket.incarnation)), remote.key)
     return found is not None and found.identity is not None and found.identity.place == place
 

@@ -15,7 +15,7 @@ from replication.log import entries
 from replication.log.bodies import open_body
 from replication.log.errors import EventRefused
 from replication.regions import rewriting
-from replication.regions.core.rewriting import body_steps, passage_of
+from replication.regions.core.rewriting import body_steps, route_of
 from replication.regions.core.s3_endpoint import Identity, Piece, pieces_of, place_of
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.capabilities import Capabilities
@@ -74,7 +74,7 @@ def outgoing(bucket: Bucket, entry: Entry, rule: Rule, known: Capabilities) -> O
         BodyMissing: No reachable node has its bytes.
     """
     try:
-        shaped = rewriting.shaped(event_of(bucket, entry), rule)
+        shaped = rewriting.transformed(event_of(bucket, entry), rule)
     except Rs3gwError as error:
         if error.retryable:
             raise
@@ -84,7 +84,7 @@ def outgoing(bucket: Bucket, entry: Entry, rule: Rule, known: Capabilities) -> O
         logger.exception("%s/%s cannot be changed for %s", bucket.name, entry.key, rule.region)
         raise EventRefused(f"{type(error).__name__}: {error}", Cause.CANNOT_SEND) from None
     copy = entries.event_entry(shaped, bucket)
-    incarnation = passage_of(rule, settings.RS3GW_REGION).incarnation(str(bucket.incarnation))
+    incarnation = route_of(rule, settings.RS3GW_REGION).incarnation(str(bucket.incarnation))
     return Outgoing(
         identity=replace(identity_of(entry, rule), place=place_of(incarnation, copy.key)),
         entry=copy,

@@ -10,7 +10,7 @@ from django.db import connections
 
 from cluster.errors import PeerError, PeerUnreachable
 from replication.core.events import EventKind, ReplicationEvent
-from replication.core.failures import Cause, tell
+from replication.core.failures import Cause, reason_text
 from replication.core.rules import Rule, precedes
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.envelope import ItemResult
@@ -127,7 +127,7 @@ class S3Sender:
         name = rule.target_bucket
         is_new = any(event.kind == EventKind.CREATE_BUCKET for event in events)
         may_create = is_new and self._connection.creates_buckets
-        if may_create and not buckets.is_there(self._connection, name):
+        if may_create and not buckets.exists(self._connection, name):
             buckets.create(self._connection, name, source)
 
 
@@ -170,12 +170,12 @@ def _in_parallel(
 
     def in_thread(group: Sequence[Parcel]) -> Result:
         if errors:
-            return Result("retry", tell(Cause.NO_ANSWER))
+            return Result("retry", reason_text(Cause.NO_ANSWER))
         try:
             return send_group(group)
         except (PeerError, Halted) as error:
             errors.append(error)
-            return Result("retry", tell(Cause.NO_ANSWER))
+            return Result("retry", reason_text(Cause.NO_ANSWER))
         finally:
             connections.close_all()
 

@@ -68,7 +68,7 @@ def _pause(row: UnconfirmedKey) -> None:
     row.save()
 
 
-def look_again() -> int:
+def recheck_due() -> int:
     """Synchronise the unconfirmed keys that are due; return how many are confirmed now."""
     confirmed = 0
     for region in ReplicationRegion.objects.filter(kind=RegionKind.S3, is_enabled=True):

@@ -72,7 +72,7 @@ def save(region: str, buckets: Iterable[str]) -> None:
 def from_region(region: str, question: questions.Question) -> bytes:
     save(region, question["buckets"])
     body = json.dumps({"region": region, "buckets": question["buckets"]}).encode()
-    polling.tell(
+    polling.notify(
         cluster_selectors.registered_peers(),
         lambda client: client.request("POST", MEMBER_PATH, body=body).body,
     )

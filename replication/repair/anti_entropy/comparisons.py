@@ -68,7 +68,7 @@ def start_by_schedule(rng: random.Random) -> None:
         start(peer=rng.choice(sorted(alive)), author=SCHEDULE)
 
 
-def under_way() -> str:
+def why_tombstones_stay() -> str:
     """Return why tombstones must be kept now; "" if they can be cleaned up.
 
     A comparison could bring a deleted object back, even while it stops after a pause or cancel.

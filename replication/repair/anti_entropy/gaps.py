@@ -110,7 +110,7 @@ def close_gaps() -> int:
     return count
 
 
-def take_over(node: NodeInfo) -> int:
+def fetch_missing(node: NodeInfo) -> int:
     """Fetch the changes that a member has applied and this node lacks; return the entry count.
 
     This includes changes applied out of order: the member may have confirmed them to their writer.

@@ -120,7 +120,7 @@ class CatchUp:
     def has_to_ask(self) -> bool:
         return self.lack is None and not self.is_over
 
-    def hear(self, own: Applied, theirs: Mapping[str, Applied], now: float) -> None:
+    def record(self, own: Applied, theirs: Mapping[str, Applied], now: float) -> None:
         """Record what the answering members have applied; there may be none."""
         if not theirs:
             self.is_over = self.is_serving or now - self.began_at >= ALONE_SECONDS_MAX

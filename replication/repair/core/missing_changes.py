@@ -29,7 +29,7 @@ class Shortfall:
     _missing: dict[int, MissingChange] = field(default_factory=dict)
     _reported: set[str] = field(default_factory=set)
 
-    def hear(
+    def record(
         self, node_id: str, theirs: Mapping[int, int], own: Mapping[int, int], now: float
     ) -> None:
         """Record a peer's frontiers; read `own` after receiving them."""

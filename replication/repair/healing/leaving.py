@@ -12,7 +12,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
 from cluster.services import LeaveProgress
 from replication.jobs import turns
-from replication.jobs.steering import start_here
+from replication.jobs.steering import start_local
 from replication.jobs.turns import Turn
 from replication.log import bodies
 from replication.log.errors import ControlError
@@ -40,7 +40,7 @@ def copy_out(progress: LeaveProgress) -> None:
     if not _staying():
         return
     job = HealingJob.objects.filter(kind=JobKind.DRAIN, state__in=OPEN_STATES).first()
-    job = job or start_here(JobKind.DRAIN, "this node leaves", fields=walk.totals(JobKind.DRAIN))
+    job = job or start_local(JobKind.DRAIN, "this node leaves", fields=walk.totals(JobKind.DRAIN))
     deadline, seen = clock.monotonic() + STALL_SECONDS_MAX, -1
     while job.state == JobState.RUNNING:
         turns.work_on(job, TURN_SECONDS)
@@ -71,7 +71,7 @@ def copy_bodies_out(turn: Turn[HealingJob]) -> None:
     if cluster_selectors.read().own.lifecycle != Lifecycle.LEAVING:
         turn.finish("The node is no longer leaving.")
         return
-    while turn.goes_on():
+    while turn.should_continue():
         page = walk.next_page(turn.job)
         if not page:
             turn.finish()
@@ -81,7 +81,7 @@ def copy_bodies_out(turn: Turn[HealingJob]) -> None:
             turn.set_error("")
             walk.page_done(turn, page)
         else:
-            turn.rest(RETRY_SECONDS)
+            turn.sleep(RETRY_SECONDS)
 
 
 def _is_here(sha256: str, size_bytes: int) -> bool:

@@ -14,14 +14,14 @@ from django.db.models.functions import Length
 
 from replication.jobs.turns import Turn
 from replication.log.bodies import note_damage
-from replication.log.core.body_placement import rest_seconds
+from replication.log.core.body_placement import pause_seconds
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair import index_repair
 from replication.repair.anti_entropy import index_sums
 from replication.repair.healing import peers, transfers
 from rs3gw.common import clock
 from rs3gw.storage import body_upkeep, collector, commit, row_sums, rows
-from rs3gw.storage.body_upkeep import Reading
+from rs3gw.storage.body_upkeep import CheckResult
 from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import InlineBody, ObjectVersion
 
@@ -75,7 +75,7 @@ def _read_local(turn: Turn[HealingJob], tranquility: float) -> bool:
 def _read_files(turn: Turn[HealingJob], tranquility: float) -> bool:
     """Read the files after the cursor; return whether all were read."""
     for sha256 in body_upkeep.files_after(turn.job.cursor.removeprefix(FILES)):
-        if not turn.goes_on():
+        if not turn.should_continue():
             return False
         _read(turn, sha256, body_upkeep.read_file, tranquility)
         turn.job.cursor = FILES + sha256
@@ -84,7 +84,7 @@ def _read_files(turn: Turn[HealingJob], tranquility: float) -> bool:
 
 
 def _read_small(turn: Turn[HealingJob], tranquility: float) -> bool:
-    while turn.goes_on():
+    while turn.should_continue():
         names = body_upkeep.inline_after(turn.job.cursor.removeprefix(SMALL), SMALL_AT_ONCE)
         if not names:
             turn.job.cursor = ENTRIES
@@ -97,7 +97,7 @@ def _read_small(turn: Turn[HealingJob], tranquility: float) -> bool:
 
 def _read_index(turn: Turn[HealingJob], tranquility: float) -> bool:
     """Compare the rows of the index with their sums; return whether all were read."""
-    while turn.goes_on():
+    while turn.should_continue():
         began_at = clock.monotonic()
         last, damaged = row_sums.check_next_rows(int(turn.job.cursor.removeprefix(ENTRIES) or 0))
         if not last:
@@ -107,13 +107,13 @@ def _read_index(turn: Turn[HealingJob], tranquility: float) -> bool:
             index_repair.repair_rows(*damaged)
             turn.job.damaged_bodies += len(damaged)
         turn.job.cursor = f"{ENTRIES}{last}"
-        turn.rest(rest_seconds(clock.monotonic() - began_at, tranquility))
+        turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
     return False
 
 
 def _recount_sums(turn: Turn[HealingJob], tranquility: float) -> bool:
     """Recount the sums of the index, so that comparisons see rows that the disk has lost."""
-    while turn.goes_on():
+    while turn.should_continue():
         began_at = clock.monotonic()
         actor, span = map(int, turn.job.cursor.removeprefix(SUMS).split(":"))
         following, _ = index_sums.recount((actor, span))
@@ -121,14 +121,14 @@ def _recount_sums(turn: Turn[HealingJob], tranquility: float) -> bool:
             turn.job.cursor = f"{MOVED}0"
             return True
         turn.job.cursor = f"{SUMS}{following[0]}:{following[1]}"
-        turn.rest(rest_seconds(clock.monotonic() - began_at, tranquility))
+        turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
     return False
 
 
 def _read(
     turn: Turn[HealingJob],
     sha256: str,
-    read_body: Callable[[str], Reading | None],
+    read_body: Callable[[str], CheckResult | None],
     tranquility: float,
 ) -> None:
     """Read a body and set it aside if it is damaged, then pause."""
@@ -137,12 +137,12 @@ def _read(
     if reading is not None:
         turn.job.done_bodies += 1
         turn.job.done_bytes += reading.size_bytes
-        if reading.problem and set_aside(sha256, reading):
+        if reading.problem and quarantine(sha256, reading):
             turn.job.damaged_bodies += 1
-    turn.rest(rest_seconds(clock.monotonic() - began_at, tranquility))
+    turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
 
 
-def set_aside(sha256: str, reading: Reading) -> bool:
+def quarantine(sha256: str, reading: CheckResult) -> bool:
     """Move a damaged body into quarantine, record it, and schedule the fetch of a good copy.
 
     Returns False if the body was replaced or deleted in the meantime, and if the disk failed to
@@ -152,12 +152,12 @@ def set_aside(sha256: str, reading: Reading) -> bool:
         logger.error("the body %s stays, no other node has it: %s", sha256, reading.problem)
         return False
     if reading.inode:
-        path = body_upkeep.set_file_aside(sha256, inode=reading.inode, now_ms=clock.now_ms())
+        path = body_upkeep.quarantine_file(sha256, inode=reading.inode, now_ms=clock.now_ms())
     else:
-        path = body_upkeep.keep_inline_aside(sha256, now_ms=clock.now_ms())
+        path = body_upkeep.quarantine_inline(sha256, now_ms=clock.now_ms())
     if path is None:
         return False
-    is_needed = collector.is_named(sha256)
+    is_needed = collector.is_referenced(sha256)
     row = DamagedBody(
         sha256=sha256,
         path=str(path.relative_to(settings.RS3GW_DATA_DIR)),
@@ -179,12 +179,12 @@ def set_aside(sha256: str, reading: Reading) -> bool:
     return True
 
 
-def _is_elsewhere(sha256: str, reading: Reading) -> bool:
+def _is_elsewhere(sha256: str, reading: CheckResult) -> bool:
     answers = peers.ask_all(peers.reachable(), [(sha256, _size_of(sha256, reading))])
     return any(answer.present for answer in answers.values())
 
 
-def _size_of(sha256: str, reading: Reading) -> int:
+def _size_of(sha256: str, reading: CheckResult) -> int:
     """Return the size that a body must have, as far as the index says."""
     noted = HealingItem.objects.filter(sha256=sha256).values_list("size_bytes", flat=True).first()
     if noted is not None:
@@ -226,10 +226,10 @@ def _check(item: HealingItem) -> int:
     if reading is None or not reading.problem:
         inline = body_upkeep.read_inline(item.sha256)
         reading = inline if inline is not None and inline.problem else reading or inline
-    if reading is not None and reading.problem and set_aside(item.sha256, reading):
+    if reading is not None and reading.problem and quarantine(item.sha256, reading):
         return 1
     # The body is intact after all, or gone.
-    if reading is None and collector.is_named(item.sha256):
+    if reading is None and collector.is_referenced(item.sha256):
         note_damage(ItemKind.FETCH, [(item.sha256, item.size_bytes, 0)])
     else:
         HealingItem.objects.filter(pk=item.pk, kind=ItemKind.CHECK).delete()

@@ -85,7 +85,7 @@ def note_missing(lacking: Sequence[Body], *, is_urgent: bool) -> None:
 
 def fetch_missing(turn: Turn[HealingJob]) -> None:
     """Fetch the bodies whose next attempt is due, until the turn is over."""
-    while turn.goes_on():
+    while turn.should_continue():
         due = missing().filter(next_attempt_at__lte=clock.utcnow())
         batch = list(due.order_by("live_copies", "id")[:BATCH_ITEMS])
         if not batch:
@@ -100,7 +100,7 @@ def _fetch_batch(turn: Turn[HealingJob], batch: Sequence[HealingItem]) -> None:
     if StorageClass.objects.exists():
         at_nodes = {sha256 for answer in answers.values() for sha256 in answer.present}
         for item in needed:
-            if item.sha256 not in at_nodes and turn.goes_on():
+            if item.sha256 not in at_nodes and turn.should_continue():
                 _record(turn, [_fetch_from_storage_class(turn, item)])
         needed = [item for item in needed if item.sha256 in at_nodes]
     slots = {node.node_id: threading.Semaphore(PER_SOURCE_MAX) for node in nodes}
@@ -127,7 +127,7 @@ def _is_needed(item: HealingItem) -> bool:
     is_here = blobs.stored_bytes(item.sha256) is not None
     if not is_here and bodies.is_inline(item.size_bytes):
         is_here = rows.read_inline(item.sha256) is not None
-    if is_here or not collector.is_named(item.sha256):
+    if is_here or not collector.is_referenced(item.sha256):
         _delete([item], is_repaired=is_here)
         return False
     return True

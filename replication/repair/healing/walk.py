@@ -46,7 +46,7 @@ def totals(kind: str) -> dict[str, int]:
 def check_all(turn: Turn[HealingJob]) -> None:
     job = turn.job
     last_phase = 1 if job.kind == JobKind.REBUILD else 0
-    while turn.goes_on():
+    while turn.should_continue():
         if transfers.missing().count() >= ITEMS_AHEAD_MAX:
             transfers.fetch_missing(turn)
             if transfers.missing().count() >= ITEMS_AHEAD_MAX:
@@ -71,7 +71,7 @@ def fetch_known_missing(turn: Turn[HealingJob]) -> None:
     transfers.fetch_missing(turn)
     left = transfers.missing().count()
     turn.job.done_bodies += max(0, before - left)
-    if turn.goes_on() and not left:
+    if turn.should_continue() and not left:
         turn.finish(_lost_message())
 
 

@@ -8,7 +8,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
-from replication.jobs.steering import start_here
+from replication.jobs.steering import start_local
 from replication.jobs.turns import work_on_all
 from replication.log.core.body_placement import Plan, WalkHistory, next_walk
 from replication.log.doorbell import QUEUE_MAINTAIN, TASK_HEAL
@@ -31,15 +31,15 @@ def _open_jobs(*kinds: str) -> Any:
 def start_walk(kind: JobKind, reason: str, plan: Plan, *, author: str = "") -> HealingJob:
     """Start to check all bodies; raise `ControlError` if a job of that kind is open."""
     fields = {"plan_key": plan.key(), "given_up": list(plan.given_up), **walk.totals(kind)}
-    return start_here(kind, reason, author=author, fields=fields)
+    return start_local(kind, reason, author=author, fields=fields)
 
 
 def start_scrub(reason: str, *, author: str = "") -> HealingJob:
     """Start to read all bodies; raise `ControlError` if a scrub is open."""
-    return start_here(JobKind.SCRUB, reason, author=author, fields=scrub.totals())
+    return start_local(JobKind.SCRUB, reason, author=author, fields=scrub.totals())
 
 
-def call_for_one() -> None:
+def request_round() -> None:
     """Ask the worker for a round of healing now, and not only by schedule."""
     with contextlib.suppress(Exception):
         current_app.send_task(
@@ -99,7 +99,7 @@ def _start_repair() -> None:
     count = transfers.missing().count()
     if count and not _open_jobs(JobKind.REPAIR, *WALK_KINDS).exists():
         reason = f"objects that are missing or damaged here: {count}"
-        start_here(JobKind.REPAIR, reason, fields={"total_bodies": count})
+        start_local(JobKind.REPAIR, reason, fields={"total_bodies": count})
 
 
 def scrub_round() -> None:

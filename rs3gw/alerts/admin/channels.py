@@ -16,7 +16,7 @@ from rs3gw.alerts.errors import AlertError, NoSuchAlert
 from rs3gw.alerts.models import AlertChannel, ChannelKind
 from rs3gw.common.admin import secret_page
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import back, page, respond
+from rs3gw.common.pages import page, redirect_back, respond
 
 CHANGE = "alerts.change_alertchannel"
 TITLES = {ChannelKind.WEBHOOK: "New webhook", ChannelKind.MAIL: "New mail channel"}
@@ -104,7 +104,7 @@ def act(request: HttpRequest, action: str) -> HttpResponse:
             messages.error(request, "There is no such action.")
     except Rs3gwError as error:
         messages.error(request, error.message)
-    return back(request, "admin:alerts")
+    return redirect_back(request, "admin:alerts")
 
 
 @page("alerts/mail/", "mail-server")

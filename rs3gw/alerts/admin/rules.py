@@ -20,7 +20,7 @@ from rs3gw.alerts.errors import AlertError, NoSuchAlert
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.form_fields import MomentField
-from rs3gw.common.pages import back, page, respond
+from rs3gw.common.pages import page, redirect_back, respond
 from rs3gw.common.undo import Undo, show_success
 from rs3gw.common.units import format_duration
 
@@ -139,7 +139,7 @@ def mute(request: HttpRequest) -> HttpResponse:
     form = MuteForm({"rule": name, "seconds": seconds} if name else request.POST)
     if not form.is_valid():
         messages.error(request, " ".join(str(errors[0]) for errors in form.errors.values()))
-        return back(request, "admin:alerts")
+        return redirect_back(request, "admin:alerts")
     fields = form.cleaned_data
     until = fields["until"]
     mute_seconds = (until - clock.utcnow()).total_seconds() if until else fields["seconds"] or 0
@@ -149,7 +149,7 @@ def mute(request: HttpRequest) -> HttpResponse:
         )
     except Rs3gwError as error:
         messages.error(request, error.message)
-        return back(request, "admin:alerts")
+        return redirect_back(request, "admin:alerts")
     if mute_seconds:
         text, undo_seconds = f"Muted “{rule.title}” for {format_duration(mute_seconds)}.", 0
     else:
@@ -157,7 +157,7 @@ def mute(request: HttpRequest) -> HttpResponse:
     show_success(
         request, text, Undo(reverse("admin:alert-mute"), "mute", f"{rule.name}:{undo_seconds}")
     )
-    return back(request, "admin:alerts")
+    return redirect_back(request, "admin:alerts")
 
 
 @page("alerts/remove/", "alert-remove")

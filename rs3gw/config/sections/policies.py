@@ -11,7 +11,7 @@ from rs3gw.s3.models import S3Group, S3Policy
 
 
 def _check_policy(name: str, fields: Fields) -> Fields:
-    users.refuse(checks.policy_name_problem(name))
+    users.raise_if_problem(checks.policy_name_problem(name))
     checks.check_user_policy(text_of(fields["policy"]))
     return fields
 
@@ -21,7 +21,7 @@ def _save_policy(change: Change, author: str) -> None:
 
 
 def _check_group(name: str, fields: Fields) -> Fields:
-    users.refuse(checks.group_name_problem(name))
+    users.raise_if_problem(checks.group_name_problem(name))
     return {**fields, **sorted_names(fields, "attached_policies")}
 
 

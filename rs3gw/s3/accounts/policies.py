@@ -22,7 +22,7 @@ def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
         UserError: The name cannot be used, or a node runs an older release.
         S3Error: MalformedPolicy.
     """
-    users.refuse(checks.policy_name_problem(name))
+    users.raise_if_problem(checks.policy_name_problem(name))
     checks.check_user_policy(document)
     users.require_upgraded("named policies")
     value = {"document": document}
@@ -53,7 +53,7 @@ def put_group(
         UserError: The name cannot be used, a policy or member does not exist, or a node runs an
             older release.
     """
-    users.refuse(checks.group_name_problem(name))
+    users.raise_if_problem(checks.group_name_problem(name))
     users.require_upgraded("groups")
     wanted = set(members or ())
     changed = set() if members is None else wanted ^ set(members_by_group().get(name, ()))

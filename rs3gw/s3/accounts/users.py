@@ -143,7 +143,7 @@ def create_user(
         NoSuchUser: There is no such account.
     """
     wanted = ids.new_canonical_id() if user_id is None else user_id
-    refuse(checks.user_id_problem(wanted))
+    raise_if_problem(checks.user_id_problem(wanted))
     account = account_id or wanted
     with change_lock():
         if wanted == checks.ROOT or S3User.objects.filter(user_id=wanted).exists():
@@ -236,7 +236,7 @@ def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> 
         UserError: The name cannot be used, or the user has `POLICIES_MAX` other policies.
         S3Error: MalformedPolicy.
     """
-    refuse(checks.policy_name_problem(name))
+    raise_if_problem(checks.policy_name_problem(name))
     checks.check_user_policy(text)
     with change_lock():
         value = _current(user)
@@ -318,12 +318,12 @@ def _check_account(user_id: str, account_id: str) -> None:
 
 
 def _display_name(name: str) -> str:
-    refuse(checks.display_name_problem(name))
+    raise_if_problem(checks.display_name_problem(name))
     return name
 
 
 def _email(email: str, user_id: str) -> str:
-    refuse(checks.email_problem(email))
+    raise_if_problem(checks.email_problem(email))
     lower_case = email.lower()
     other = S3User.objects.filter(email=lower_case).exclude(user_id=user_id).first()
     if lower_case and other is not None:
@@ -331,7 +331,7 @@ def _email(email: str, user_id: str) -> str:
     return lower_case
 
 
-def refuse(problem: str) -> None:
+def raise_if_problem(problem: str) -> None:
     if problem:
         raise UserError(problem)
 

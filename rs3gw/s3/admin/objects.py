@@ -13,7 +13,7 @@ from rs3gw.s3.admin.addresses import address, asked_bucket, asked_key, require_p
 from rs3gw.s3.admin.rows import Item, crumbs_of, download_url, folder_above, item_of, marks_of
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.objects import admin_actions
-from rs3gw.s3.objects.links import Link, Wish, make_link
+from rs3gw.s3.objects.links import Link, LinkRequest, make_link
 from rs3gw.s3.objects.previews import preview_of
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry
@@ -77,7 +77,9 @@ def _link(request: HttpRequest, bucket: Bucket, key: str, version_id: str | None
     if version_id:
         query["versionId"] = version_id
     endpoint = settings.RS3GW_PUBLIC_URL.rstrip("/") or request.build_absolute_uri("/")[:-1]
-    return make_link(bucket, Wish(key=key, expires_seconds=seconds, query=query), endpoint=endpoint)
+    return make_link(
+        bucket, LinkRequest(key=key, expires_seconds=seconds, query=query), endpoint=endpoint
+    )
 
 
 def _show(

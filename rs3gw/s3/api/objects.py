@@ -27,7 +27,7 @@ from rs3gw.s3.core.ranges import parse_range
 from rs3gw.s3.core.storage_classes import listed_class
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.objects import admin_actions, emptying, moving, previews, restoring
-from rs3gw.s3.objects.links import Link, Wish, make_link
+from rs3gw.s3.objects.links import Link, LinkRequest, make_link
 from rs3gw.s3.objects.selection import Selection, zip_response
 from rs3gw.storage import listing, selectors, usage
 from rs3gw.storage.core.objects import Entry
@@ -370,7 +370,7 @@ class PresignView(APIView):
         query = {_S3_PARAMETERS[name]: str(data[name]) for name in _S3_PARAMETERS if name in data}
         if method == "POST" and "upload_id" not in data:
             query["uploads"] = ""
-        wish = Wish(
+        wish = LinkRequest(
             key=data["key"],
             method=method,
             expires_seconds=data["expires_seconds"],

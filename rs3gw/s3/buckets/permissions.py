@@ -58,7 +58,7 @@ def new_object_acl(
     return acl.owner, {} if acl == private else acls.to_json(acl)
 
 
-def _given(request: S3Request, owner: str, bucket: Bucket) -> Acl:
+def requested_acl(request: S3Request, owner: str, bucket: Bucket) -> Acl:
     """Return the access control list that a request puts, in headers or as XML."""
     body = read_document(request)
     asked = acl_from_headers(
@@ -82,7 +82,7 @@ def get_bucket_acl(request: S3Request) -> HttpResponse:
 
 
 def put_bucket_acl(request: S3Request) -> HttpResponse:
-    acl = _given(request, request.bucket.owner, request.bucket)
+    acl = requested_acl(request, request.bucket.owner, request.bucket)
     return put_json_setting(request, "acl", acls.to_json(acl))
 
 

@@ -141,7 +141,7 @@ def changes_classes(bucket: Bucket) -> bool:
     return any(rule.transitions or rule.noncurrent_transitions for rule in rules)
 
 
-def labelled(bucket: Bucket, entries: Sequence[Entry]) -> Sequence[Entry]:
+def with_storage_classes(bucket: Bucket, entries: Sequence[Entry]) -> Sequence[Entry]:
     """Return entries with the storage class that transitions gave them.
 
     A class at an endpoint shows only once the object is there, as its `tier`.

@@ -10,7 +10,7 @@ from rs3gw.common import clock
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts import cache
 from rs3gw.s3.body import read_document
-from rs3gw.s3.buckets.permissions import _given
+from rs3gw.s3.buckets.permissions import requested_acl
 from rs3gw.s3.core import object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import acl
@@ -119,5 +119,5 @@ def get_object_acl(request: S3Request) -> HttpResponse:
 def put_object_acl(request: S3Request) -> HttpResponse:
     entry, bucket = request.get_entry(), request.bucket
     owner = entry.headers.owner or bucket.owner
-    value = acl.to_json(_given(request, owner, bucket))
+    value = acl.to_json(requested_acl(request, owner, bucket))
     return _change_attribute(request, attributes.ACL, lambda _: value)

@@ -80,7 +80,7 @@ def describe_source(response: HttpResponse, bucket: Bucket, source: Entry) -> No
         response["x-amz-copy-source-version-id"] = source.version_id
 
 
-def _says_replace(request: S3Request, name: str) -> bool:
+def _is_replace(request: S3Request, name: str) -> bool:
     """Return whether a directive says REPLACE."""
     value = request.headers.get(name, "COPY").upper()
     if value not in ("COPY", "REPLACE"):
@@ -89,8 +89,8 @@ def _says_replace(request: S3Request, name: str) -> bool:
 
 
 def _copied_headers(request: S3Request, source: Entry, given: ObjectHeaders) -> ObjectHeaders:
-    base = given if _says_replace(request, "x-amz-metadata-directive") else source.headers
-    replaces_tags = _says_replace(request, "x-amz-tagging-directive")
+    base = given if _is_replace(request, "x-amz-metadata-directive") else source.headers
+    replaces_tags = _is_replace(request, "x-amz-tagging-directive")
     tags = request_tags(request) if replaces_tags else source.headers.tags
     return replace(
         base,
@@ -114,7 +114,7 @@ def _new_checksum(request: S3Request, source: Entry) -> str:
 def _check_self_copy(request: S3Request, source: Entry, headers: ObjectHeaders) -> None:
     """Refuse to copy an object to itself without any change."""
     replaces = (
-        _says_replace(request, "x-amz-metadata-directive") or headers.tags != source.headers.tags
+        _is_replace(request, "x-amz-metadata-directive") or headers.tags != source.headers.tags
     )
     changes = headers.storage_class != (source.headers.tier or source.headers.storage_class) or any(
         name.startswith("x-amz-server-side-encryption") or name == "x-amz-website-redirect-location"

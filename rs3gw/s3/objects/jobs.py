@@ -66,7 +66,7 @@ def delete_all(
             for entry, error in zip(batch, errors, strict=True):
                 note(job, entry, error)
         job.cursor_key = key_batch[-1][0].key
-        if not turn.goes_on():
+        if not turn.should_continue():
             return False
     return True
 

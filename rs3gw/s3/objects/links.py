@@ -15,7 +15,7 @@ from rs3gw.storage.models import Bucket
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Wish:
+class LinkRequest:
     """What a link allows.
 
     Attributes:
@@ -40,7 +40,7 @@ class Link:
     access_key_id: str
 
 
-def make_link(bucket: Bucket, wish: Wish, *, endpoint: str) -> Link:
+def make_link(bucket: Bucket, wish: LinkRequest, *, endpoint: str) -> Link:
     """Sign a link to one object, for use at the endpoint `http://host:port`."""
     key = _signing_key(bucket, wish.access_key_id)
     now = clock.utcnow()

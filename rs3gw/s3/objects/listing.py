@@ -19,7 +19,7 @@ from rs3gw.s3 import authorization
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.storage_classes import listed_class
-from rs3gw.s3.lifecycle.versions import changes_classes, labelled
+from rs3gw.s3.lifecycle.versions import changes_classes, with_storage_classes
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import iso, owner_xml, xml_answer
 from rs3gw.storage import listing, selectors
@@ -137,7 +137,7 @@ def list_objects(request: S3Request) -> HttpResponse:
     elif has_metadata or changes_classes(bucket):
         # Transitions depend on tags and sizes, so whole entries are read.
         page = listing.list_keys(**where)
-        lines = list(map(Listed.of, labelled(bucket, page.entries)))
+        lines = list(map(Listed.of, with_storage_classes(bucket, page.entries)))
     else:
         page = listing.list_lines(**where)
         lines = page.entries
@@ -212,7 +212,7 @@ def list_versions(request: S3Request) -> HttpResponse:
         more += xml.tag("NextVersionIdMarker", page.next_version_marker)
     elements = [
         _version(entry, encoding, owner(entry.headers.owner or bucket.owner))
-        for entry in labelled(bucket, page.entries)
+        for entry in with_storage_classes(bucket, page.entries)
     ]
     if query.get("metadata") == "true":
         elements = list(map(partial(_with_metadata, request), page.entries, elements))

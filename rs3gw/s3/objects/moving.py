@@ -52,7 +52,7 @@ def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
         except Rs3gwError as error:
             jobs.note(job, entry, error)
         job.cursor_key = entry.key
-        if not turn.goes_on():
+        if not turn.should_continue():
             return
     turn.finish(f"{job.left:,} could not be moved." if job.left else "")
 

@@ -44,7 +44,7 @@ def put_object(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     quotas.check_request(request)
     config, sealing = request.settings, encryption.PLAIN
-    if "encryption" in config.texts or not encryption.ASKING.isdisjoint(request.headers):
+    if "encryption" in config.texts or not encryption.REQUEST_HEADERS.isdisjoint(request.headers):
         sealing = encryption.begin(request.headers, bucket)
     headers = new_headers(request, sealing)
     condition = write_condition(request)

@@ -15,7 +15,7 @@ from rs3gw.s3.core import xml
 from rs3gw.s3.core.conditions import READ_CONDITIONS, check_read, is_range_wanted
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.ranges import parse_range
-from rs3gw.s3.lifecycle.versions import describe_expiration, labelled
+from rs3gw.s3.lifecycle.versions import describe_expiration, with_storage_classes
 from rs3gw.s3.objects.headers import (
     apply_overrides,
     describe,
@@ -36,7 +36,7 @@ RENEWED_HEADERS = ("ETag", "Last-Modified", "Cache-Control", "Expires")
 
 def get_object(request: S3Request) -> HttpResponseBase:
     entry = request.get_entry()
-    if read_through.is_away(entry) and not request.served_from:
+    if read_through.is_at_source(entry) and not request.served_from:
         entry = read_through.fetch(request.bucket, entry)
     return _answer(request, entry, with_body=True)
 
@@ -48,7 +48,7 @@ def head_object(request: S3Request) -> HttpResponseBase:
 def _answer(request: S3Request, entry: Entry, *, with_body: bool) -> HttpResponseBase:
     headers, query = request.headers, request.query
     key = part = span = None
-    if entry.headers.encryption or not encryption.ASKING.isdisjoint(headers):
+    if entry.headers.encryption or not encryption.REQUEST_HEADERS.isdisjoint(headers):
         encryption.refuse_on_read(headers)
         key = encryption.data_key(entry.headers.encryption, headers)
     if not READ_CONDITIONS.isdisjoint(headers) and not check_read(
@@ -84,7 +84,7 @@ def _described(request: S3Request, entry: Entry) -> dict[str, str]:
     found: dict[str, str] = {}
     bucket = request.bucket
     if "lifecycle" in request.settings.texts:
-        describe(found, labelled(bucket, [entry])[0])
+        describe(found, with_storage_classes(bucket, [entry])[0])
         describe_expiration(found, bucket, entry)
     else:
         describe(found, entry)
@@ -120,8 +120,8 @@ def _with_bytes(
         return StreamingHttpResponse(
             remote_reads.open_body(region, request.bucket, entry, span, key)
         )
-    if read_through.is_away(entry):
-        return StreamingHttpResponse(read_through.open_away(request.bucket, entry, *span))
+    if read_through.is_at_source(entry):
+        return StreamingHttpResponse(read_through.open_at_source(request.bucket, entry, *span))
     slice_of = request.environ.get("rs3gw.file_slice")
     file = bodies.local_file(entry, *span) if slice_of is not None else None
     if file is None or slice_of is None:

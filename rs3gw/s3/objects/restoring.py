@@ -80,7 +80,7 @@ def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
                 jobs.note(job, now, error)
         job.done_objects += len(entries)
         job.cursor_key = key
-        if not turn.goes_on():
+        if not turn.should_continue():
             return
     turn.finish(f"{job.left} objects could not be restored." if job.left else "")
 

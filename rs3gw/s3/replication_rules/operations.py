@@ -54,7 +54,7 @@ def _stored_documents(bucket: Bucket) -> tuple[str, Mapping[str, DocumentRule]]:
     return str(setting["role"]), from_json(setting["rules"])
 
 
-def call_of(rule: Rule) -> S3Call:
+def aws_command_of(rule: Rule) -> S3Call:
     """Return the AWS command that adds this rule to those of its bucket."""
     bucket = storage.find_bucket(rule.bucket)
     role, stored = (DEFAULT_ROLE, {}) if bucket is None else _stored_documents(bucket)

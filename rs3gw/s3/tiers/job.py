@@ -14,7 +14,7 @@ from typing import Any
 
 from django.conf import settings
 
-from replication.jobs.steering import forget_ended, start_here
+from replication.jobs.steering import forget_ended, start_local
 from replication.jobs.turns import Turn
 from replication.log import bodies, moved_bodies, progress
 from replication.log.core.body_placement import Verdict
@@ -49,7 +49,7 @@ def start() -> HealingJob | None:
     jobs = HealingJob.objects.filter(kind=JobKind.TIERS)
     # These jobs are frequent, and would push all others out of the history.
     forget_ended(jobs, 2)
-    return jobs.filter(state__in=OPEN_STATES).first() or start_here(
+    return jobs.filter(state__in=OPEN_STATES).first() or start_local(
         JobKind.TIERS, "lifecycle rules", fields=walk.totals(JobKind.TIERS)
     )
 
@@ -129,7 +129,7 @@ class _Run:
                     self.job.done_bytes += entry.size_bytes
                 if group.is_last:
                     self.set_position([bucket.name, group.key])
-                    if not self.turn.goes_on():
+                    if not self.turn.should_continue():
                         return False
         return True
 
@@ -163,7 +163,7 @@ class _Run:
                 lacking = [one for one in entry.bodies() if walk.verdict_of(*one) == Verdict.FETCH]
                 transfers.note_missing(lacking, is_urgent=False)
             self.set_position(position)
-            if not self.turn.goes_on():
+            if not self.turn.should_continue():
                 return False
         return True
 
@@ -209,7 +209,7 @@ class _Run:
                     if not after:
                         break
                     self.set_position([uid, after, stored_bytes])
-                    if not self.turn.goes_on():
+                    if not self.turn.should_continue():
                         return False
                 counted = {"stored_bytes": stored_bytes, "counted_ms": clock.now_ms()}
                 StorageClass.objects.filter(uid=uid).update(**counted)

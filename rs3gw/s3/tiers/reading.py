@@ -67,7 +67,7 @@ def scrub(turn: Turn[HealingJob]) -> bool:
     """Check that this node's share of the copies exists; return whether all were checked."""
     tiers, this_node = StorageClass.objects.in_bulk(), identity.load().node_id
     for position, entry, mark, _ in marks.marked(int(turn.job.cursor.removeprefix(MOVED))):
-        if not turn.goes_on():
+        if not turn.should_continue():
             return False
         try:
             for copy, size_bytes in marks.copies_of(entry, mark.move).items():

@@ -42,7 +42,7 @@ class Store:
         """Create the bucket if need be, and try to write, read, list and delete."""
         name, data = self.tier.bucket, secrets.token_bytes(64)
         with self._request():
-            if self._connection.creates_buckets and not buckets.is_there(self._connection, name):
+            if self._connection.creates_buckets and not buckets.exists(self._connection, name):
                 buckets.make(self._connection, name)
             try:
                 versioning = self._client.get_bucket_versioning(Bucket=name).get("Status")

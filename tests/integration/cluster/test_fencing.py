@@ -253,7 +253,7 @@ def test_a_node_with_a_new_disk_says_that_it_was_a_member(settings, network, tic
 def test_a_node_that_stops_says_so_and_a_new_start_forgets_it(seeded):
     (two,) = seeded("node-2")
 
-    joining.say_stopping()
+    joining.announce_stop()
     told = two.table.get("node-1").facts
     assert told.lifecycle == Lifecycle.ACTIVE
     assert own_labels(told.metadata) == {"rs3gw.stopping": "yes"}
@@ -278,7 +278,7 @@ def test_an_old_copy_that_is_noticed_while_starting_is_in_the_history_too(seeded
     seeded("node-2")
     joining.start()
 
-    joining.begin_again()
+    joining.rejoin_as_new()
 
     step = NodeTransition.objects.first()
     assert (step.old, step.new) == ("starting", "starting")

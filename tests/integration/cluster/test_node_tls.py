@@ -204,13 +204,13 @@ def test_a_renewed_certificate_is_used_without_a_restart_and_a_broken_one_is_not
 
     first = served()
     folder = region.issue("node-1", days=5)
-    certificates.own().look()
+    certificates.own().reload()
     second = served()
     assert second != first
     assert "expires in 5 days" in certificates.problem()
 
     (folder / "tls.key").write_text("nonsense")
-    certificates.own().look()
+    certificates.own().reload()
     assert served() == second
 
 
@@ -228,7 +228,7 @@ def test_nodes_understand_each_other_while_their_authority_is_replaced(region, u
     assert ask(new, caller.headers("GET", PING), before)[0] == 200
     assert ask(new, caller.headers("GET", PING), after)[0] == 200
 
-    region.authority = region.authority.alone()
+    region.authority = region.authority.without_former()
     use("require")
     with pytest.raises(ssl.SSLError):
         ask(listen(), caller.headers("GET", PING), before)

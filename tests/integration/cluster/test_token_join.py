@@ -101,7 +101,7 @@ def test_a_node_takes_over_how_its_region_keeps_writes(member, tmp_path, monkeyp
     assert given == {"RS3GW_REPLICATION_MODE": "quorum", "RS3GW_REPLICATION_FACTOR": "3"}
 
     monkeypatch.delenv("RS3GW_REPLICATION_MODE", raising=False)
-    env.take_over(given)
+    env.use_region_values(given)
     try:
         assert env.envchoice("RS3GW_REPLICATION_MODE", "async", {"async", "quorum"}) == "quorum"
         monkeypatch.setenv("RS3GW_REPLICATION_FACTOR", "4")
@@ -110,7 +110,7 @@ def test_a_node_takes_over_how_its_region_keeps_writes(member, tmp_path, monkeyp
         assert origins["RS3GW_REPLICATION_MODE"] == "region"
         assert origins["RS3GW_REPLICATION_FACTOR"] == "environment"
     finally:
-        env.take_over({})
+        env.use_region_values({})
 
 
 def test_a_node_that_is_set_to_keep_writes_otherwise_stays_out(member, monkeypatch, tmp_path):

@@ -25,7 +25,7 @@ def _nobody_is_throttled():
 
 
 def do(**told):
-    services.record(services.Doing(who="olga", via="api", action="POST /api/rules/", **told))
+    services.record(services.Action(who="olga", via="api", action="POST /api/rules/", **told))
 
 
 def test_changes_logins_and_refusals_are_written_down(api, node):

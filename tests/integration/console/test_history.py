@@ -16,7 +16,7 @@ from replication.log import applier, entries
 from replication.log.core.envelope import Batch
 from replication.models import CopyJob
 from replication.regions import conflicts
-from replication.regions.core.rewriting import brought_back, taken_away
+from replication.regions.core.rewriting import restoration, withdrawal
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.people import services as people
@@ -222,8 +222,8 @@ def test_another_region_cannot_destroy_history(s3, view, region):
     assert receive(copy) == "applied"
     before = versions(s3)
     assert receive(from_europe("b", 2, is_tombstone=True)) == "superseded"
-    assert receive(taken_away(copy, copy.hlc + 1)) == "superseded"
-    assert receive(replace(brought_back(copy, copy.hlc + 1), key="moved")) == "parked"
+    assert receive(withdrawal(copy, copy.hlc + 1)) == "superseded"
+    assert receive(replace(restoration(copy, copy.hlc + 1), key="moved")) == "parked"
     assert receive(from_europe("same", 3)) == "parked"
     assert versions(s3) == before
     assert receive(from_europe("b", 4, version_id="marker", is_delete_marker=True)) == "applied"

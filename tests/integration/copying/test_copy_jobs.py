@@ -137,7 +137,7 @@ def test_a_job_goes_on_where_another_node_left_it(regions, west, old, finish, mo
     job = CopyJob.objects.get(name="backfill:out")
     turns.work_on(job, seconds_max=0)
     assert (job.state, job.done_objects) == ("running", 0)
-    monkeypatch.setattr(turns.Turn, "goes_on", once())
+    monkeypatch.setattr(turns.Turn, "should_continue", once())
     turns.work_on(job)
     assert (job.state, job.cursor_key, job.done_objects) == ("running", "k0", 1)
     monkeypatch.undo()

@@ -241,7 +241,7 @@ def test_both_sites_can_take_writes_again(holding, ends_agreement):
     holding.settle()
     if ends_agreement:
         holding.share(EAST, [])
-        worker.tend()
+        worker.supervise()
     else:
         call_command("failover", "release")
     assert holding.writable() == [EAST, WEST]
@@ -348,21 +348,21 @@ def test_a_scheduled_drill_that_fails_is_shown_and_alerts(sites, client, monkeyp
     wanted = {"configuration": {"drills": {WEST: {"interval_seconds": 3600}}}}
     assert client.post("/api/config/apply/", wanted, JSON).status_code == 200
     sites.regions.is_down = True
-    worker.tend_drills(WEST)
+    worker.run_drills(WEST)
     DrillRun(drills.history()[0]).run()
-    worker.tend_drills(WEST)
+    worker.run_drills(WEST)
     (drill,) = client.get("/api/drills").json()["drills"]
     assert (drill["state"], drill["author"], drill["rto_seconds"]) == ("failed", "schedule", None)
     assert measuring.take()["drill_failed", WEST] == 1
     assert f"drill with {WEST} failed" in client.get("/admin/").text
     pass_seconds(monkeypatch, 3601)
-    worker.tend_drills(WEST)
+    worker.run_drills(WEST)
     assert len(drills.history()) == 2
 
 
 def test_a_drill_whose_worker_was_restarted_fails(sites):
     drills.save(replace(drills.start(WEST, author="admin"), steps=["first"]))
-    worker.tend_drills(WEST)
+    worker.run_drills(WEST)
     assert "was stopped" in drills.latest()[WEST].problem
 
 

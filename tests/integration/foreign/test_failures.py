@@ -17,7 +17,7 @@ def link():
 def look():
     """Let every noted key be due, and look at them."""
     UnconfirmedKey.objects.update(next_look_at=clock.utcnow())
-    return unconfirmed.look_again()
+    return unconfirmed.recheck_due()
 
 
 def test_wrong_credentials_stop_the_link_and_say_so(far):

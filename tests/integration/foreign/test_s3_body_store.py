@@ -279,14 +279,14 @@ def test_a_damaged_body_is_set_aside_and_asked_for(at_endpoint, put, place):
     assert DamagedBody.objects.get().reason == "its bytes have another hash"
     assert HealingItem.objects.get(sha256=SHA256).kind == "fetch"
     assert at_endpoint.find(SHA256) is None
-    [aside] = body_upkeep.aside_directory().glob(f"{SHA256}.*")
+    [aside] = body_upkeep.quarantine_directory().glob(f"{SHA256}.*")
     assert aside.read_bytes() == b"something else"
-    shutil.rmtree(body_upkeep.aside_directory())
+    shutil.rmtree(body_upkeep.quarantine_directory())
 
 
 def test_a_sound_body_that_has_taken_the_place_of_a_damaged_one_stays(at_endpoint, put, tmp_path):
     entry = put()
-    assert not s3_bodies.set_aside(SHA256, tmp_path / "aside")
+    assert not s3_bodies.quarantine(SHA256, tmp_path / "aside")
     assert list(tmp_path.iterdir()) == []
     assert bodies.has_body(SHA256)
     assert read(entry) == DATA

@@ -40,7 +40,7 @@ def region(db, settings, monkeypatch):
     monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
     yield made
     bodies.peer_memory.clear()
-    shutil.rmtree(body_upkeep.aside_directory(), ignore_errors=True)
+    shutil.rmtree(body_upkeep.quarantine_directory(), ignore_errors=True)
 
 
 @pytest.fixture

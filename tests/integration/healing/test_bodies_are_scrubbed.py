@@ -67,7 +67,7 @@ def test_a_file_of_a_wrong_size_is_never_served_and_is_replaced(region, put, cha
     assert blobs.file_path(sha256).read_bytes() == data
     row = DamagedBody.objects.get()
     assert row.repaired_at is not None
-    assert (body_upkeep.aside_directory().parent / row.path).exists()
+    assert (body_upkeep.quarantine_directory().parent / row.path).exists()
     assert not HealingItem.objects.exists()
 
 
@@ -179,7 +179,7 @@ def test_a_file_that_was_replaced_while_it_was_read_is_left_alone(region, put):
     reading = body_upkeep.read_file(sha256)
     assert reading.problem
     blobs.stage([data]).install()
-    assert not scrub.set_aside(sha256, reading)
+    assert not scrub.quarantine(sha256, reading)
     assert blobs.file_path(sha256).read_bytes() == data
     assert not DamagedBody.objects.exists()
 
@@ -197,7 +197,7 @@ def test_a_scrub_rests_in_proportion_to_its_work(region, put, settings, monkeypa
     settings.RS3GW_SCRUB_TRANQUILITY = 3
     put("a")
     rested = []
-    monkeypatch.setattr("replication.jobs.turns.Turn.rest", lambda _, s: rested.append(s))
+    monkeypatch.setattr("replication.jobs.turns.Turn.sleep", lambda _, s: rested.append(s))
     ticks = iter(range(1000))
     monkeypatch.setattr(scrub.clock, "monotonic", lambda: next(ticks) * 0.01)
     run_scrub()

@@ -270,7 +270,7 @@ def test_a_job_can_be_paused_resumed_and_cancelled_and_goes_on_where_it_was(regi
         assert walk._check_page(turn, is_urgent=False)
         steering.pause(job, author="olga")
         turn.save()
-        assert not turn.goes_on()
+        assert not turn.should_continue()
         turn.release()
         assert Turn.take(job) is None
         with pytest.raises(ControlError, match="paused"):

@@ -31,7 +31,7 @@ from replication.models import (
     Register,
     RegisterRevision,
 )
-from replication.regions.core.rewriting import taken_away
+from replication.regions.core.rewriting import withdrawal
 from replication.repair import peer_views
 from replication.repair.anti_entropy import answers, compare, comparisons, gaps, index_sums
 from replication.repair.healing import scrub
@@ -275,7 +275,7 @@ def test_of_what_rules_took_away_and_brought_back_both_keep_the_last(bucket, pee
         written = entries.entry_event(
             selectors.find_entry(bucket, key), bucket, origin_region="eu-west-1"
         )
-        merge_copy(entries.event_entry(taken_away(written, 5), bucket))
+        merge_copy(entries.event_entry(withdrawal(written, 5), bucket))
     for row in peer.rows[ObjectVersion]:
         row.origin_region, row.entry_sum = "eu-west-1", None
         row.placing = placed(9, is_here=True) if row.key == "k2" else row.placing
@@ -333,14 +333,14 @@ def test_a_comparison_that_is_paused_ends_before_its_next_step_and_begins_again(
 
     def pause_meanwhile(*args):
         steering.pause(Comparison.objects.get(), author="olga")
-        assert comparisons.under_way() == "indexes are being compared"
+        assert comparisons.why_tombstones_stay() == "indexes are being compared"
         return answer(*args)
 
     with monkeypatch.context() as patched:
         patched.setattr(answers, "answer", pause_meanwhile)
         comparisons.work()
     run.refresh_from_db()
-    assert (run.state, run.done, comparisons.under_way()) == ("paused", 0, "")
+    assert (run.state, run.done, comparisons.why_tombstones_stay()) == ("paused", 0, "")
     steering.resume(run, author="olga")
     comparisons.work()
     run.refresh_from_db()
@@ -392,7 +392,7 @@ def test_a_node_that_joins_takes_over_what_a_member_has_also_beyond_a_gap(bucket
         row.key, row.entry_sum = f"of-the-dead-{seq}", None
     peer.frontiers[str(LOST_WRITER)], peer.highest[str(LOST_WRITER)] = 1, 5
 
-    assert gaps.take_over(cluster_selectors.member("east-2")) == 2
+    assert gaps.fetch_missing(cluster_selectors.member("east-2")) == 2
 
     assert text_of(bucket, "of-the-dead-5") == "text 1"
     assert frontiers()[LOST_WRITER] == 1
@@ -474,10 +474,10 @@ def test_entries_are_given_with_their_small_bodies(bucket):
 
 
 def test_no_delete_is_forgotten_while_indexes_are_compared(bucket, peer):
-    assert comparisons.under_way() == ""
+    assert comparisons.why_tombstones_stay() == ""
     [run] = comparisons.start(author="olga")
     turn = Turn.take(run)
-    assert comparisons.under_way() == "indexes are being compared"
-    assert comparisons.under_way in progress.blockers
+    assert comparisons.why_tombstones_stay() == "indexes are being compared"
+    assert comparisons.why_tombstones_stay in progress.blockers
     turn.release()
-    assert comparisons.under_way() == ""
+    assert comparisons.why_tombstones_stay() == ""

@@ -334,7 +334,7 @@ def test_the_body_of_a_quarantined_object_is_kept_until_it_is_discarded(three, b
     reviewed(three)
     later = clock.now() + 10
     assert collector.collect(now=later, grace_seconds=0) == 0
-    assert collector.is_named(entry.sha256)
+    assert collector.is_referenced(entry.sha256)
     eviction.discard_quarantined(QuarantinedVersion.objects.get(), author="olga")
     assert collector.collect(now=later, grace_seconds=0) == 1
 

@@ -57,7 +57,7 @@ def test_what_is_done_while_a_job_is_paused_counts(job):
     steering.pause(job, author="ann")
     turn.job.cursor_key = "k3"
     turn.save()
-    assert not turn.goes_on()
+    assert not turn.should_continue()
     turn.release()
     job.refresh_from_db()
     assert (job.state, job.changed_by, job.cursor_key) == ("paused", "ann", "k3")

@@ -163,12 +163,12 @@ def test_a_lane_that_is_paused_meanwhile_goes_on_where_it_was(region, bucket, ta
 
 
 def test_a_lane_that_has_to_begin_again_meanwhile_does(region, bucket, taker, meanwhile):
-    def begin_again():
+    def rejoin_as_new():
         lanes.restart_region_lanes("eu")
         region.put(bucket, "two")
 
     region.put(bucket, "one")
-    meanwhile.append(begin_again)
+    meanwhile.append(rejoin_as_new)
     drain_and_stay()
     assert taker.keys == ["one", "one", "two"]
 

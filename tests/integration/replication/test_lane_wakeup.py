@@ -24,7 +24,7 @@ def grown(region, bucket):
 
 def change(lane, **fields):
     Lane.objects.filter(pk=lane.pk).update(**fields)
-    return lanes.grown_lane_ids([lane.shard])
+    return lanes.waiting_lane_ids([lane.shard])
 
 
 def in_seconds(seconds):
@@ -32,8 +32,8 @@ def in_seconds(seconds):
 
 
 def test_a_lane_with_something_new_is_called(grown):
-    assert lanes.grown_lane_ids([grown.shard]) == [grown.pk]
-    assert lanes.grown_lane_ids([grown.shard + 1]) == []
+    assert lanes.waiting_lane_ids([grown.shard]) == [grown.pk]
+    assert lanes.waiting_lane_ids([grown.shard + 1]) == []
 
 
 def test_a_lane_that_is_held_rests_or_is_paused_is_not(grown):
@@ -49,8 +49,8 @@ def test_a_moment_that_a_wrong_clock_noted_does_not_stop_it(grown):
 
 def test_lanes_to_members_wait_while_the_node_joins_again(grown):
     assert change(grown, destination_kind="member") == [grown.pk]
-    assert lanes.grown_lane_ids([grown.shard], for_members=False) == []
+    assert lanes.waiting_lane_ids([grown.shard], for_members=False) == []
     Eviction.objects.create(
         node_id=identity.load().node_id, actor=1, incarnation=1, evicted_at=clock.utcnow()
     )
-    assert lanes.grown_lane_ids([grown.shard]) == []
+    assert lanes.waiting_lane_ids([grown.shard]) == []

@@ -82,7 +82,7 @@ def test_two_that_both_believe_the_probe_is_due_do_not_both_get_it():
 def test_hearing_of_a_member_wakes_its_lanes_for_a_probe():
     resting = lane(next_attempt_at=clock.utcnow() + timedelta(minutes=4))
     fail(5)
-    links.member_heard("node-2")
+    links.on_member_message("node-2")
     resting.refresh_from_db()
     assert resting.next_attempt_at is None
     assert row().state == "open"
@@ -92,7 +92,7 @@ def test_hearing_of_a_member_wakes_its_lanes_for_a_probe():
 def test_hearing_of_a_member_that_answers_with_errors_changes_nothing():
     fail(5, outcome=Outcome.FAILED)
     before = row().probe_at
-    links.member_heard("node-2")
+    links.on_member_message("node-2")
     assert row().probe_at == before
     links.member_returned("node-2")
     assert row().probe_at < before

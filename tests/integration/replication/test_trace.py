@@ -13,7 +13,7 @@ from cluster import conf
 from replication.log import bucket_writes, lanes
 from replication.models import Lane
 from replication.regions import region_writes, replication_status, tracing
-from replication.regions.tracing import Question, entry_of, served_of
+from replication.regions.tracing import TraceQuery, entry_of, served_of
 from rs3gw.common import clock
 from rs3gw.common.signing import PeerRequest, body_sha256, sign
 from rs3gw.storage.models import ClockShard
@@ -181,7 +181,7 @@ def test_a_version_is_found_by_its_id_and_a_delete_too(region, photos):
     photos.refresh_from_db()
     first = region.put(photos, "a", "one")
     region.delete(photos, "a")
-    newest = entry_of(photos, Question(bucket="photos", key="a"))
+    newest = entry_of(photos, TraceQuery(bucket="photos", key="a"))
     assert newest.is_delete_marker
-    old = entry_of(photos, Question(bucket="photos", key="a", version_id=first.version_id))
+    old = entry_of(photos, TraceQuery(bucket="photos", key="a", version_id=first.version_id))
     assert old.seq == first.seq

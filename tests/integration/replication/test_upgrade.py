@@ -29,7 +29,7 @@ class Peer:
         self.speaks, self.refuses, self.taken = "", "", []
 
     def request(self, client, method, path, *, body=b"", **_):
-        cluster_transport.spoken[client.address] = self.speaks
+        cluster_transport.protocol_versions[client.address] = self.speaks
         answer = b"{}"
         if path == "/_cluster/events":
             self.taken.append(body[0])
@@ -53,7 +53,7 @@ def peer(region, bucket, monkeypatch):
         "request",
         lambda client, *words, **more: made.request(client, *words, **more),
     )
-    monkeypatch.setattr(cluster_transport, "spoken", {})
+    monkeypatch.setattr(cluster_transport, "protocol_versions", {})
     links.forget()
     yield made
     links.forget()

@@ -63,7 +63,7 @@ def region(db, monkeypatch, settings):
     played = Played()
     monkeypatch.setattr(engine.pusher, "push", played.push)
     monkeypatch.setattr(polling, "ask", played.ask)
-    monkeypatch.setattr(polling, "tell", lambda *_: None)
+    monkeypatch.setattr(polling, "notify", lambda *_: None)
     return played
 
 

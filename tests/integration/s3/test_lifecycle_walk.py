@@ -249,10 +249,10 @@ def test_replaced_versions_are_shown_in_their_class(monkeypatch):
     for _ in range(3):
         put(bucket, "a")
     found = listing.list_versions(bucket=bucket).entries
-    shown = lifecycle_versions.labelled(bucket, found)
+    shown = lifecycle_versions.with_storage_classes(bucket, found)
     classes = [entry.headers.storage_class for entry in shown]
     assert classes == ["STANDARD", "STANDARD", "GLACIER"]
-    assert lifecycle_versions.labelled(make("other", EXPIRES), found) is found
+    assert lifecycle_versions.with_storage_classes(make("other", EXPIRES), found) is found
 
 
 def test_versions_are_parted_by_key_and_by_number():

@@ -38,7 +38,7 @@ class Told:
 @pytest.fixture
 def words(monkeypatch):
     said = []
-    monkeypatch.setattr(web_process.joining, "say_stopping", lambda: said.append("tell"))
+    monkeypatch.setattr(web_process.joining, "announce_stop", lambda: said.append("tell"))
     return said
 
 
@@ -77,7 +77,7 @@ def test_a_failure_to_tell_the_peers_does_not_keep_it(words, settings, monkeypat
     def fail():
         raise web_process.DatabaseError("gone")
 
-    monkeypatch.setattr(web_process.joining, "say_stopping", fail)
+    monkeypatch.setattr(web_process.joining, "announce_stop", fail)
     web_process.retire(Told(words), StopSignals())
 
     assert words == ["retire", "stop"]

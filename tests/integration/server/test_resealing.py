@@ -72,7 +72,7 @@ def s3(alone):
     person = get_user_model().objects.create_user("olga")
     TOTP.activate(person, "JBSWY3DPEHPK3PXP")
     RecoveryCodes.activate(person)
-    audit.record(audit.Doing(who="olga", via="command", action="one"))
+    audit.record(audit.Action(who="olga", via="command", action="one"))
     return client
 
 

@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from replication.log.core.bucket_names import (
-    BucketLife,
+    BucketGeneration,
     BucketStanding,
     conflict_name,
     delete_context,
@@ -19,7 +19,7 @@ IDS = ("1111", "2222", "3333", "4444")
 
 
 def born(index):
-    return BucketLife(
+    return BucketGeneration(
         incarnation=IDS[index],
         name="photos",
         owner="anna" if index % 2 else "bob",
@@ -30,7 +30,11 @@ def born(index):
 @st.composite
 def knowledge(draw, index=0):
     """Return what some node knows of one life: its create or not, and some deletes."""
-    life = born(index) if draw(st.booleans()) else BucketLife(incarnation=IDS[index], name="photos")
+    life = (
+        born(index)
+        if draw(st.booleans())
+        else BucketGeneration(incarnation=IDS[index], name="photos")
+    )
     for _ in range(draw(st.integers(0, 2))):
         life = deleted(life, draw(st.integers(1, 50)), draw(contexts))
     return life

@@ -15,7 +15,7 @@ from replication.regions.core.conditions import (
     conditions_of,
     filter_of,
 )
-from replication.regions.core.rule_wording import words_of
+from replication.regions.core.rule_wording import describe_filter
 
 short = st.sampled_from(["", "a", "b", "a/", "a/b", "x=y", "\n", " a"])
 pairs = st.dictionaries(short, short, max_size=2)
@@ -73,7 +73,7 @@ lines = st.one_of(
 def test_a_filter_that_can_be_a_list_means_the_same_as_one(value, objects):
     chosen = ReplicationFilter.from_json(value)
     listed = conditions_of(chosen)
-    words_of(chosen)
+    describe_filter(chosen)
     if listed is None:
         return
     again = filter_of(listed)

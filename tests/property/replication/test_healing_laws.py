@@ -17,12 +17,12 @@ from replication.log.core.body_placement import (
     NodeView,
     Plan,
     WalkHistory,
+    confirms_copy,
     loads,
     make_plan,
     may_drop,
     moves,
     next_walk,
-    says_held,
     violations,
     with_weight,
     without,
@@ -92,7 +92,7 @@ class Model:
             yield
             is_on_disk = holder in self.on_disk
         yield
-        return says_held(is_marked=is_marked, is_on_disk=is_on_disk, is_named=True)
+        return confirms_copy(is_marked=is_marked, is_on_disk=is_on_disk, is_named=True)
 
 
 def fewest_copies(seed, factor, steps=400, **broken):

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from replication.log.core.link_reports import ReportedLink, Way, links_from_json, of_region
+from replication.log.core.link_reports import LinkStatus, ReportedLink, links_from_json, of_region
 
 names = st.text(min_size=1, max_size=63)
 counts = st.integers(min_value=0, max_value=2**50)
@@ -14,7 +14,7 @@ words = st.builds(
     ReportedLink,
     kind=st.sampled_from(["member", "region"]),
     destination=names,
-    way=st.sampled_from(Way),
+    way=st.sampled_from(LinkStatus),
     waiting=counts,
     waiting_bytes=counts,
     lag_seconds=st.floats(min_value=0, max_value=1e9),

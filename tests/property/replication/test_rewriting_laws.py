@@ -17,13 +17,13 @@ from replication.core.rules import (
 from replication.regions.core.rewriting import (
     BadTransform,
     Passage,
-    brought_back,
     check_rule,
     check_steps,
     choose_former,
     new_key,
     reshape,
-    taken_away,
+    restoration,
+    withdrawal,
 )
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.placing import is_away
@@ -128,8 +128,8 @@ def test_headers_metadata_tags_and_class_are_changed_in_order():
 @given(st.sampled_from(["null", "v1"]), st.booleans(), st.integers(0, 99))
 def test_a_copy_is_taken_away_and_brought_back_as_the_same_version(version, hides, decided):
     sent = event(version_id=version, context=VectorClock({9: 4}), payload={"size": 3, "etag": "e"})
-    away = taken_away(sent, decided, hides_older=hides)
-    again = brought_back(sent, decided)
+    away = withdrawal(sent, decided, hides_older=hides)
+    again = restoration(sent, decided)
     for name in ("actor", "seq", "hlc", "context", "version_id", "key", "origin_region"):
         assert getattr(away, name) == getattr(again, name) == getattr(sent, name)
     assert away.kind != EventKind.PUT_OBJECT

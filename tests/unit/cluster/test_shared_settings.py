@@ -1,6 +1,6 @@
 """Settings that nodes of a region tell each other, and where they differ."""
 
-from cluster.core.shared_settings import differences, from_label, in_words, to_label
+from cluster.core.shared_settings import describe, differences, from_label, to_label
 
 QUORUM = {"MODE": "quorum", "FACTOR": "3"}
 
@@ -17,5 +17,5 @@ def test_only_what_differs_is_told_with_the_nodes_of_each_value():
     )
 
     assert found == {"MODE": {"quorum": ["a", "b"], "async": ["c"]}}
-    assert in_words(found) == "MODE is quorum on a and b, async on c."
-    assert in_words(differences({"a": QUORUM, "b": QUORUM})) == ""
+    assert describe(found) == "MODE is quorum on a and b, async on c."
+    assert describe(differences({"a": QUORUM, "b": QUORUM})) == ""

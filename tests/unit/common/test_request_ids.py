@@ -43,7 +43,7 @@ def test_anything_else_begins_a_new_trace(text):
     ids = request_ids.begin(text)
     assert ids.trace_id != TRACE
     assert ids.trace_id.endswith(ids.request_id.lower())
-    request_ids.go_on(text)
+    request_ids.resume(text)
     assert request_ids.current() == ids
 
 
@@ -51,7 +51,7 @@ def test_another_node_goes_on_with_the_request():
     ids = request_ids.begin(f"00-{TRACE}-{SPAN}-01")
     told = request_ids.trace_parent()
     request_ids.begin()
-    request_ids.go_on(told)
+    request_ids.resume(told)
     assert request_ids.current() == request_ids.RequestIds(ids.request_id, ids.trace_id)
 
 

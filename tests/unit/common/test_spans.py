@@ -75,7 +75,7 @@ def test_a_collector_sees_a_request_its_delivery_and_its_arrival(monkeypatch, co
     told = request_ids.trace_parent()
     spans.of_batch("changes delivered", [event_id], started, {"destination": "node-2"})
     request_ids.begin()
-    request_ids.go_on(told)
+    request_ids.resume(told)
     known = {"sender": "node-1", "outcomes": {"applied": 1}}
     spans.of_batch("changes arrived", [event_id], started, known)
     request_ids.begin(PARENT)

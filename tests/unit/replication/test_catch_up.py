@@ -45,14 +45,14 @@ def test_what_is_lacking_is_what_enough_others_have_and_this_node_has_not(
 def test_a_node_that_missed_nothing_is_done_with_the_first_answer():
     node = CatchUp(100.0, WAIT_SECONDS)
     assert node.explain(100.0).startswith("catching up")
-    node.hear(applied(1, 2), {"b": applied(1, 2)}, 100.1)
+    node.record(applied(1, 2), {"b": applied(1, 2)}, 100.1)
 
     assert node.is_over and node.explain(100.1) == ""
 
 
 def test_a_node_waits_for_what_there_was_and_says_how_much_that_is():
     node = CatchUp(0.0, WAIT_SECONDS)
-    node.hear(applied(1), {"b": applied(*range(1, 10))}, 0.1)
+    node.record(applied(1), {"b": applied(*range(1, 10))}, 0.1)
     assert "lacks 8 changes that b has" in node.explain(0.1)
     assert f"within {WAIT_SECONDS:.0f} s" in node.explain(0.1)
 
@@ -67,7 +67,7 @@ def test_after_a_long_wait_the_others_are_asked_again_but_not_for_ever():
     for _ in range(QUESTIONS_MAX):
         assert node.has_to_ask
         seq += 10
-        node.hear(applied(*range(1, seq - 9)), {"b": applied(*range(1, seq + 1))}, now)
+        node.record(applied(*range(1, seq - 9)), {"b": applied(*range(1, seq + 1))}, now)
         now += 2 * MOMENT_SECONDS
         node.settle(applied(*range(1, seq + 1)), now)
 
@@ -76,15 +76,15 @@ def test_after_a_long_wait_the_others_are_asked_again_but_not_for_ever():
 
 def test_a_lone_survivor_serves_after_a_while():
     node = CatchUp(0.0, WAIT_SECONDS)
-    node.hear(applied(1), {}, ALONE_SECONDS_MAX - 0.1)
+    node.record(applied(1), {}, ALONE_SECONDS_MAX - 0.1)
     assert node.has_to_ask and "in 1 s" in node.explain(ALONE_SECONDS_MAX - 0.1)
-    node.hear(applied(1), {}, ALONE_SECONDS_MAX)
+    node.record(applied(1), {}, ALONE_SECONDS_MAX)
     assert node.is_over
 
 
 def test_what_does_not_arrive_is_waited_for_only_while_something_else_does():
     node = CatchUp(0.0, WAIT_SECONDS)
-    node.hear(applied(), {"b": applied(1, 2)}, 0.0)
+    node.record(applied(), {"b": applied(1, 2)}, 0.0)
     node.settle(applied(2), WAIT_SECONDS - 1)
     node.settle(applied(2), 2 * WAIT_SECONDS - 2)
     assert not node.is_over
@@ -94,6 +94,6 @@ def test_what_does_not_arrive_is_waited_for_only_while_something_else_does():
 
 def test_a_node_that_was_cut_off_waits_no_longer_than_that_whatever_arrives():
     node = CatchUp(0.0, WAIT_SECONDS, is_serving=True)
-    node.hear(applied(), {"b": applied(1, 2)}, 0.0)
+    node.record(applied(), {"b": applied(1, 2)}, 0.0)
     node.settle(applied(2), WAIT_SECONDS)
     assert node.is_over

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from replication.core.failures import CATALOGUE, Cause, Page, advice_on, in_words, read, tell
+from replication.core.failures import CATALOGUE, Cause, Page, advice_on, explain, read, reason_text
 from replication.log.core.circuit_breaker import Outcome
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -45,11 +45,11 @@ def test_no_change_is_refused_without_a_cause():
 
 
 def test_an_answer_is_read_as_it_was_told():
-    assert read(f"parked {tell(Cause.CLOCK_SKEW, 'its clock is 9 s ahead')}") == (
+    assert read(f"parked {reason_text(Cause.CLOCK_SKEW, 'its clock is 9 s ahead')}") == (
         Cause.CLOCK_SKEW,
         "its clock is 9 s ahead",
     )
-    assert read(f"parked {tell(Cause.NOT_SHARED)}") == (Cause.NOT_SHARED, "")
+    assert read(f"parked {reason_text(Cause.NOT_SHARED)}") == (Cause.NOT_SHARED, "")
     assert read("need_body 0a1b") == (Cause.BODY_MISSING, "")
     assert read("no answer") == (Cause.NO_ANSWER, "")
     assert read("parked a_later_release: says this") == (Cause.OTHER, "a_later_release: says this")
@@ -57,13 +57,12 @@ def test_an_answer_is_read_as_it_was_told():
 
 def test_people_are_spared_the_words_of_exceptions():
     assert (
-        in_words("cannot_apply", "KeyError: 'x'", it="node-2")
-        == "node-2 failed to apply the change"
+        explain("cannot_apply", "KeyError: 'x'", it="node-2") == "node-2 failed to apply the change"
     )
-    assert in_words("refused", "InvalidStorageClass.") == (
+    assert explain("refused", "InvalidStorageClass.") == (
         "it refuses the change (InvalidStorageClass)"
     )
-    assert in_words("", "the lane is paused") == "the lane is paused"
+    assert explain("", "the lane is paused") == "the lane is paused"
     assert advice_on("of a later release") is CATALOGUE[Cause.OTHER]
 
 

@@ -13,7 +13,7 @@ from replication.log.core.body_placement import (
     may_drop,
     next_walk,
     parse_weight,
-    rest_seconds,
+    pause_seconds,
     retry_seconds,
     violations,
 )
@@ -138,8 +138,8 @@ def test_a_change_of_the_members_begins_a_walk_and_a_pause_holds_it():
 
 
 def test_rest_follows_work_and_attempts_come_ever_more_seldom():
-    assert rest_seconds(2.0, 4.0) == 8.0
-    assert rest_seconds(2.0, 0.0) == 0.0
+    assert pause_seconds(2.0, 4.0) == 8.0
+    assert pause_seconds(2.0, 0.0) == 0.0
     assert [retry_seconds(n) for n in (0, 1, 2, 3, 7, 50)] == [0, 1, 2, 4, 60, 60]
 
 

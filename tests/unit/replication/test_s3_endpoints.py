@@ -10,7 +10,7 @@ from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused
 from replication.log.links import outcome_of
 from replication.regions.core.region_checks import Verdict, clock_check, worst
-from replication.regions.s3_endpoints.errors import judged, translated
+from replication.regions.s3_endpoints.errors import classify, translated
 from replication.regions.s3_endpoints.reader import RangeReader, md5_of
 from rs3gw.common.allowed_addresses import refusal_of
 
@@ -40,7 +40,7 @@ def answer(status, code, message="", **headers):
     ],
 )
 def test_a_refusal_means_the_same_for_the_link_whoever_words_it(status, code, outcome):
-    error = judged(answer(status, code), "http://far")
+    error = classify(answer(status, code), "http://far")
     assert isinstance(error, DestinationRefused)
     assert outcome_of(error) is outcome
 
@@ -54,11 +54,11 @@ def test_a_refusal_means_the_same_for_the_link_whoever_words_it(status, code, ou
     ],
 )
 def test_what_is_wrong_with_one_object_stops_no_link(error):
-    assert isinstance(judged(error, "http://far"), EventRefused)
+    assert isinstance(classify(error, "http://far"), EventRefused)
 
 
 def test_a_busy_region_says_when_to_come_back():
-    told = judged(answer(503, "SlowDown", **{"retry-after": "7"}), "http://far")
+    told = classify(answer(503, "SlowDown", **{"retry-after": "7"}), "http://far")
     assert told.retry_after_seconds == 7
 
 

@@ -92,7 +92,7 @@ def test_a_rate_that_nobody_could_keep_is_refused(rate):
 )
 def test_a_schedule_is_read_as_people_say_it(typed, shown):
     (window,) = schedule_text.read(typed)
-    assert schedule_text.in_words(window, "UTC") == shown
+    assert schedule_text.format_window(window, "UTC") == shown
     assert schedule_text.read(shown) == [window] == list(parse_schedule([window.to_json()]))
 
 

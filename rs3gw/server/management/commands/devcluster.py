@@ -10,7 +10,7 @@ from django.core.management.base import CommandError, CommandParser
 
 from rs3gw.common import clock
 from rs3gw.common.report import ReportCommand, add_json, table
-from rs3gw.common.stopping import LOOK_SECONDS, StopSignals
+from rs3gw.common.stopping import POLL_SECONDS, StopSignals
 from rs3gw.server.devcluster import control
 from rs3gw.server.devcluster.plan import Options, parse_topology
 from rs3gw.server.devcluster.state import (
@@ -112,7 +112,7 @@ class Command(ReportCommand):
         marker.touch()
         self.stdout.write("Ctrl-C stops it; the data stays.")
         self.stdout.flush()
-        while not signals.asked.wait(LOOK_SECONDS):
+        while not signals.asked.wait(POLL_SECONDS):
             if not marker.exists():
                 self.stdout.write("The cluster was stopped.")
                 return

@@ -44,7 +44,7 @@ class Command(BaseCommand):
             first_buckets.check()
             certificate = _certificate()
             if token_startup.must_join():
-                token_startup.join(certificate, self._say)
+                token_startup.join(certificate, self._print)
             if has_worker and not settings.RS3GW_BROKER_URL:
                 redis_program()
             _run_in_child(partial(self._prepare, may_create=options["init"] or is_all_in_one))
@@ -61,7 +61,7 @@ class Command(BaseCommand):
         if has_worker:
             children.append(Child("worker", partial(_run_worker, server), is_web=False))
         main = Supervisor(children, on_hangup=partial(web_process.reload_certificates, certificate))
-        self._say(f"serving on {settings.RS3GW_BIND_ADDR}")
+        self._print(f"serving on {settings.RS3GW_BIND_ADDR}")
         main.run()
         server.close()
         main.stop(settings.RS3GW_DRAIN_SECONDS + STOP_SECONDS_MAX)
@@ -84,7 +84,7 @@ class Command(BaseCommand):
         if made.keys_of_region:
             self.stdout.write(made.keys_of_region)
 
-    def _say(self, text: str) -> None:
+    def _print(self, text: str) -> None:
         self.stdout.write(text)
         self.stdout.flush()
 
