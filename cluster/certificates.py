@@ -1,7 +1,7 @@
 """The TLS certificate of this node, and the authorities that it trusts.
 
 The files are in RS3GW_CLUSTER_TLS_DIR, as `rs3gw cluster_ca issue` writes them. Renewed files are
-noticed without a restart (`rs3gw.common.file_reload`).
+noticed without a restart (`cluster.file_reload`).
 """
 
 import ssl
@@ -16,9 +16,9 @@ from django.conf import settings
 
 from cluster.authority import CERTIFICATE_NAME, KEY_NAME, TRUST_NAME
 from cluster.core import certificate_names
+from cluster.file_reload import Reloading
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import SettingError
-from rs3gw.common.file_reload import Reloading
 
 PROTOCOL = "http/1.1"
 WARNING_DAYS = 21

@@ -17,9 +17,11 @@ from cluster.core.node import (
     LABEL_TLS,
 )
 from cluster.core.shared_settings import to_label
-from rs3gw.common import grant, identity, secretbox
+from cluster.request_signing import body_sha256
+from rs3gw.common import identity
 from rs3gw.common.build_info import commit
-from rs3gw.common.signing import body_sha256
+from rs3gw.common.crypto import secretbox
+from rs3gw.common.environment import join_grant
 
 CLUSTER_NAMESPACE = uuid.UUID("6f1c2f6e-5a0b-4a3e-9d1e-7f0f6f7f2b61")
 LOOPBACK_HOSTS = frozenset({"127.0.0.1", "localhost", "[::1]"})
@@ -148,7 +150,7 @@ def first_key() -> str:
     That is the cluster secret or, for a node that joined with a token, what the region used then.
     """
     secret = str(settings.RS3GW_CLUSTER_SECRET)
-    granted = grant.load(settings.RS3GW_DATA_DIR)
+    granted = join_grant.load(settings.RS3GW_DATA_DIR)
     if granted is None or granted.cluster_id != cluster_id():
         return secret
     return granted.signing_secret(*secretbox.node_secrets()) or secret

@@ -8,7 +8,8 @@ from django.db.models import Exists
 from cluster import conf
 from cluster.core.secret_rotation import ClusterSecret, signing, use_of
 from cluster.models import ClusterSecret as Row
-from rs3gw.common import clock, secretbox
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
 
 PURPOSE = "rotated-cluster-secret"

@@ -18,10 +18,11 @@ from cluster.connections import pool
 from cluster.core import protocol
 from cluster.core.node import NodeInfo
 from cluster.errors import PeerError, PeerRefused, PeerUnreachable
+from cluster.request_signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
 from cluster.signals import refused_as_removed
-from rs3gw.common import clock, database, identity, request_ids
+from rs3gw.common import clock, database, identity
 from rs3gw.common.errors import SettingError
-from rs3gw.common.signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
+from rs3gw.common.logs import request_ids
 
 __all__ = [
     "PeerClient",

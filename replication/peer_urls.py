@@ -6,7 +6,7 @@ from replication.log import peer_views as log
 from replication.regions import peer_views as regions
 from replication.regions.failover import peer_views as failover
 from replication.regions.insight import freshness
-from replication.regions.serving import offers, source
+from replication.regions.serving import allowed_buckets, source
 from replication.repair import peer_views as repair
 
 urlpatterns = [
@@ -29,8 +29,8 @@ urlpatterns = [
     path("links", regions.links),
     path("lag", freshness.for_region),
     path("lag/node", freshness.for_member),
-    path("read/offer", offers.from_region),
-    path("read/offered", offers.from_member),
+    path("read/offer", allowed_buckets.from_region),
+    path("read/offered", allowed_buckets.from_member),
     path("read/entry", source.entry),
     path("read/piece", source.piece),
     path("pair", regions.pair),

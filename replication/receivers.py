@@ -14,8 +14,8 @@ from replication.log import (
     lanes,
     link_reports,
     links,
-    other_regions,
     progress,
+    region_hooks,
     selectors,
 )
 from replication.log.direct_push import pusher
@@ -29,7 +29,7 @@ from replication.regions import (
 )
 from replication.regions.copying.worker import resync
 from replication.regions.pairing import INVITE_SCOPE, invite_secrets
-from replication.repair import eviction, index_repair, reads, returned_members, writer_ids
+from replication.repair import eviction, index_repair, read_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparisons, gaps
 from replication.repair.healing import leaving
 from replication.repair.healing.worker import request_round
@@ -37,8 +37,8 @@ from rs3gw.common import identity
 
 
 def connect() -> None:
-    other_regions.connect(
-        other_regions.OtherRegions(
+    region_hooks.connect(
+        region_hooks.OtherRegions(
             with_shared_settings=pairing_keys.sharing_regions,
             shared_events=lambda name: partial(
                 pairing_keys.goes_to, region_name=name, shared=pairing_keys.agreed(name)
@@ -104,5 +104,5 @@ def _save_frontiers_from_gossip(node_id: str, section: object) -> None:
     frontiers = {int(actor): int(seq) for actor, seq in section.items()}
     if writer_ids.is_behind(frontiers):
         joining.rejoin_as_new()
-    reads.note_frontiers(node_id, frontiers)
+    read_repair.note_frontiers(node_id, frontiers)
     lanes.confirm_frontiers(node_id, frontiers)

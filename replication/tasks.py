@@ -17,7 +17,7 @@ from replication.log import (
     link_history,
     links,
     multipart_uploads,
-    notifier,
+    notification_hooks,
 )
 from replication.models import UnconfirmedKey
 from replication.regions.copying import worker
@@ -68,7 +68,7 @@ def sweep(**_: object) -> bool:
     cluster_selectors.read()
     lanes.ensure_lanes()
     links.ensure_rows()
-    has_notifications = notifier.wake()
+    has_notifications = notification_hooks.wake()
     if not lanes.is_anything_waiting():
         return not has_notifications
     for lane_id in lanes.due_lane_ids():

@@ -16,7 +16,7 @@ from replication.regions.api import (
 )
 from replication.regions.failover import api as failover
 from replication.repair.api import comparisons, evictions, healing
-from rs3gw.common.api_paths import api_path
+from rs3gw.common.web.api_paths import api_path
 
 router = SimpleRouter()
 router.trailing_slash = "/?"

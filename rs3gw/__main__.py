@@ -5,8 +5,8 @@ import os
 import signal
 import sys
 
-from rs3gw.common import systemd_node
 from rs3gw.common.build_info import commit, release
+from rs3gw.common.environment import systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.remote.operations import ALSO_LOCAL, is_remote
 

@@ -16,8 +16,8 @@ from celery.signals import import_modules, task_postrun, task_prerun
 from django.conf import settings
 from kombu import Queue
 
-from rs3gw.common import request_ids
 from rs3gw.common.database import release_connections
+from rs3gw.common.logs import request_ids
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
 

@@ -132,9 +132,9 @@ def logging_at(level: str, *, log_format: str, region: str) -> dict[str, Any]:
         "version": 1,
         "disable_existing_loggers": False,
         "formatters": {
-            "text": {"()": "rs3gw.common.log_lines.LineFormatter"},
+            "text": {"()": "rs3gw.common.logs.log_lines.LineFormatter"},
             "json": {
-                "()": "rs3gw.common.log_lines.JsonFormatter",
+                "()": "rs3gw.common.logs.log_lines.JsonFormatter",
                 "region": region,
                 "process": {"serve": "web"}.get(command, command),
             },

@@ -11,12 +11,12 @@ from datetime import timedelta
 from pathlib import Path
 from urllib.parse import quote
 
-from rs3gw.common import env_file, generated_key
-from rs3gw.common.body_endpoint import body_endpoint
-from rs3gw.common.broker_url import broker_url
-from rs3gw.common.cores import PROCESSES_MAX, default_web_processes
-from rs3gw.common.database_url import database_of
-from rs3gw.common.env import (
+from rs3gw.common.environment import env_file, generated_key
+from rs3gw.common.environment.body_endpoint import body_endpoint
+from rs3gw.common.environment.broker_url import broker_url
+from rs3gw.common.environment.cpu_cores import PROCESSES_MAX, default_web_processes
+from rs3gw.common.environment.database_url import database_of
+from rs3gw.common.environment.env import (
     envbool,
     envchoice,
     envduration,
@@ -31,11 +31,11 @@ from rs3gw.common.env import (
     use_region_values,
     with_marks,
 )
+from rs3gw.common.environment.join_grant import load as load_grant
+from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import SettingError
-from rs3gw.common.forwarded import THIS_MACHINE, networks
-from rs3gw.common.grant import load as load_grant
 from rs3gw.common.installation import HOME, IS_INSTALLED
-from rs3gw.common.mail_server import mail_server
+from rs3gw.common.web.forwarded import THIS_MACHINE, networks
 from rs3gw.framework import *  # noqa: F403  (Django reads them here)
 from rs3gw.framework import logging_at, single_sign_on
 from rs3gw.people.core.roles import Role

@@ -55,11 +55,11 @@ def _fresh_node(request):
         return
     from cluster import conf, selectors
     from cluster.services import worker_memory
-    from replication.log import backlog, deliveries, flow_control, links, rates
-    from replication.log.flow_control import meter
+    from replication.log import backlog, deliveries, lane_counters, links, throttling
+    from replication.log.throttling import meter
     from replication.regions import replication_status
     from replication.regions.importing import read_through
-    from replication.repair import index_repair, reads
+    from replication.repair import index_repair, read_repair
     from rs3gw.common import cache, identity
     from rs3gw.s3 import bucket_settings
     from rs3gw.storage import clock_shards, usage
@@ -70,11 +70,11 @@ def _fresh_node(request):
         worker_memory.forget,
         links.forget,
         index_repair.forget,
-        reads.forget,
+        read_repair.forget,
         deliveries.forget_windows,
         backlog.forget,
-        flow_control.forget_limits,
-        rates.forget,
+        throttling.forget_limits,
+        lane_counters.forget,
         meter.forget,
         replication_status.forget,
         read_through.forget,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import yaml
 
-from rs3gw.common import env_file
+from rs3gw.common.environment import env_file
 from tests.test_docs import read_settings
 
 DOCKER = Path(__file__).resolve().parent.parent / "docker"

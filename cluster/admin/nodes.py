@@ -19,10 +19,10 @@ from cluster.models import LeaveRun, Node, NodeTransition, PeerView, RemovedNode
 from cluster.services import foreign_seeds, reachability, secret_rotation
 from cluster.services.errors import ClusterConflict
 from cluster.services.member_table import history_state
-from rs3gw.common.admin import ReadOnlyModelAdmin, badge
 from rs3gw.common.build_info import release
-from rs3gw.common.search import Hit, finder
 from rs3gw.common.units import parse_count
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge
+from rs3gw.common.web.search import Hit, finder
 
 HISTORY_ROWS = 20
 

@@ -14,7 +14,7 @@ from django.utils.safestring import SafeString
 from cluster.models import JoinToken
 from cluster.services import tokens
 from cluster.services.errors import ClusterConflict
-from rs3gw.common.admin import ServiceModelAdmin, badge, secret_page
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page
 
 TONES = {"open": "info", "waiting": "warn", "approved": "ok", "used": "ok", "refused": "bad"}
 LIFETIMES = [("3600", "An hour"), ("86400", "A day"), ("604800", "A week"), ("2592000", "30 days")]

@@ -9,7 +9,7 @@ from rest_framework.views import APIView
 
 from cluster.models import JoinToken
 from cluster.services import tokens
-from rs3gw.common.api_operations import Data, operation
+from rs3gw.common.web.api_operations import Data, operation
 
 DAY_SECONDS = 86_400
 

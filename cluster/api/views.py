@@ -22,7 +22,7 @@ from cluster.core.node import NodeInfo
 from cluster.models import LeaveRun
 from cluster.services import leaving, reachability
 from cluster.services.errors import ClusterConflict
-from rs3gw.common.api_operations import operation
+from rs3gw.common.web.api_operations import operation
 
 
 class NodesView(APIView):

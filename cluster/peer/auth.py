@@ -15,13 +15,14 @@ from django.conf import settings
 from django.http import HttpRequest, HttpResponseBase, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
-from cluster import certificates, conf, selectors
+from cluster import certificates, conf, request_signing, selectors
 from cluster.core import certificate_names, protocol
 from cluster.core.node import Lifecycle
 from cluster.core.removal import Removal
-from rs3gw.common import clock, request_ids, shared, signing
+from cluster.request_signing import NonceCache, PeerRequest, body_sha256
+from rs3gw.common import clock, shared
 from rs3gw.common.errors import Rs3gwError, SignatureError
-from rs3gw.common.signing import NonceCache, PeerRequest, body_sha256
+from rs3gw.common.logs import request_ids
 
 logger = logging.getLogger(__name__)
 BODY_BYTES_MAX = 32 * 2**20
@@ -157,7 +158,7 @@ def _verify(request: HttpRequest, scopes: Collection[str]) -> PeerRequest:
     try:
         return _verified_by_any(request, scopes)
     except SignatureError:
-        if request.headers.get(signing.HEADER_SCOPE) != conf.cluster_id():
+        if request.headers.get(request_signing.HEADER_SCOPE) != conf.cluster_id():
             raise
     # Another process of this node may have stored a new secret a moment ago.
     if clock.monotonic() - selectors.snapshot().read_at >= REREAD_SECONDS:
@@ -179,7 +180,9 @@ def _is_signed_with(request: HttpRequest, secret: str) -> bool:
 
 
 def _verified_by_any(request: HttpRequest, scopes: Collection[str]) -> PeerRequest:
-    first, *others = _secrets_of(request.headers.get(signing.HEADER_SCOPE, ""), scopes) or [""]
+    first, *others = _secrets_of(request.headers.get(request_signing.HEADER_SCOPE, ""), scopes) or [
+        ""
+    ]
     for secret in others:
         with contextlib.suppress(SignatureError):
             return _verified(request, secret)
@@ -207,7 +210,7 @@ def _require_certificate(request: HttpRequest, peer: PeerRequest) -> None:
 
 
 def _verified(request: HttpRequest, secret: str) -> PeerRequest:
-    return signing.verify(
+    return request_signing.verify(
         method=request.method or "",
         target=request.META.get("RAW_URI") or request.get_full_path(),
         headers=request.headers,
@@ -240,7 +243,7 @@ def _refuse_other_cluster() -> WrongCluster:
 def _read_body(request: HttpRequest, peer: PeerRequest, *, is_stream: bool) -> bytes:
     if is_stream:
         is_empty_get = request.method == "GET" and peer.body_sha256 == EMPTY_SHA256
-        if peer.body_sha256 != signing.UNSIGNED_BODY and not is_empty_get:
+        if peer.body_sha256 != request_signing.UNSIGNED_BODY and not is_empty_get:
             raise SignatureError("The signature must not cover the body.")
         return b""
     content = request.read(BODY_BYTES_MAX + 1)

@@ -20,7 +20,9 @@ from cluster.models import ClusterSecret as Row
 from cluster.services import member_table
 from cluster.services.broadcast import announce, share
 from cluster.services.errors import ClusterConflict, require_enabled
-from rs3gw.common import clock, identity, secretbox, trail
+from rs3gw.common import clock, identity
+from rs3gw.common.crypto import secretbox
+from rs3gw.common.logs import audit_trail
 
 logger = logging.getLogger(__name__)
 SECTION = "secrets"
@@ -72,7 +74,7 @@ def rotate(*, author: str) -> ClusterSecret:
         made_at_ms=clock.now_ms(),
     )
     absorb([secret])
-    trail.note("cluster secret", secret.name, None, {"made_by": secret.made_by})
+    audit_trail.note("cluster secret", secret.name, None, {"made_by": secret.made_by})
     share(SECTION, export())
     logger.info("the cluster secret %s was made by %s", secret.name, secret.made_by)
     return secret

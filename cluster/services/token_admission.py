@@ -22,9 +22,10 @@ from cluster.core.tokens import (
     is_token_id,
 )
 from cluster.models import JoinToken as Row
-from cluster.services import member_table, token_votes, tokens
+from cluster.services import handover, member_table, token_votes, tokens
 from cluster.services.errors import NodeTaken, NotNow, TokenRefused
-from rs3gw.common import clock, handover, secretbox
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SignatureError
 
 MAKE_ANOTHER = "Make a new token on any member: `rs3gw join_token create`."

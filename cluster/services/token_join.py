@@ -15,12 +15,13 @@ from django.db import DatabaseError
 from cluster import conf
 from cluster.core.tokens import fingerprint_of, parse
 from cluster.models import Node
-from cluster.services import tokens
+from cluster.services import handover, tokens
 from cluster.services.errors import ClusterConflict, TokenRefused
 from cluster.transport import PeerClient, PeerError, PeerRefused
-from rs3gw.common import clock, env, grant, handover, identity
+from rs3gw.common import clock, identity
+from rs3gw.common.environment import env, join_grant
+from rs3gw.common.environment.join_grant import Grant
 from rs3gw.common.errors import SealError
-from rs3gw.common.grant import Grant
 from rs3gw.common.private_file import write_durably
 
 PATH_INTRODUCE = "/_cluster/introduce"
@@ -76,7 +77,7 @@ def enter(token: str, seeds: Sequence[str], *, report: Report) -> Grant:
     report(f"{identity.load().node_id} asks to join, fingerprint {ticket.fingerprint}.")
     answer = _wait_for_approval(ticket, seeds, report)
     granted = _decrypt_grant(answer, ticket, seeds)
-    grant.keep(settings.RS3GW_DATA_DIR, granted)
+    join_grant.keep(settings.RS3GW_DATA_DIR, granted)
     (settings.RS3GW_DATA_DIR / KEY_FILE_NAME).unlink(missing_ok=True)
     report(f"Joined {granted.region}, approved by {answer.get('approved_by')}.")
     return granted
@@ -208,9 +209,9 @@ def _decrypt_grant(answer: dict[str, object], ticket: _Ticket, seeds: Sequence[s
     return Grant(
         region=region,
         cluster_id=str(fields["cluster_id"]),
-        sealed_secret=grant.seal(secret, settings.SECRET_KEY),
+        sealed_secret=join_grant.seal(secret, settings.SECRET_KEY),
         seed_nodes=tuple(seeds),
-        sealed_signing="" if signing == secret else grant.seal(signing, settings.SECRET_KEY),
+        sealed_signing="" if signing == secret else join_grant.seal(signing, settings.SECRET_KEY),
         settings=_adopt_settings(shared, region),
     )
 

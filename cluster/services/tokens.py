@@ -27,7 +27,8 @@ from cluster.models import JoinToken as Row
 from cluster.models import JoinVote
 from cluster.services.broadcast import share
 from cluster.services.errors import ClusterConflict, require_enabled
-from rs3gw.common import clock, identity, secretbox
+from rs3gw.common import clock, identity
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)

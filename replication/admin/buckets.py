@@ -20,12 +20,12 @@ from replication.log.core.consistency import make as make_consistency
 from replication.log.errors import WriteIndeterminate
 from replication.log.selectors import regions_by_bucket
 from replication.regions import conflicts
-from rs3gw.common.admin import ServiceModelAdmin, badge, state_badge, table
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.form_fields import CountField
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, state_badge, table
+from rs3gw.common.web.form_fields import CountField
 from rs3gw.storage import selectors
+from rs3gw.storage.core.conflict_preferences import RULE_CHARS_MAX
 from rs3gw.storage.core.names import check_bucket_name
-from rs3gw.storage.core.preferences import RULE_CHARS_MAX
 from rs3gw.storage.core.resolution import ConflictResolution
 from rs3gw.storage.models import Bucket, BucketState
 

@@ -21,7 +21,7 @@ from replication.log.recent_events import Wanted
 from replication.models import Delivery
 from replication.regions.core.timeline import KINDS
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import page, respond
+from rs3gw.common.web.pages import page, respond
 from rs3gw.storage.selectors import list_buckets
 
 PAGE_ROWS = 50

@@ -24,10 +24,10 @@ from replication.models import (
 )
 from replication.repair import eviction
 from rs3gw.common import clock
-from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text, state_badge, table
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.hlc import physical_ms
 from rs3gw.common.units import format_bytes, format_duration, format_rate
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge, table
 
 LANE_TONES = {
     LaneState.RUNNING: "ok",

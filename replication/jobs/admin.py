@@ -9,11 +9,11 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.models import JobState
-from rs3gw.common.admin import ReadOnlyModelAdmin, key_links, long_text, state_badge
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, key_links, long_text, state_badge
 
 JOB_TONES = {
     JobState.RUNNING: "info",
@@ -58,15 +58,15 @@ class JobAdmin(ReadOnlyModelAdmin):
 
     @admin.action(description="Pause", permissions=["operate"])
     def pause(self, request: HttpRequest, queryset: QuerySet[Any]) -> None:
-        change_all(request, queryset, steering.pause, "paused")
+        change_all(request, queryset, controls.pause, "paused")
 
     @admin.action(description="Resume", permissions=["operate"])
     def resume(self, request: HttpRequest, queryset: QuerySet[Any]) -> None:
-        change_all(request, queryset, steering.resume, "resumed")
+        change_all(request, queryset, controls.resume, "resumed")
 
     @admin.action(description="Cancel", permissions=["operate"])
     def cancel(self, request: HttpRequest, queryset: QuerySet[Any]) -> None:
-        change_all(request, queryset, steering.cancel, "cancelled")
+        change_all(request, queryset, controls.cancel, "cancelled")
 
 
 def change_all(

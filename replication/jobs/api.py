@@ -8,7 +8,7 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.log.api.viewsets import ReadOnlyViewSet
 
 
@@ -29,16 +29,16 @@ class JobViewSet(ChangedByServices):
     @action(detail=True, methods=["post"])
     def pause(self, request: Request, **kwargs: Any) -> Response:
         """Pause a job. It finishes what it is working on and keeps its position."""
-        return self.changed(steering.pause)
+        return self.changed(controls.pause)
 
     @extend_schema(request=None)
     @action(detail=True, methods=["post"])
     def resume(self, request: Request, **kwargs: Any) -> Response:
         """Resume a paused job from its position."""
-        return self.changed(steering.resume)
+        return self.changed(controls.resume)
 
     @extend_schema(request=None)
     @action(detail=True, methods=["post"])
     def cancel(self, request: Request, **kwargs: Any) -> Response:
         """Cancel a job. What it has done stays done."""
-        return self.changed(steering.cancel)
+        return self.changed(controls.cancel)

@@ -4,7 +4,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 
 from replication.log.core.bandwidth import TokenBucket
-from replication.log.flow_control import Halted
+from replication.log.throttling import Halted
 from rs3gw.common import clock
 
 BURST_BYTES_MIN = 1024 * 1024

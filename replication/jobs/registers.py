@@ -5,7 +5,7 @@ from typing import Any
 
 from replication.core.jobs import Wish, state_of
 from replication.log import registers
-from replication.log.publishing import delete_register, put_register
+from replication.log.register_writes import delete_register, put_register
 from replication.models import CopyJob, JobState
 from rs3gw.common import clock
 

@@ -11,7 +11,7 @@ from django.db.models import Q
 
 from replication.core.jobs import Order
 from replication.jobs.registers import publish_progress
-from replication.log.flow_control import Halted
+from replication.log.throttling import Halted
 from replication.models import CopyJob, Job, JobState
 from rs3gw.common import clock, identity, stopping
 from rs3gw.common.errors import Rs3gwError

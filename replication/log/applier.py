@@ -22,16 +22,16 @@ from replication.log import (
     bucket_history,
     bucket_state,
     entries,
-    notifier,
-    other_regions,
-    outbox,
+    event_log,
+    notification_hooks,
+    region_hooks,
     registers,
 )
 from replication.log.bucket_state import Places
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.envelope import Batch, ItemResult
 from replication.log.doorbell import doorbell
-from replication.log.notifier import NOTIFY
+from replication.log.notification_hooks import NOTIFY
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.errors import SealError
 from rs3gw.common.vector_clock import VectorClock
@@ -150,7 +150,7 @@ def _screen(batch: Batch, sender: Sender) -> tuple[list[ReplicationEvent], dict[
     """
     accepted: list[ReplicationEvent] = []
     refused: dict[Dot, ItemResult] = {}
-    is_member, regions = sender.is_member(), other_regions.known()
+    is_member, regions = sender.is_member(), region_hooks.known()
     secrets = () if is_member else regions.accepted_secrets(sender.region)
     newest_hlc = hlc.pack(clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
     for event in batch.events:
@@ -194,7 +194,7 @@ def _refused_register(event: ReplicationEvent, sender: Sender) -> ItemResult | N
         return _result(event, "parked", reason_text(Cause.NEEDS_UPGRADE, message))
     if sender.is_member():
         return None
-    code, reason = other_regions.known().refusal(event, sender.region)
+    code, reason = region_hooks.known().refusal(event, sender.region)
     return _result(event, code, reason_text(Cause.NOT_SHARED, reason)) if code else None
 
 
@@ -244,7 +244,7 @@ def _apply_all(
     ranges = _load_ranges(set(regions))
     new: dict[int, set[int]] = {actor: set() for actor in ranges}
     if not state.is_member:
-        state.logged = outbox.logged((event.actor, event.seq) for event in events)
+        state.logged = event_log.logged((event.actor, event.seq) for event in events)
     observe_clocks(events)
     if len(events) > 1 and not has_savepoints:
         state.written = _write_together(events, ranges, state)
@@ -324,7 +324,7 @@ def _apply(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None
         return "superseded", None
     code = _HANDLERS[event.kind](event, state)
     if NOTIFY in event.payload and state.is_member:
-        notifier.receive(event)
+        notification_hooks.receive(event)
     elif NOTIFY in event.payload:
         # Each region has its own targets and rules.
         event = replace(event, payload={k: v for k, v in event.payload.items() if k != NOTIFY})
@@ -332,14 +332,14 @@ def _apply(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None
         return code, None
     if entries.placing_of(event) != HERE:
         # The later state of a change replaces the earlier one in the log too.
-        outbox.take_out(event)
+        event_log.take_out(event)
     elif (event.actor, event.seq) in state.logged:
         return code, None
     shard = shard_of(event)
     position = rows.take_position(shard)
     if code == "applied" and event.bucket_incarnation in state.places.notifying:
-        event = notifier.attach(event, state.places.notifying[event.bucket_incarnation])
-    outbox.append(event.forwarded(state.sender.node_id), shard=shard, position=position)
+        event = notification_hooks.attach(event, state.places.notifying[event.bucket_incarnation])
+    event_log.append(event.forwarded(state.sender.node_id), shard=shard, position=position)
     return code, shard
 
 

@@ -6,7 +6,7 @@ from typing import Any
 from replication.core.schedule import BadLimit, check_rate, parse_schedule
 from replication.log import selectors
 from replication.log.errors import ControlError
-from replication.log.publishing import delete_register, put_register
+from replication.log.register_writes import delete_register, put_register
 from replication.models import (
     BandwidthLimit,
     BucketReplicationConfig,

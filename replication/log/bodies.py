@@ -15,9 +15,10 @@ from replication.log import moved_bodies, placement
 from replication.log.core.peer_health import PeerHealth, reading_order
 from replication.log.placement import holder_ids
 from replication.models import HealingItem, ItemKind
-from rs3gw.common import clock, identity, keyring
+from rs3gw.common import clock, identity
+from rs3gw.common.crypto import keyring
 from rs3gw.storage import blobs, commit, file_sums, rows, s3_bodies
-from rs3gw.storage.core import sealed
+from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import BodyBroken, BodyLost, BodyMissing, BodySealed, BodyStoreDown
 
@@ -163,15 +164,17 @@ def _open_sealed(
     Raises:
         BodyBroken: The bytes are damaged, or encrypted with another key.
     """
-    stored_bytes = sealed.sealed_size(size_bytes)
-    span = sealed.frame_span(start, length, size_bytes)
+    stored_bytes = encrypted_bodies.sealed_size(size_bytes)
+    span = encrypted_bodies.frame_span(start, length, size_bytes)
     try:
-        salt = sealed.salt_of(b"".join(open_one(sha256, stored_bytes, 0, sealed.HEAD_BYTES)))
+        salt = encrypted_bodies.salt_of(
+            b"".join(open_one(sha256, stored_bytes, 0, encrypted_bodies.HEAD_BYTES))
+        )
         stored = open_one(sha256, stored_bytes, span.offset, span.length)
-        yield from sealed.open_range(
+        yield from encrypted_bodies.open_range(
             stored, key, salt, start=start, length=length, size_bytes=size_bytes
         )
-    except sealed.SealedBodyBroken:
+    except encrypted_bodies.SealedBodyBroken:
         logger.exception("the body %s cannot be decrypted", sha256)
         raise BodyBroken from None
 

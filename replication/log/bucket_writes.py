@@ -12,12 +12,13 @@ from uuid import uuid4
 from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import backlog, bucket_state, consistency, engine, outbox, registers
+from replication.log import backlog, bucket_state, consistency, engine, event_log, registers
 from replication.log.core.backpressure import limits_from_json
 from replication.log.core.consistency import Consistency
 from replication.log.errors import BucketStillFilling, ControlError
-from replication.log.publishing import local_event
-from rs3gw.common import clock, trail
+from replication.log.register_writes import local_event
+from rs3gw.common import clock
+from rs3gw.common.logs import audit_trail
 from rs3gw.storage import clock_shards, commit, rows, selectors
 from rs3gw.storage.core.names import check_new_bucket_name
 from rs3gw.storage.core.quotas import Quota
@@ -98,11 +99,11 @@ def create_bucket(*, name: str, owner: str = "root") -> Bucket:
         )
         payload = {"owner": owner, "region": bucket.region}
         event = _bucket_event(EventKind.CREATE_BUCKET, bucket, stamp, payload)
-        outbox.append(event, shard=shard, position=position)
+        event_log.append(event, shard=shard, position=position)
         return bucket, event
 
     bucket, event = commit.run(change)
-    trail.note("bucket", name, None, {"owner": owner})
+    audit_trail.note("bucket", name, None, {"owner": owner})
     engine.complete(event, shard=shard)
     return bucket
 
@@ -134,11 +135,11 @@ def delete_bucket(*, bucket: Bucket) -> None:
         incarnations = bucket_state.mark_deleted(bucket, stamp=stamp, seen=seen)
         payload = {"context": seen.to_json(), "incarnations": incarnations}
         event = _bucket_event(EventKind.DELETE_BUCKET, bucket, stamp, payload)
-        outbox.append(event, shard=shard, position=position)
+        event_log.append(event, shard=shard, position=position)
         return event
 
     event = commit.run(change)
-    trail.note("bucket", bucket.name, {"owner": bucket.owner}, None)
+    audit_trail.note("bucket", bucket.name, {"owner": bucket.owner}, None)
     engine.complete(event, shard=shard, mode=mode)
 
 
@@ -198,7 +199,7 @@ def _change_setting(bucket: Bucket, name: str, value: registers.Value, author: s
         if name not in SETTING_KINDS:
             payload["name"] = name
         event = _bucket_event(kind, bucket, stamp, payload)
-        outbox.append(event, shard=shard, position=position)
+        event_log.append(event, shard=shard, position=position)
         return event
 
     engine.complete(

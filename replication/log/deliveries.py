@@ -15,20 +15,21 @@ from django.conf import settings
 from cluster import transport as cluster_transport
 from replication.core import failures
 from replication.core.events import ReplicationEvent
-from replication.log import lanes, links, rates
+from replication.log import lane_counters, lanes, links
 from replication.log.core import lanes as core
 from replication.log.core import pacing
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.core.envelope import ItemResult, names_of
 from replication.log.core.lanes import UNFINISHED_CODE, Settlement
 from replication.log.core.pacing import RampLimits, Window
+from replication.log.event_log import LogEntry
 from replication.log.links import LinkKey
-from replication.log.outbox import LogEntry
 from replication.log.senders import Parcel, Retries, Route, Sender
 from replication.models import Delivery, DeliveryState, Lane
-from rs3gw.common import access_log, clock, log_lines, spans
-from rs3gw.common.log_lines import fields
-from rs3gw.common.request_ids import request_of
+from rs3gw.common import clock
+from rs3gw.common.logs import access_log, log_lines, spans
+from rs3gw.common.logs.log_lines import fields
+from rs3gw.common.logs.request_ids import request_of
 
 _RNG = random.SystemRandom()
 _FULL = Window()
@@ -125,7 +126,7 @@ def record(
         sent.append(core.Sent(position, event.actor, event.seq))
     attempts = {parcel.entry.position: row.attempts for row, parcel in retries}
     outcome = core.settle(sent, results, cursor=lane.cursor, attempts=attempts, now=now, rng=_RNG)
-    rates.arrived(lane.pk, [ages[position] for position in outcome.acked])
+    lane_counters.arrived(lane.pk, [ages[position] for position in outcome.acked])
     if outcome.retry or outcome.parked:
         _save_failures(lane, entries, outcome)
     log_sent(lane, entries, outcome, started)

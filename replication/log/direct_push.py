@@ -23,7 +23,8 @@ from replication.log import deliveries, entries, links, transport
 from replication.log.bodies import is_inline
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.consistency import AckTracker
-from rs3gw.common import clock, request_ids
+from rs3gw.common import clock
+from rs3gw.common.logs import request_ids
 from rs3gw.storage.core.siblings import Dot, Newer
 
 logger = logging.getLogger(__name__)

@@ -31,26 +31,27 @@ from cluster.services import LeaveProgress
 from replication.log import (
     deliveries,
     doorbell,
-    flow_control,
+    event_log,
+    lane_counters,
     lanes,
     large_transfers,
     links,
-    outbox,
-    rates,
+    throttling,
     transport,
 )
 from replication.log.core import lanes as core
 from replication.log.core.circuit_breaker import Permission
 from replication.log.core.envelope import ItemResult
 from replication.log.errors import ControlError
-from replication.log.outbox import LogEntry
+from replication.log.event_log import LogEntry
 from replication.log.routes import route_of
 from replication.log.senders import Parcel, Retries, Route, Send, Sender
 from replication.log.transport import PeerSender
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane
-from rs3gw.common import clock, database, identity, request_ids, stopping
+from rs3gw.common import clock, database, identity, stopping
 from rs3gw.common.database import release_connections
-from rs3gw.common.log_lines import fields
+from rs3gw.common.logs import request_ids
+from rs3gw.common.logs.log_lines import fields
 from rs3gw.storage import commit
 
 logger = logging.getLogger(__name__)
@@ -157,7 +158,7 @@ class LeasedLane:
             "last_error": "",
             "last_success_at": clock.utcnow(),
             "last_lag_seconds": self._lag_seconds,
-            **rates.unsaved(self.lane),
+            **lane_counters.unsaved(self.lane),
         }
 
 
@@ -201,7 +202,7 @@ class BatchPipeline:
         self._leased, self._lane = leased, leased.lane
         self._route, self._sender = route, sender
         self._is_to_region = leased.lane.destination_kind == DestinationKind.REGION
-        self._flow = flow_control.Flow(leased.lane, None, stopping.is_stopping, is_small=True)
+        self._flow = throttling.Flow(leased.lane, None, stopping.is_stopping, is_small=True)
         self._next: Batch | None = None
         self._pending_record: Callable[[], None] | None = None
 
@@ -250,11 +251,11 @@ class BatchPipeline:
         events_max = window.of(route.events_max)
         retries = self._due_retries(max(1, events_max // 5), in_flight)
         new_max = max(1, events_max - len(retries))
-        read = outbox.read_after(lane.shard, after, new_max)
+        read = event_log.read_after(lane.shard, after, new_max)
         small_bytes_max = route.small_bytes_max or settings.RS3GW_INLINE_BODY_MAX_BYTES
         bytes_max = window.of(max(BATCH_BODY_BYTES_MAX, small_bytes_max))
         if self._is_to_region:
-            bytes_max = flow_control.batch_bytes(lane, None, bytes_max)
+            bytes_max = throttling.batch_bytes(lane, None, bytes_max)
         new = _fitting(read, route.head_start_seconds, small_bytes_max, bytes_max)
         if not new and not retries:
             return None
@@ -284,7 +285,7 @@ class BatchPipeline:
             next_attempt_at__lte=clock.utcnow(),
         ).exclude(pk__in=in_flight)
         by_event = {d.event_id: d for d in due.order_by("next_attempt_at")[:count_max]}
-        entries = outbox.read_rows(list(by_event))
+        entries = event_log.read_rows(list(by_event))
         retries = [(by_event[entry.row_id], self._route.select(entry)) for entry in entries]
         obsolete = [row.pk for row, parcel in retries if parcel is None]
         if obsolete:
@@ -305,7 +306,7 @@ class BatchPipeline:
             self._flow.meanwhile = partial(self._work_meanwhile, batch)
             sent_bytes, results = self._flow.send(batch.send)
             if self._is_to_region:
-                flow_control.charge_rules(batch.parcels, sent_bytes)
+                throttling.charge_rules(batch.parcels, sent_bytes)
             deliveries.note_success(self._leased.link, clock.monotonic() - started)
         self._record_answered()
         self._pending_record = partial(context.run, self._record_outcome, batch, results, started)
@@ -342,7 +343,7 @@ class BatchPipeline:
             if seconds:
                 clock.sleep(seconds)
             return False
-        rates.sent(lane.pk, 0, seconds)
+        lane_counters.sent(lane.pk, 0, seconds)
         self._record_answered()
         self._leased.save()
         next_at = clock.utcnow() + timedelta(seconds=seconds)
@@ -402,7 +403,7 @@ def _drain_leased(leased: LeasedLane, deadline: float, *, stays: bool) -> bool:
                 return True
             if not pipeline.is_current():
                 pipeline = _connect(leased)
-    except flow_control.Halted:
+    except throttling.Halted:
         pass
     except cluster_transport.PeerError as error:
         with contextlib.suppress(links.NotTried):
@@ -435,12 +436,12 @@ def _skip_confirmed(leased: LeasedLane, route: Route, sender: Sender) -> None:
         return
     lane = leased.lane
     is_pushed = route.head_start_seconds > 0
-    is_short = outbox.last_position(lane.shard) - lane.cursor <= UNASKED_EVENTS_MAX
+    is_short = event_log.last_position(lane.shard) - lane.cursor <= UNASKED_EVENTS_MAX
     if is_short and not is_pushed and sender.client.address in cluster_transport.protocol_versions:
         return
     actor = identity.load().actor | lane.shard
     frontier = transport.read_frontiers(sender.client).get(actor, 0)
-    confirmed = outbox.position_confirmed(lane.shard, lane.cursor, actor, frontier)
+    confirmed = event_log.position_confirmed(lane.shard, lane.cursor, actor, frontier)
     if confirmed > lane.cursor:
         leased.advance(confirmed, confirmed - lane.cursor)
 

@@ -9,7 +9,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ClusterConfig, ReplicationMode
 from replication.core.events import ReplicationEvent
-from replication.log import links, outbox
+from replication.log import event_log, links
 from replication.log.bodies import is_inline
 from replication.log.core.consistency import AckTracker, acks_needed
 from replication.log.direct_push import PendingWrite, pusher
@@ -18,7 +18,8 @@ from replication.log.entries import event_bodies
 from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
 from replication.log.placement import taker_ids
 from replication.log.selectors import replication_stats
-from rs3gw.common import clock, identity, request_ids
+from rs3gw.common import clock, identity
+from rs3gw.common.logs import request_ids
 from rs3gw.storage.core.siblings import Dot, Newer
 
 BODY_BYTES_PER_SECOND_MIN = 1024 * 1024
@@ -226,7 +227,7 @@ class ReplicationEngine:
             WriteRefused: Too few members can be reached; nothing was sent.
             WriteIndeterminate: Too few members confirmed the change in time.
         """
-        stored = outbox.find(event)
+        stored = event_log.find(event)
         if stored is None:
             raise ControlError(
                 f"No stored change matches {event.kind} {event.bucket}/{event.key}. Make the "

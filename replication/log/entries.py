@@ -7,9 +7,11 @@ from typing import Any
 
 from replication.core.events import COPIED, PLACED, EventKind, ReplicationEvent
 from replication.core.filters import Facts
-from rs3gw.common import clock, hlc, request_ids
+from rs3gw.common import clock, hlc
+from rs3gw.common.logs import request_ids
 from rs3gw.storage.attributes import VersionDot
 from rs3gw.storage.core.attributes import ACL, LEGAL_HOLD, RETENTION, TAGGING, TIER, Attribute
+from rs3gw.storage.core.encrypted_bodies import sealed_size
 from rs3gw.storage.core.objects import (
     DEFAULT_CONTENT_TYPE,
     MODIFIED_MS,
@@ -20,7 +22,6 @@ from rs3gw.storage.core.objects import (
     Settlement,
 )
 from rs3gw.storage.core.placing import HERE
-from rs3gw.storage.core.sealed import sealed_size
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
 

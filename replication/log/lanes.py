@@ -12,7 +12,7 @@ from django.db.models import Count, F, Min, Q
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
 from replication.core.failures import Cause
-from replication.log import other_regions, outbox, progress
+from replication.log import event_log, progress, region_hooks
 from replication.log.core.lanes import LANE_BACK_OFF_CAP_SECONDS
 from replication.models import (
     BucketReplicationConfig,
@@ -75,7 +75,7 @@ def ensure_lanes() -> None:
     peers = [node for node in cluster_selectors.peers() if node.node_id not in evicted]
     existing = {(lane.destination_kind, lane.destination, lane.shard): lane for lane in all_lanes()}
     wanted = [(DestinationKind.MEMBER.value, node.node_id) for node in peers]
-    shared = other_regions.known().with_shared_settings()
+    shared = region_hooks.known().with_shared_settings()
     names = sorted({name for (name,) in _regions_of_rules()}.union(shared))
     wanted += [(DestinationKind.REGION.value, name) for name in names]
     for kind, name in wanted:
@@ -242,7 +242,7 @@ def confirm_frontiers(node_id: str, frontiers: Mapping[int, int]) -> None:
         frontier = frontiers.get(shard.actor, 0) if shard else 0
         if shard is None or lane.cursor >= shard.position or not frontier:
             continue
-        confirmed = outbox.position_confirmed(lane.shard, lane.cursor, shard.actor, frontier)
+        confirmed = event_log.position_confirmed(lane.shard, lane.cursor, shard.actor, frontier)
         if confirmed > lane.cursor:
             Lane.objects.filter(pk=lane.pk, cursor=lane.cursor).update(
                 cursor=confirmed,

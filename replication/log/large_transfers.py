@@ -17,17 +17,26 @@ from django.db.models import F
 from cluster import transport as cluster_transport
 from replication.core.events import EventKind
 from replication.core.rules import Rule
-from replication.log import deliveries, entries, flow_control, links, outbox, placement, rates
+from replication.log import (
+    deliveries,
+    entries,
+    event_log,
+    lane_counters,
+    links,
+    placement,
+    throttling,
+)
 from replication.log.core import lanes as core
 from replication.log.core import traffic_classes
 from replication.log.core.circuit_breaker import BreakerState
 from replication.log.core.traffic_classes import Traffic
 from replication.log.doorbell import QUEUE_CARRY, TASK_CARRY
-from replication.log.flow_control import meter
 from replication.log.routes import route_of
 from replication.log.senders import Parcel, Retries, Route, Sender
+from replication.log.throttling import meter
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane, LaneState
-from rs3gw.common import clock, request_ids, stopping
+from rs3gw.common import clock, stopping
+from rs3gw.common.logs import request_ids
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.models import ObjectVersion
 
@@ -58,7 +67,7 @@ def split(
     for_lane: list[Parcel] = []
     for_streams: list[tuple[Parcel, str]] = []
     must_wait: dict[str, bool] = {}
-    always_small_bytes = min(small_bytes_max, flow_control.BATCH_BYTES_MIN)
+    always_small_bytes = min(small_bytes_max, throttling.BATCH_BYTES_MIN)
     for parcel in parcels:
         rule, stream = parcel.rule, ""
         if parcel.entry.event.body_size_bytes > always_small_bytes:
@@ -77,13 +86,13 @@ def split(
 def _stream_of_bodies(lane: Lane, parcel: Parcel, small_bytes_max: int) -> str:
     # An object that no longer matches its rule is removed there, so no body is sent.
     wanted = [] if parcel.is_leaving else entries.event_bodies(parcel.event)
-    if all(size <= min(small_bytes_max, flow_control.BATCH_BYTES_MIN) for _, size in wanted):
+    if all(size <= min(small_bytes_max, throttling.BATCH_BYTES_MIN) for _, size in wanted):
         return ""
     if lane.destination_kind == DestinationKind.MEMBER:
         wanted = [body for body in wanted if lane.destination in placement.holder_ids(body[0])]
     sizes = [size for _, size in wanted]
-    if max(sizes, default=0) > flow_control.BATCH_BYTES_MIN:
-        small_bytes_max = flow_control.with_lane_bytes(lane, parcel.rule, small_bytes_max)
+    if max(sizes, default=0) > throttling.BATCH_BYTES_MIN:
+        small_bytes_max = throttling.with_lane_bytes(lane, parcel.rule, small_bytes_max)
     return traffic_classes.stream_of(
         sizes,
         parcel.rule.name if parcel.rule else "",
@@ -94,7 +103,7 @@ def _stream_of_bodies(lane: Lane, parcel: Parcel, small_bytes_max: int) -> str:
 
 def _is_out_of_bandwidth(rule: Rule) -> bool:
     """Return whether small changes of a rule have to wait for its bandwidth limits."""
-    return meter.debt_seconds(flow_control.rule_limits(rule), Traffic.CHANGES) > OWED_SECONDS_MAX
+    return meter.debt_seconds(throttling.rule_limits(rule), Traffic.CHANGES) > OWED_SECONDS_MAX
 
 
 def leave_to_streams(lane: Lane, parcels: Sequence[tuple[Parcel, str]]) -> None:
@@ -166,7 +175,7 @@ def carry(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bo
         lane = Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).first()
         route = None if lane is None else route_of(lane)
         rule_name = traffic_classes.rule_of(stream)
-        if lane is None or route is None or flow_control.is_stopped(lane_id, rule_name):
+        if lane is None or route is None or throttling.is_stopped(lane_id, rule_name):
             return False
         return _StreamTurn(lane, route, stream, deadline).run()
     finally:
@@ -204,7 +213,7 @@ class _StreamTurn:
                         deliveries.note_success(self._link)
                     return False
                 self._send(sender)
-        except flow_control.Halted:
+        except throttling.Halted:
             return not stopping.is_stopping()
         except cluster_transport.PeerError as error:
             self._back_off(error)
@@ -227,7 +236,7 @@ class _StreamTurn:
                 return []
             selected = [
                 (by_event[entry.row_id], self._route.select(entry))
-                for entry in outbox.read_rows(list(by_event))
+                for entry in event_log.read_rows(list(by_event))
             ]
             needed = [(row, one) for row, one in selected if one and self._is_still_needed(one)]
             _delete_rows({row.pk for row in by_event.values()} - {row.pk for row, _ in needed})
@@ -241,7 +250,7 @@ class _StreamTurn:
         count = core.plan_batch(
             [parcel.event.body_size_bytes for _, parcel in same],
             inline_max_bytes=traffic_classes.MEDIUM_BYTES_MAX,
-            total_max_bytes=flow_control.batch_bytes(self._lane, first, PORTION_BYTES_MAX),
+            total_max_bytes=throttling.batch_bytes(self._lane, first, PORTION_BYTES_MAX),
         )
         return same[:count]
 
@@ -259,7 +268,7 @@ class _StreamTurn:
     def _send(self, sender: Sender) -> None:
         lane, parcels = self._lane, [parcel for _, parcel in self._portion]
         is_small = self._stream.startswith(traffic_classes.SMALL)
-        flow = flow_control.Flow(lane, parcels[0].rule, self._must_end, is_small=is_small)
+        flow = throttling.Flow(lane, parcels[0].rule, self._must_end, is_small=is_small)
         started = clock.monotonic()
         request_ids.begin_batch()
         flow.pay()
@@ -269,7 +278,7 @@ class _StreamTurn:
         Lane.objects.filter(pk=lane.pk).update(
             events_delivered=F("events_delivered") + len(acked),
             last_success_at=clock.utcnow(),
-            **rates.unsaved(lane),
+            **lane_counters.unsaved(lane),
         )
         deliveries.note_success(self._link)
 

@@ -22,7 +22,7 @@ from replication.core.link_history import (
     in_a_row,
     together,
 )
-from replication.log import failures, link_reports, rates, rpo_targets, selectors
+from replication.log import failures, lane_counters, link_reports, rpo_targets, selectors
 from replication.log.rpo_targets import MissedTarget
 from replication.models import DestinationKind, Lane, LinkSample, NodeSample, Span, ToldLinks
 from rs3gw.common import clock
@@ -80,7 +80,7 @@ def _sampled_links(statuses: Iterable[selectors.LaneStatus]) -> dict[Link, Figur
     lanes: dict[Link, list[selectors.LaneStatus]] = defaultdict(list)
     for status in statuses:
         lanes[str(status.lane.destination_kind), status.lane.destination].append(status)
-    now, arrived = clock.monotonic(), rates.take_ages()
+    now, arrived = clock.monotonic(), lane_counters.take_ages()
     before = dict(_last_totals)
     _last_totals.clear()
     figures = {}

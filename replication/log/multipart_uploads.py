@@ -30,8 +30,8 @@ from replication.log.object_writes import Condition, commit_upload
 from rs3gw.common import clock, identity, ids
 from rs3gw.storage import blobs, commit, rows, selectors, uploads
 from rs3gw.storage.core.checksums import FIRST_ALGORITHMS
+from rs3gw.storage.core.encrypted_bodies import sealed_size
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
-from rs3gw.storage.core.sealed import sealed_size
 from rs3gw.storage.errors import InvalidPart, NodesMissing, NoSuchUpload
 from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOutcome, UploadPart
 

@@ -18,16 +18,17 @@ from replication.log import (
     consistency,
     doorbell,
     engine,
-    notifier,
-    outbox,
+    event_log,
+    notification_hooks,
     quorum_reads,
 )
 from replication.log.entries import attribute_event, entry_event
 from replication.log.errors import WritesHeld
 from replication.log.selectors import importing_buckets
 from replication.models import AppliedActor
-from rs3gw.common import clock, identity, ids, request_ids
+from rs3gw.common import clock, identity, ids
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import request_ids
 from rs3gw.storage import attributes, clock_shards, commit, history, rows, selectors, versions
 from rs3gw.storage.attributes import VersionDot
 from rs3gw.storage.blobs import StagedBody
@@ -452,8 +453,8 @@ def _log(stored: Entry, bucket: Bucket, shard: int, position: int) -> Replicatio
         bucket_state.settle(bucket_state.base_name(bucket))
     # The source of an exact import has sent the notifications of its versions.
     if bucket.notification and MODIFIED_MS not in stored.headers.imported:
-        event = notifier.attach(event, bucket)
-    outbox.append(event, shard=shard, position=position)
+        event = notification_hooks.attach(event, bucket)
+    event_log.append(event, shard=shard, position=position)
     return event
 
 
@@ -502,8 +503,8 @@ def set_attribute(
             is_replica=AppliedActor.objects.filter(actor=entry.actor, is_remote=True).exists(),
         )
         if current.notification:
-            event = notifier.attach(event, current)
-        outbox.append(event, shard=shard, position=position)
+            event = notification_hooks.attach(event, current)
+        event_log.append(event, shard=shard, position=position)
         return changed, event
 
     def again(newer: Newer, _: object) -> ReplicationEvent:

@@ -6,7 +6,7 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from replication.core.pause import Pause
-from replication.log import failures, links, other_regions, progress
+from replication.log import failures, links, progress, region_hooks
 from replication.log.core.circuit_breaker import BreakerState
 from replication.log.doorbell import doorbell
 from replication.log.errors import ControlError
@@ -31,7 +31,7 @@ def pause_lane(lane: Lane, author: str = "") -> None:
 def resume_lane(lane: Lane) -> None:
     """Start a paused lane where it stopped. If its region needs a new copy, start that too."""
     if lane.state == LaneState.RESYNC and lane.destination_kind == DestinationKind.REGION:
-        other_regions.known().copy_again(lane.destination)
+        region_hooks.known().copy_again(lane.destination)
     Lane.objects.filter(pk=lane.pk).update(
         state=LaneState.RUNNING, next_attempt_at=None, attempts=0
     )

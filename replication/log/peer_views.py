@@ -26,8 +26,8 @@ from replication.log import (
     deliveries,
     links,
     multipart_uploads,
-    other_regions,
     progress,
+    region_hooks,
     transport,
 )
 from replication.log.core import frames
@@ -148,7 +148,7 @@ def _decode_batch_frames(body: bytes, region: str) -> bytes:
 
 def _keys_of(region: str) -> Iterator[LinkKey]:
     """Yield the keys that a region may use; they are read only if its stream is encrypted."""
-    yield from map(LinkKey.of, other_regions.known().accepted_secrets(region))
+    yield from map(LinkKey.of, region_hooks.known().accepted_secrets(region))
 
 
 @lru_cache(maxsize=2)

@@ -20,7 +20,7 @@ from dataclasses import dataclass
 
 from cluster import selectors as cluster_selectors
 from cluster import transport
-from replication.log import backfill, polling
+from replication.log import ask_members, backfill
 from replication.log.core.envelope import Batch, decode_batch, encode_batch
 from replication.log.errors import KeyClaimed, ReadRefused
 from replication.log.selectors import frontiers
@@ -79,7 +79,7 @@ def question_about(bucket: Bucket, key: str) -> bytes:
     return json.dumps({"bucket": bucket.name, "key": key, "digest": digest}).encode()
 
 
-def refresh(bucket: Bucket, key: str, *, is_enough: polling.Enough | None = None) -> None:
+def refresh(bucket: Bucket, key: str, *, is_enough: ask_members.Enough | None = None) -> None:
     """Bring this node up to date with what a majority of the members has of a key.
 
     Args:
@@ -93,9 +93,9 @@ def refresh(bucket: Bucket, key: str, *, is_enough: polling.Enough | None = None
     if is_enough({}):
         return
     body = question_about(bucket, key)
-    answers = polling.ask(
+    answers = ask_members.ask(
         cluster_selectors.registered_peers(),
-        polling.request("POST", KEY_PATH, body=body),
+        ask_members.request("POST", KEY_PATH, body=body),
         is_enough=is_enough,
     )
     if not is_enough(answers):
@@ -121,9 +121,9 @@ def _read_repair(bucket: Bucket, key: str, differing: Mapping[str, Batch]) -> No
     digest, data = digest_of(batch), encode_batch(batch)
     lacking = [node_id for node_id, other in differing.items() if digest_of(other) != digest]
     members = [n for n in cluster_selectors.registered_peers() if n.node_id in lacking]
-    confirmed = polling.ask(
+    confirmed = ask_members.ask(
         members,
-        polling.request("PUT", KEY_PATH, body=data, content_type=BATCH_CONTENT_TYPE),
+        ask_members.request("PUT", KEY_PATH, body=data, content_type=BATCH_CONTENT_TYPE),
         is_enough=lambda answers: len(answers) >= len(members),
     )
     if len(confirmed) < len(members):
@@ -177,9 +177,9 @@ def _ask_claim(scope: str, key: str, token: str) -> dict[str, bytes]:
     own = {identity.load().node_id: GRANTED if is_granted else HELD}
     electorate = cluster_selectors.electorate()
     body = json.dumps({"bucket": scope, "key": key, "token": token}).encode()
-    answers = polling.ask(
+    answers = ask_members.ask(
         cluster_selectors.registered_peers(),
-        polling.request("POST", CLAIM_PATH, body=body),
+        ask_members.request("POST", CLAIM_PATH, body=body),
         is_enough=lambda answers: electorate.is_reached(_granted({**own, **answers})),
     )
     return {**own, **answers}
@@ -192,8 +192,8 @@ def _granted(answers: Mapping[str, bytes]) -> list[str]:
 def _release(scope: str, key: str, token: str) -> None:
     claims.release(scope, key, token)
     body = json.dumps({"bucket": scope, "key": key, "token": token}).encode()
-    message = polling.request("DELETE", CLAIM_PATH, body=body)
-    polling.notify(cluster_selectors.registered_peers(), message)
+    message = ask_members.request("DELETE", CLAIM_PATH, body=body)
+    ask_members.notify(cluster_selectors.registered_peers(), message)
 
 
 def wait_for(token: Mapping[int, int]) -> bool:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from django.db.models import Max, Q, QuerySet
 
 from replication.models import Delivery, DeliveryState, Lane, ReplicationEventRecord
-from rs3gw.common import request_ids
+from rs3gw.common.logs import request_ids
 
 PAGE_ROWS = 50
 # A filter that matches nothing must not read a log of any length.

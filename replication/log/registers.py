@@ -8,7 +8,8 @@ this node, in the transaction of the write.
 from collections.abc import Callable, Iterable, Mapping
 
 from replication.models import Register, RegisterRevision
-from rs3gw.common import clock, trail
+from rs3gw.common import clock
+from rs3gw.common.logs import audit_trail
 from rs3gw.storage.core.siblings import Stamp
 
 # Settings that are also columns of the bucket's row.
@@ -112,7 +113,7 @@ def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> 
             setattr(register, field, content)
         register.updated_at = clock.utcnow()
         register.save()
-        trail.note(scope.replace("_", " "), name, former, value)
+        audit_trail.note(scope.replace("_", " "), name, former, value)
         apply(name if ":" not in scope else f"{scope}/{name}", value)
     RegisterRevision.objects.create(
         register=register, is_winner=wins, created_at=clock.utcnow(), **fields

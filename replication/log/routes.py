@@ -3,9 +3,9 @@
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.config import ReplicationMode
-from replication.log import other_regions, progress
+from replication.log import progress, region_hooks
 from replication.log.engine import default_mode
-from replication.log.outbox import LogEntry
+from replication.log.event_log import LogEntry
 from replication.log.senders import Parcel, Route
 from replication.log.transport import PeerSender
 from replication.models import DestinationKind, Lane
@@ -17,7 +17,7 @@ PUSH_HEAD_START_SECONDS = 2.0
 def route_of(lane: Lane) -> Route | None:
     """Return how to send to a lane's destination, None if nothing can be sent there now."""
     if lane.destination_kind == DestinationKind.REGION:
-        return other_regions.known().region_route(lane.destination)
+        return region_hooks.known().region_route(lane.destination)
     node_id = lane.destination
     node = cluster_selectors.member(node_id)
     if node is None or progress.is_rejoining():

@@ -6,8 +6,8 @@ from datetime import datetime
 
 from django.db.models import Min
 
-from replication.log import unsent
-from replication.log.unsent import Unsent
+from replication.log import rule_backlog
+from replication.log.rule_backlog import Unsent
 from replication.models import BucketReplicationConfig, Delivery, DeliveryState, DestinationKind
 
 
@@ -26,7 +26,10 @@ def missed() -> list[MissedTarget]:
     rules = list(wanted.values_list("name", "bucket", "region__name", "rpo_seconds"))
     if not rules:
         return []
-    in_log, failed_at = unsent.of_rules(), _oldest_failed({bucket for _, bucket, _, _ in rules})
+    in_log, failed_at = (
+        rule_backlog.of_rules(),
+        _oldest_failed({bucket for _, bucket, _, _ in rules}),
+    )
     late = []
     for name, bucket, region, target in rules:
         waiting = in_log[name] + Unsent(since=failed_at.get((region, bucket)))

@@ -15,9 +15,9 @@ from typing import Any
 from django.db.models import Count, Max, Min, OuterRef, Q, Subquery, Sum
 
 from replication.core.rules import Rule, by_rank
-from replication.log import unsent
+from replication.log import rule_backlog
 from replication.log.core.applied import AppliedRanges
-from replication.log.unsent import Unsent
+from replication.log.rule_backlog import Unsent
 from replication.models import (
     AppliedActor,
     BucketReplicationConfig,
@@ -230,7 +230,7 @@ def lanes_overview(
     is_measured = events_read_max is None or events <= events_read_max
     sizes = _unread_bytes() if is_measured and events else {}
     stream_bytes = _bytes_in_streams() if is_measured and events else {}
-    now, counter = clock.utcnow(), cache(unsent.Counter)
+    now, counter = clock.utcnow(), cache(rule_backlog.Counter)
     statuses = []
     for lane in lanes:
         unread = behind.get(lane.pk, _Unread(lane.shard, lane.cursor))

@@ -12,7 +12,7 @@ from replication.core.digest import Item
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
 from replication.log.core.envelope import ItemResult
-from replication.log.outbox import LogEntry
+from replication.log.event_log import LogEntry
 from replication.models import Delivery
 
 
@@ -60,7 +60,7 @@ class Sender(Protocol):
     def send(self, parcels: Sequence[Parcel]) -> tuple[int, list[ItemResult]]:
         """Send events with their bodies; return the bytes sent and the result of each event.
 
-        Bodies go through `flow_control.paced`, which keeps them within the bandwidth limits.
+        Bodies go through `throttling.paced`, which keeps them within the bandwidth limits.
 
         Raises:
             PeerError: The destination did not take them; the fate of the events is unknown.

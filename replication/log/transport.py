@@ -19,7 +19,7 @@ from cluster import transport as cluster_transport
 from cluster.core import protocol
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
-from replication.log import entries, flow_control
+from replication.log import entries, throttling
 from replication.log.bodies import BLOB_PATH, is_inline, open_one
 from replication.log.core import frames
 from replication.log.core.circuit_breaker import Outcome
@@ -177,7 +177,7 @@ def exchange(
         sent = sent.plus(send_bodies(client, batch.large_bodies, coding=coding))
     answer = send_batch(client, batch)
     if sent.plain_bytes > sent.wire_bytes:
-        flow_control.saved(sent.plain_bytes - sent.wire_bytes)
+        throttling.saved(sent.plain_bytes - sent.wire_bytes)
     return sent.wire_bytes, answer.results
 
 
@@ -287,7 +287,7 @@ def send_batch(client: cluster_transport.PeerClient, batch: Packed) -> BatchAnsw
         body=batch.data,
         content_type=batch.content_type,
         timeout_seconds=BATCH_TIMEOUT_SECONDS,
-        meanwhile=flow_control.meanwhile(),
+        meanwhile=throttling.meanwhile(),
     )
     return BatchAnswer(decode_results(response.body), response.headers.get(MEMBERS_HEADER, ""))
 
@@ -357,13 +357,13 @@ def _send_body(
 ) -> Sent:
     """Send a body, or the rest of one whose transfer was interrupted."""
     path, start = BLOB_PATH + sha256, 0
-    if size_bytes > MEDIUM_BYTES_MAX and flow_control.is_resumable():
+    if size_bytes > MEDIUM_BYTES_MAX and throttling.is_resumable():
         start = min(begun_bytes, size_bytes)
         path += f"?from={start}"
     left_bytes = size_bytes - start
     plain: Iterable[bytes] = open_one(sha256, size_bytes, start, left_bytes)
     if coding is None:
-        client.send_stream("PUT", path, flow_control.paced(plain), left_bytes)
+        client.send_stream("PUT", path, throttling.paced(plain), left_bytes)
         return Sent(left_bytes, left_bytes)
     wire_bytes = 0
 
@@ -374,7 +374,7 @@ def _send_body(
             yield chunk
 
     # Bandwidth limits count the bytes on the link.
-    client.send_stream("PUT", path, flow_control.paced(coded()), None, content_type=CONTENT_TYPE)
+    client.send_stream("PUT", path, throttling.paced(coded()), None, content_type=CONTENT_TYPE)
     return Sent(wire_bytes, left_bytes)
 
 

@@ -3,7 +3,7 @@
 from django.db import models
 
 from replication.core.failures import explain
-from rs3gw.common.request_ids import request_of
+from rs3gw.common.logs.request_ids import request_of
 from rs3gw.storage.fields import KeyField
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from django.db.models import F
 
-from replication.log import bucket_state, flow_control, registers, write_holds
+from replication.log import bucket_state, registers, throttling, write_holds
 from replication.log.bandwidth import BANDWIDTH_SCOPE
 from replication.models import BandwidthLimit, DeleteHold, HoldState, RegionPairing
 from replication.regions import pairing_keys, region_rows, shared_settings
@@ -15,7 +15,8 @@ from replication.regions.core.shared_settings import (
     SHARED_SCOPE,
     parse_shares,
 )
-from rs3gw.common import clock, identity, secretbox
+from rs3gw.common import clock, identity
+from rs3gw.common.crypto import secretbox
 from rs3gw.storage.models import Bucket
 
 HOLD_SCOPE = "delete-hold"
@@ -144,4 +145,4 @@ def apply_limit(name: str, value: registers.Value) -> None:
                 "changed_by": str(value.get("changed_by", "")),
             },
         )
-    flow_control.forget_limits()
+    throttling.forget_limits()

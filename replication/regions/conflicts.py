@@ -11,7 +11,7 @@ from typing import Any
 from django.db.models import QuerySet
 
 from cluster import selectors as cluster_selectors
-from replication.log import bodies, consistency, engine, polling
+from replication.log import ask_members, bodies, consistency, engine
 from replication.log.bucket_writes import delete_bucket_setting, put_bucket_setting
 from replication.log.errors import ControlError, StaleEdit
 from replication.log.object_writes import copy_object, decide_object
@@ -27,9 +27,9 @@ from replication.regions.core.conflict_choices import (
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import conflicts, resolution, selectors
+from rs3gw.storage.core.conflict_preferences import choose, parse_rule
 from rs3gw.storage.core.listing import successor
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.preferences import choose, parse_rule
 from rs3gw.storage.core.resolution import Strategy, make_strategy, parse_strategy
 from rs3gw.storage.models import Bucket, ConflictRecord, ConflictState, ConflictValue
 
@@ -97,9 +97,9 @@ class Rollout:
 def get_rollout(bucket: Bucket) -> Rollout:
     """Ask the members of the region by which strategy they decide the conflicts of a bucket."""
     members = cluster_selectors.registered_peers()
-    answers = polling.ask(
+    answers = ask_members.ask(
         members,
-        polling.request("GET", f"{STRATEGY_PATH}?bucket={bucket.incarnation}"),
+        ask_members.request("GET", f"{STRATEGY_PATH}?bucket={bucket.incarnation}"),
         is_enough=lambda strategies: len(strategies) >= len(members),
     )
     strategies = {node_id: answer.decode(errors="replace") for node_id, answer in answers.items()}

@@ -21,7 +21,8 @@ from replication.regions.core.region_checks import Check, Verdict, clock_check, 
 from replication.regions.pairing import INVITE_SCOPE
 from replication.regions.region_rows import CREDENTIALS
 from replication.regions.region_writes import S3Options, check_new_s3_region, save_s3_region
-from rs3gw.common import clock, secretbox
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
 
 BUCKETS_MAX = 3

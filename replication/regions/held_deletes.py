@@ -17,12 +17,12 @@ from django.db.models import Max, QuerySet
 from cluster import conf
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failures import Cause
-from replication.log import applier, entries, outbox, registers
+from replication.log import applier, entries, event_log, registers
 from replication.log.bucket_writes import get_bucket_setting, put_bucket_setting
 from replication.log.core.envelope import Batch
 from replication.log.doorbell import doorbell
 from replication.log.errors import ControlError
-from replication.log.publishing import put_register
+from replication.log.register_writes import put_register
 from replication.models import (
     DeleteHold,
     Delivery,
@@ -180,7 +180,7 @@ def _write_again(bucket: Bucket, event: ReplicationEvent) -> bool:
     seen = event.context.with_dot(event.actor, event.seq)
     stored = versions.write_entry(fresh, stamp=stamp, inline=None, seen=seen)
     rewritten = entries.entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
-    outbox.append(rewritten, shard=shard, position=position)
+    event_log.append(rewritten, shard=shard, position=position)
     return True
 
 

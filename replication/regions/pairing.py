@@ -15,7 +15,8 @@ from replication.log.errors import ControlError
 from replication.models import PairingInvite, ReplicationRegion
 from replication.regions import pairing_keys, region_writes, routing, share_agreements
 from replication.regions.core.pairing import ENDPOINTS_MAX, BadToken, Keys, PairingToken
-from rs3gw.common import clock, secretbox
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 
 INVITE_SCOPE = "invite"

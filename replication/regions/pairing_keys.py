@@ -15,7 +15,8 @@ from replication.models import RegionPairing, ReplicationRegion
 from replication.regions.core import shared_settings as core
 from replication.regions.core.pairing import Keys
 from replication.regions.core.shared_settings import Share
-from rs3gw.common import clock, database, secretbox
+from rs3gw.common import clock, database
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.prepared_query import prepared
 
 PAIRING_SCOPE = "pairing"

@@ -11,7 +11,7 @@ from cluster import selectors as cluster
 from replication.core.pause import Pause
 from replication.log import links, registers
 from replication.log.errors import ControlError
-from replication.log.publishing import put_register
+from replication.log.register_writes import put_register
 from replication.models import ReplicationRegion
 from replication.regions.core.shared_settings import Share, register_of
 from rs3gw.common import clock

@@ -19,7 +19,8 @@ from replication.models import (
     StorageClass,
     UnconfirmedKey,
 )
-from rs3gw.common import clock, hlc, secretbox
+from rs3gw.common import clock, hlc
+from rs3gw.common.crypto import secretbox
 from rs3gw.storage import clock_shards, rows
 
 CREDENTIALS = "s3-credentials"

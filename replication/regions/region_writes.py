@@ -13,10 +13,10 @@ from django.db.models import Max, Q
 from replication.core.jobs import Order
 from replication.core.rules import Left, Rule, RuleOptions, matches_more
 from replication.core.schedule import check_rate, parse_schedule
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.log import registers, selectors
 from replication.log.errors import ControlError, ObjectsLeave
-from replication.log.publishing import delete_register, put_register
+from replication.log.register_writes import delete_register, put_register
 from replication.models import (
     Addressing,
     BucketReplicationConfig,
@@ -39,8 +39,9 @@ from replication.regions.core.shared_settings import (
 from replication.regions.core.topology import lossy_ring
 from replication.regions.insight import preview, topology
 from replication.regions.region_rows import CREDENTIALS, credentials_of
-from replication.regions.serving import offers
-from rs3gw.common import clock, hlc, secretbox
+from replication.regions.serving import allowed_buckets
+from rs3gw.common import clock, hlc
+from rs3gw.common.crypto import secretbox
 from rs3gw.storage.models import ClockShard
 
 PAIRING_KEY_BYTES = 32
@@ -186,7 +187,7 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     if body_steps(wanted) and region.kind != RegionKind.S3:
         _refuse_lossy_ring(wanted, region)
     if sends_offer and wanted.read_through and wanted.is_enabled:
-        offers.send(wanted)
+        allowed_buckets.send(wanted)
     removes_copies = former is not None and _removes_copies(former, wanted, left)
     selects_since_ms, places_since_ms = _change_times_ms(former, wanted)
     removal = _removal_job(former, places_since_ms) if former and removes_copies else None
@@ -213,14 +214,14 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
 def _start_jobs(former: Rule | None, wanted: Rule, removal: Order | None, author: str) -> None:
     """Start jobs that remove copies which no longer match, and copy objects which now do."""
     if removal is not None:
-        steering.start(removal, "the rule selects fewer objects", author=author, is_anew=True)
+        controls.start(removal, "the rule selects fewer objects", author=author, is_anew=True)
     is_resumed = former is not None and former.is_paused and not wanted.is_paused
     if matches_more(former, wanted) or (is_resumed and wanted.is_enabled):
         order = Order(
             kind=CopyKind.BACKFILL, region=wanted.region, bucket=wanted.bucket, rule=wanted.name
         )
         reason = "the rule was resumed" if is_resumed else "the rule selects more objects"
-        steering.start(order, reason if former else "new rule", author=author, is_anew=True)
+        controls.start(order, reason if former else "new rule", author=author, is_anew=True)
 
 
 def _removes_copies(former: Rule, wanted: Rule, left: Left | None) -> bool:
@@ -247,7 +248,7 @@ def _removal_job(former: Rule, edited_at_ms: int) -> Order:
         former=snapshot(replace(former, places_since_ms=edited_at_ms)),
     )
     # Before the rule is saved: this refuses too many edits while such a job runs.
-    steering.former_of(order)
+    controls.former_of(order)
     return order
 
 

@@ -24,11 +24,12 @@ from replication.core.rules import Rule, facts_of
 from replication.log import bodies, entries
 from replication.regions.core import rewriting
 from replication.regions.core.rewriting import Step
-from rs3gw.common import database, keyring
+from rs3gw.common import database
+from rs3gw.common.crypto import keyring
 from rs3gw.storage import attributes, blobs, commit, rows
 from rs3gw.storage.attributes import VersionDot
+from rs3gw.storage.core.encrypted_bodies import sealed_size
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.sealed import sealed_size
 from rs3gw.storage.models import Bucket
 
 GZIP = "gzip"

@@ -8,7 +8,7 @@ from replication.core.region import elected_order
 from replication.core.rules import Rule, by_rank, choose, choose_leaving
 from replication.log import transport
 from replication.log.core.envelope import EVENTS_MAX
-from replication.log.outbox import LogEntry
+from replication.log.event_log import LogEntry
 from replication.log.senders import Parcel, Route, Select, Sender
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions import pairing_keys

@@ -13,7 +13,7 @@ from django.conf import settings
 
 from replication.core.events import REGISTER_KINDS, ReplicationEvent
 from replication.regions.core import shared_settings
-from rs3gw.common import keyring, secretbox
+from rs3gw.common.crypto import keyring, secretbox
 
 PURPOSE = "object-key"
 

@@ -16,7 +16,7 @@ from django.conf import settings
 from cluster import transport as cluster_transport
 from replication.log import registers, transport
 from replication.log.errors import ControlError
-from replication.log.publishing import CONTROL_SHARD, put_register
+from replication.log.register_writes import CONTROL_SHARD, put_register
 from replication.models import (
     BucketReplicationConfig,
     RegionKind,
@@ -28,7 +28,8 @@ from replication.regions import pairing_keys, routing, shared_settings
 from replication.regions.core import shared_settings as core
 from replication.regions.core.pairing import Keys
 from replication.regions.core.shared_settings import HOMED, SHARED_SCOPE, Decided, Share, Shares
-from rs3gw.common import clock, hlc, secretbox
+from rs3gw.common import clock, hlc
+from rs3gw.common.crypto import secretbox
 from rs3gw.storage import commit, rows
 from rs3gw.storage.models import ClockShard
 

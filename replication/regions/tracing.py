@@ -18,7 +18,7 @@ from cluster import transport as cluster_transport
 from replication.core.events import ReplicationEvent
 from replication.core.failures import Cause
 from replication.core.rules import Rule, by_rank, choose, choose_leaving
-from replication.log import bodies, entries, links, outbox, polling, quorum_reads, transport
+from replication.log import ask_members, bodies, entries, event_log, links, quorum_reads, transport
 from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.log.placement import holder_ids
 from replication.log.selectors import rules_of
@@ -47,7 +47,7 @@ from replication.regions.core.trace import (
 )
 from replication.regions.core.trace_summary import SILENT, Explained, explain, legs_of, summarise
 from rs3gw.common import clock, hlc, identity
-from rs3gw.common.request_ids import request_of
+from rs3gw.common.logs.request_ids import request_of
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -130,7 +130,7 @@ def _events(question: TraceQuery) -> list[dict[str, Any]]:
     }
     rules = [rule for rule in rules_of(question.bucket) if rule.is_enabled]
     described = []
-    for entry in reversed(outbox.read_rows(ids)):
+    for entry in reversed(event_log.read_rows(ids)):
         event = entry.event
         legs = []
         for lane in lanes.get(entry.shard, []):
@@ -218,9 +218,9 @@ def _ask_members(question: TraceQuery) -> dict[str, Json]:
     """Return what each other member that answers in time knows of a key, by node id."""
     body = json.dumps(asdict(question)).encode()
     peers = cluster_selectors.registered_peers()
-    answers = polling.ask(
+    answers = ask_members.ask(
         peers,
-        polling.request("POST", TRACE_PATH, body=body),
+        ask_members.request("POST", TRACE_PATH, body=body),
         is_enough=lambda answers: len(answers) >= len(peers),
     )
     return {node_id: json.loads(answer) for node_id, answer in answers.items()}

@@ -19,7 +19,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
-from replication.log import polling, quorum_reads, selectors
+from replication.log import ask_members, quorum_reads, selectors
 from replication.log.core.applied import AppliedRanges
 from replication.log.errors import ReadRefused
 from replication.log.transport import FRONTIER_PATH
@@ -234,11 +234,11 @@ def _may_be_confirmed(holders: Collection[str], answers: Collection[str]) -> boo
 
 
 def _ask(
-    peers: Sequence[NodeInfo], own: Applied, *, is_enough: polling.Enough
+    peers: Sequence[NodeInfo], own: Applied, *, is_enough: ask_members.Enough
 ) -> dict[str, Applied]:
     """Return what members have applied, including members that failed a moment ago."""
     path = f"{FRONTIER_PATH}?{urlencode({'ranges': digest_of(own)})}"
-    answers = polling.ask(
+    answers = ask_members.ask(
         peers,
         lambda client: client.request("GET", path, timeout_seconds=ASK_SECONDS).body,
         is_enough=is_enough,

@@ -20,7 +20,7 @@ from cluster.services import joining
 from cluster.services.errors import ClusterConflict
 from cluster.services.member_table import REMOVED_WHILE_AWAY
 from replication.core.events import ReplicationEvent
-from replication.log import engine, entries, lanes, outbox, progress, selectors
+from replication.log import engine, entries, event_log, lanes, progress, selectors
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.progress import may_evict
 from replication.log.errors import ControlError
@@ -279,7 +279,7 @@ def accept_quarantined(row: QuarantinedVersion, *, author: str) -> None:
         entry = replace(entry, origin_node=own, origin_region=settings.RS3GW_REGION)
         stored = versions.write_entry(entry, stamp=stamp, inline=None)
         written = entries.entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
-        outbox.append(written, shard=shard, position=position)
+        event_log.append(written, shard=shard, position=position)
         return written
 
     engine.complete(commit.run(change), shard=shard)

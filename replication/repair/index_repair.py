@@ -18,7 +18,7 @@ from django.conf import settings
 from django.db import DatabaseError
 
 from cluster import selectors as cluster_selectors
-from replication.log import backfill, polling
+from replication.log import ask_members, backfill
 from replication.log.core.envelope import Batch, MalformedBatch, decode_batch
 from replication.log.quorum_reads import KEY_PATH
 from replication.models import DamagedBody
@@ -170,9 +170,9 @@ def _fetch_replacements(damaged: Sequence[database.Row]) -> list[Batch]:
         questions.append((KEY_PATH, asked))
     batches = []
     for path, question in questions if members else ():
-        answers = polling.ask(
+        answers = ask_members.ask(
             members,
-            polling.request("POST", path, body=json.dumps(question).encode()),
+            ask_members.request("POST", path, body=json.dumps(question).encode()),
             is_enough=lambda answers: len(answers) >= len(members),
         )
         batches += [_decoded(data) for data in answers.values() if data]

@@ -24,7 +24,7 @@ from replication.repair.anti_entropy.compare import DOTS_AT_ONCE
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import parse_count
-from rs3gw.storage import blobs, collector, rows
+from rs3gw.storage import blobs, garbage_collector, rows
 from rs3gw.storage import selectors as storage_selectors
 
 BATCH_TYPE = "application/x-rs3gw-batch"
@@ -160,7 +160,7 @@ def holding_of(wanted: Mapping[str, int]) -> dict[str, list[str]]:
         if confirms_copy(
             is_marked=sha256 in unreliable,
             is_on_disk=blobs.is_installed(sha256),
-            is_named=collector.is_referenced(sha256),
+            is_named=garbage_collector.is_referenced(sha256),
         )
     ]
     return {"held": held, "present": present}

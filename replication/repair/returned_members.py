@@ -18,7 +18,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
-from replication.log import bucket_state, entries, outbox, progress, selectors
+from replication.log import bucket_state, entries, event_log, progress, selectors
 from replication.log.core.applied import AppliedRanges
 from replication.models import (
     Eviction,
@@ -250,7 +250,7 @@ def _write_again(entry: Entry, bucket: Bucket) -> None:
     fresh = replace(entry, row_id=None, origin_node=own, origin_region=settings.RS3GW_REGION)
     stored = versions.write_entry(fresh, stamp=stamp, inline=None)
     event = entries.entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
-    outbox.append(event, shard=shard, position=position)
+    event_log.append(event, shard=shard, position=position)
 
 
 def _quarantine_and_remove(entry: Entry, bucket: Bucket, node: NodeInfo) -> None:

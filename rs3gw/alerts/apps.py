@@ -9,6 +9,6 @@ class AlertsConfig(AppConfig):
     verbose_name = "Alerts"
 
     def ready(self) -> None:
-        from rs3gw.alerts import replicated
+        from rs3gw.alerts import alert_registers
 
-        replicated.define_registers()
+        alert_registers.define_registers()

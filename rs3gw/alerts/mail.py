@@ -14,13 +14,14 @@ from django.core.mail import EmailMessage, get_connection
 from cluster import conf
 from cluster import selectors as cluster
 from replication.log import registers
-from replication.log.publishing import delete_register, put_register
+from replication.log.register_writes import delete_register, put_register
 from replication.regions import addresses
+from rs3gw.alerts.alert_registers import MAIL_SCOPE, PURPOSE
 from rs3gw.alerts.errors import AlertError, ChannelError
-from rs3gw.alerts.replicated import MAIL_SCOPE, PURPOSE
-from rs3gw.common import identity, secretbox
+from rs3gw.common import identity
+from rs3gw.common.crypto import secretbox
+from rs3gw.common.environment.mail_server import MailServer
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.mail_server import MailServer
 
 # No node can have this name.
 REGION = "of the region"

@@ -8,7 +8,7 @@ from typing import Any
 
 from django.conf import settings
 
-from rs3gw.alerts import mail, replicated, selectors, webhook
+from rs3gw.alerts import alert_registers, mail, selectors, webhook
 from rs3gw.alerts.core import messages as core
 from rs3gw.alerts.core.decisions import Step
 from rs3gw.alerts.core.messages import KEPT_SECONDS
@@ -93,7 +93,7 @@ def deliver(channel: AlertChannel, document: Mapping[str, Any], message_id: str)
         headers = {"X-Rs3gw-Alert": message_id}
         mail.send(channel.place.split(", "), document["text"], _mail_text(document), headers)
     else:
-        stored = replicated.secrets_of(channel)
+        stored = alert_registers.secrets_of(channel)
         body = json.dumps({"id": message_id, **document}, ensure_ascii=False).encode()
         webhook.post(stored["url"], stored["secret"], body)
 

@@ -9,8 +9,8 @@ from urllib.parse import urlsplit
 from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 
-from replication.log.publishing import delete_register
-from rs3gw.alerts import replicated, selectors, sending
+from replication.log.register_writes import delete_register
+from rs3gw.alerts import alert_registers, selectors, sending
 from rs3gw.alerts.core.rules import NAME, NAME_ALLOWED, Rule, check
 from rs3gw.alerts.errors import AlertError
 from rs3gw.alerts.models import AlertChannel, AlertRule, ChannelKind
@@ -34,7 +34,7 @@ def save_rule(rule: Rule, *, author: str) -> Rule:
     others = AlertRule.objects.exclude(name=rule.name).count()
     if others >= RULES_MAX:
         raise AlertError(f"There are {others} rules already. Delete one first.")
-    replicated.put_rule(rule, author)
+    alert_registers.put_rule(rule, author)
     return rule
 
 
@@ -42,7 +42,7 @@ def delete_rule(name: str, *, author: str) -> None:
     """Delete a rule; a built-in one is reset to its default."""
     selectors.rule_of(name)
     if AlertRule.objects.filter(name=name).exists():
-        delete_register(scope=replicated.RULE_SCOPE, name=name, author=author)
+        delete_register(scope=alert_registers.RULE_SCOPE, name=name, author=author)
 
 
 def mute(name: str, *, seconds: float, author: str) -> Rule:
@@ -73,11 +73,11 @@ def save_webhook(
     Returns the secret that was generated for it, else "".
     """
     channel = _stored_channel(name, ChannelKind.WEBHOOK)
-    stored = replicated.secrets_of(channel) if channel is not None else {}
+    stored = alert_registers.secrets_of(channel) if channel is not None else {}
     generated = "" if secret or stored else secrets.token_urlsafe(32)
     url, secret = url or stored.get("url", ""), secret or generated or stored["secret"]
     fields = {"kind": "webhook", "place": _check_webhook(url, secret), "is_enabled": is_enabled}
-    replicated.put_channel(name, fields, {"url": url, "secret": secret}, author)
+    alert_registers.put_channel(name, fields, {"url": url, "secret": secret}, author)
     return generated
 
 
@@ -88,7 +88,7 @@ def save_mail(
     channel = _stored_channel(name, ChannelKind.MAIL)
     place = _check_recipients(recipients or (channel.place.split(", ") if channel else []))
     fields = {"kind": "mail", "place": place, "is_enabled": is_enabled}
-    replicated.put_channel(name, fields, {}, author)
+    alert_registers.put_channel(name, fields, {}, author)
 
 
 def _stored_channel(name: str, kind: ChannelKind) -> AlertChannel | None:
@@ -145,7 +145,7 @@ def delete_channel(name: str, *, author: str) -> None:
     for rule in notifying:
         others = tuple(other for other in rule.channels if other != name)
         save_rule(replace(rule, channels=others), author=author)
-    delete_register(scope=replicated.CHANNEL_SCOPE, name=channel.name, author=author)
+    delete_register(scope=alert_registers.CHANNEL_SCOPE, name=channel.name, author=author)
 
 
 def test_channel(name: str) -> None:

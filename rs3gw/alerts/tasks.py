@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from celery import shared_task
 
 from cluster import selectors as cluster
-from rs3gw.alerts import mail, measuring, replicated, selectors, sending
+from rs3gw.alerts import alert_registers, mail, measuring, selectors, sending
 from rs3gw.alerts.core.decisions import Facts, Key, decide
 from rs3gw.alerts.core.episodes import CALM_SECONDS, GAP_SECONDS
 from rs3gw.common import clock, identity
@@ -29,7 +29,7 @@ def watch(**_: object) -> None:
             rule = rules[step.standing.rule]
             sending.queue(rule, step, selectors.listeners(rule, selectors.channels()), now)
         try:
-            replicated.put_standing(step.standing)
+            alert_registers.put_standing(step.standing)
         except Rs3gwError as error:
             # The next round decides the same again, and its message has the same id.
             logger.warning("an alert cannot be replicated now: %s", error.message)

@@ -5,7 +5,7 @@ from django.utils.safestring import SafeString
 
 from rs3gw.audit.core import descriptions
 from rs3gw.audit.models import AuditEntry
-from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text, table
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, table
 
 TONES = {"done": "ok", "refused": "bad", "failed": "warn"}
 

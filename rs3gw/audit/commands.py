@@ -5,7 +5,7 @@ import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from rs3gw.common import trail
+from rs3gw.common.logs import audit_trail
 
 # Not audited: these run as long as the node does, or start their own nodes.
 SERVICES = frozenset({"serve", "worker", "devcluster", "demo"})
@@ -18,7 +18,7 @@ def logged(arguments: Sequence[str]) -> Iterator[None]:
     if not arguments or arguments[0] in SERVICES:
         yield
         return
-    with trail.collect_changes() as changes:
+    with audit_trail.collect_changes() as changes:
         try:
             yield
         finally:
@@ -26,7 +26,7 @@ def logged(arguments: Sequence[str]) -> Iterator[None]:
                 _write(arguments, changes)
 
 
-def _write(arguments: Sequence[str], changes: list[trail.Change]) -> None:
+def _write(arguments: Sequence[str], changes: list[audit_trail.Change]) -> None:
     from rs3gw.audit import services
 
     who = os.environ.get("SUDO_USER") or getpass.getuser()

@@ -7,7 +7,8 @@ from django.db import Error as DatabaseError
 from django.http import HttpRequest, HttpResponse
 
 from rs3gw.audit import services
-from rs3gw.common import clock, trail
+from rs3gw.common import clock
+from rs3gw.common.logs import audit_trail
 
 log = logging.getLogger(__name__)
 
@@ -28,7 +29,7 @@ class AuditMiddleware:
     def __call__(self, request: HttpRequest) -> HttpResponse:
         if not request.path.startswith(("/admin/", "/api/")):
             return self._get_response(request)
-        with trail.collect_changes() as changes:
+        with audit_trail.collect_changes() as changes:
             response = self._get_response(request)
         if self._is_worth_an_entry(request, response, has_changes=bool(changes)):
             self._write(request, response, changes)
@@ -59,7 +60,7 @@ class AuditMiddleware:
         return self._refusals <= REFUSALS_PER_MINUTE
 
     def _write(
-        self, request: HttpRequest, response: HttpResponse, changes: list[trail.Change]
+        self, request: HttpRequest, response: HttpResponse, changes: list[audit_trail.Change]
     ) -> None:
         name = request.user.get_username()
         is_login = request.path == LOGIN

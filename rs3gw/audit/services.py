@@ -11,9 +11,10 @@ from django.db.models import F
 from rs3gw.audit.core.chain import Link, code_of, code_of_ends, first_break
 from rs3gw.audit.core.difference import differences
 from rs3gw.audit.models import AuditChain, AuditEntry
-from rs3gw.common import clock, secretbox
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
-from rs3gw.common.trail import Change
+from rs3gw.common.logs.audit_trail import Change
 
 PURPOSE = "audit-log"
 ROWS_AT_ONCE = 1000

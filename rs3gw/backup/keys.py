@@ -10,9 +10,9 @@ from pathlib import Path
 from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
 from rs3gw.backup.core.records import BackupBroken, BackupError
-from rs3gw.common.secretbox import derive_key
+from rs3gw.common.crypto.secretbox import derive_key
 from rs3gw.common.text_files import MARK, text_of
-from rs3gw.storage.core import sealed
+from rs3gw.storage.core import encrypted_bodies
 
 MAGIC = b"rs3gw backup 1 "
 SALT_BYTES = 16
@@ -62,7 +62,9 @@ def read_key(key_file: str, passphrase_file: str) -> BackupKey:
 def seal(records: Iterable[bytes], key: BackupKey) -> Iterator[bytes]:
     salt = secrets.token_bytes(SALT_BYTES)
     yield MAGIC + (_PASSPHRASE if key.is_passphrase else _KEY) + salt.hex().encode() + b"\n"
-    yield from sealed.seal(records, key.derive(salt), secrets.token_bytes(sealed.SALT_BYTES))
+    yield from encrypted_bodies.seal(
+        records, key.derive(salt), secrets.token_bytes(encrypted_bodies.SALT_BYTES)
+    )
 
 
 def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[bytes]:
@@ -87,10 +89,10 @@ def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[byt
     # `tee` keeps every chunk in memory for as long as its second iterator exists.
     del start
     try:
-        for plain in sealed.open_stream(stored, derived):
+        for plain in encrypted_bodies.open_stream(stored, derived):
             is_open = True
             yield plain
-    except sealed.SealedBodyBroken as error:
+    except encrypted_bodies.SealedBodyBroken as error:
         if is_open:
             raise BackupBroken(str(error)) from None
         raise BackupError("The key is wrong, or the beginning of the backup is damaged.") from None
@@ -105,7 +107,7 @@ def _derived_key(chunks: Iterator[bytes], key: BackupKey, salt: bytes) -> bytes:
     with_mark = replace(key, secret=MARK + key.secret)
     for candidate, start in ((key, chunks), (with_mark, again)):
         derived = candidate.derive(salt)
-        with suppress(sealed.SealedBodyBroken):
-            next(sealed.open_stream(start, derived))
+        with suppress(encrypted_bodies.SealedBodyBroken):
+            next(encrypted_bodies.open_stream(start, derived))
             return derived
     return key.derive(salt)

@@ -16,11 +16,11 @@ from replication.core.schedule_text import format_window
 from replication.log import backlog
 from replication.models import BandwidthLimit, Register
 from rs3gw.common import clock
-from rs3gw.common.env import Reading, readings
+from rs3gw.common.environment.env import Reading, readings
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.installation import HOME
-from rs3gw.common.pages import page, respond
 from rs3gw.common.units import format_bytes, format_duration, format_rate
+from rs3gw.common.web.pages import page, respond
 from rs3gw.storage import selectors
 from rs3gw.storage.core.resolution import parse_strategy
 

@@ -10,9 +10,11 @@ from django.db import DatabaseError
 from django.http import HttpRequest, HttpResponse, HttpResponsePermanentRedirect, JsonResponse
 from django.middleware.common import CommonMiddleware
 
-from rs3gw.common import access_log, clock, forwarded, request_ids
+from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import access_log, request_ids
 from rs3gw.common.units import parse_count
+from rs3gw.common.web import forwarded
 from rs3gw.console import shared_people
 
 Respond = Callable[[HttpRequest], HttpResponse]

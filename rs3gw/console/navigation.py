@@ -10,7 +10,7 @@ from django.urls import NoReverseMatch, reverse
 from cluster.services import tokens
 from replication.log import failures
 from rs3gw.alerts import selectors as alerts
-from rs3gw.common.pages import page, respond
+from rs3gw.common.web.pages import page, respond
 
 COUNT_MAX = 99
 # Sections that count what waits for a decision there, by the name of the model.

@@ -34,8 +34,8 @@ from replication.regions.core.node_removal import Step
 from replication.regions.insight import node_removal
 from replication.repair.healing import worker
 from rs3gw.common import clock
-from rs3gw.common.pages import errors_as_messages, page, respond
 from rs3gw.common.units import format_bytes, format_duration
+from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.console.core.buttons import Button, open_list
 from rs3gw.console.core.facts import NodeFacts
 from rs3gw.console.states import node_facts

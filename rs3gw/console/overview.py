@@ -22,10 +22,10 @@ from replication.log import (
     backlog,
     consistency,
     failures,
-    flow_control,
     link_history,
     link_reports,
     rpo_targets,
+    throttling,
 )
 from replication.log import selectors as replication
 from replication.log.core.backpressure import decide
@@ -33,8 +33,8 @@ from replication.log.link_history import History
 from replication.models import ReplicationRegion
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common import clock, identity
-from rs3gw.common.pages import respond
 from rs3gw.common.units import format_duration
+from rs3gw.common.web.pages import respond
 from rs3gw.console import replication_map, work
 from rs3gw.console.core.buttons import Button, retry_parked
 from rs3gw.console.core.charts import Chart, Spark, lag_chart, spark
@@ -139,7 +139,7 @@ def _with_targets_and_limits(links: Sequence[LinkFacts], history: History) -> li
             completed.append(replace(link, target_seconds=float(target)))
             continue
         last = next(iter(reversed(history.links.get(link.key, ()))), None)
-        limit = flow_control.tightest_limit(link.destination) if link.kind == "region" else None
+        limit = throttling.tightest_limit(link.destination) if link.kind == "region" else None
         completed.append(
             replace(
                 link,
@@ -157,7 +157,7 @@ def _with_limit_of_rule(links: list[LinkFacts]) -> list[LinkFacts]:
     """Give the slowest link to a region the bandwidth limit of a rule, if that is tighter."""
     to_regions = [link for link in links if link.kind == "region" and not link.node]
     slowest = max(to_regions, key=lambda link: link.lag_seconds, default=None)
-    rule_limit = None if slowest is None else flow_control.tightest_rule_limit(slowest.destination)
+    rule_limit = None if slowest is None else throttling.tightest_rule_limit(slowest.destination)
     if slowest is None or rule_limit is None:
         return links
     if 0 < slowest.limit_bytes_per_second <= rule_limit.bytes_per_second:

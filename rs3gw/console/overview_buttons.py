@@ -11,8 +11,8 @@ from django.views.decorators.http import require_POST
 
 from replication.log import bandwidth, failures, operator_actions
 from replication.models import Delivery, Lane
-from rs3gw.common.pages import errors_as_messages, page, redirect_back
-from rs3gw.common.undo import Undo, show_success
+from rs3gw.common.web.pages import errors_as_messages, page, redirect_back
+from rs3gw.common.web.undo import Undo, show_success
 
 # For each action: the function applied to each lane, the success message, and the undo action.
 LINK_ACTIONS: dict[str, tuple[Callable[[Lane], None], str, str]] = {

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from django.http import HttpRequest, HttpResponse
 
-from rs3gw.common.pages import page, respond
-from rs3gw.common.search import Hit, finder, search
+from rs3gw.common.web.pages import page, respond
+from rs3gw.common.web.search import Hit, finder, search
 from rs3gw.console import navigation
 
 

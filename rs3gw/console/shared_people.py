@@ -18,8 +18,10 @@ from django.db import transaction
 
 from cluster import selectors as cluster
 from replication.log import registers
-from replication.log.publishing import put_register
-from rs3gw.common import clock, secretbox, trail
+from replication.log.register_writes import put_register
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
+from rs3gw.common.logs import audit_trail
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role
 from rs3gw.people.models import Person
@@ -56,7 +58,7 @@ def share() -> None:
     if not settings.RS3GW_CLUSTER_ENABLED or cluster.closed_because() or not any(_changes()):
         return
     # The audit log has these changes already, so the ones gathered here are dropped.
-    with trail.collect_changes(), transaction.atomic():
+    with audit_trail.collect_changes(), transaction.atomic():
         list(User.objects.select_for_update().order_by("pk"))
         for change in _changes():
             change()

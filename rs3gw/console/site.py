@@ -12,7 +12,7 @@ from django.urls import URLPattern, URLResolver, path, reverse
 
 from rs3gw.common import identity
 from rs3gw.common.identity import IdentityError
-from rs3gw.common.pages import registered
+from rs3gw.common.web.pages import registered
 from rs3gw.console import navigation, overview
 from rs3gw.people.login import AdminLoginView, sign_on
 

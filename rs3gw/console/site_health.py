@@ -14,8 +14,8 @@ from replication.log import consistency
 from replication.log.errors import WriteRefused
 from replication.regions.core.failover import DRILL_PREFIX
 from replication.regions.insight import freshness
-from rs3gw.common.api_operations import operation, serializer_of
 from rs3gw.common.cache import cached
+from rs3gw.common.web.api_operations import operation, serializer_of
 from rs3gw.console.health import why_not_ready
 from rs3gw.storage import disk_reserve, selectors
 from rs3gw.storage.models import Bucket

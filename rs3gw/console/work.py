@@ -19,13 +19,13 @@ from django.views.decorators.http import require_POST
 
 from cluster.models import LeaveRun
 from cluster.services import leaving
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob
 from replication.regions.importing import imports
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import page, redirect_back, respond
-from rs3gw.common.undo import Undo, show_success
 from rs3gw.common.units import format_bytes, format_duration, format_rate
+from rs3gw.common.web.pages import page, redirect_back, respond
+from rs3gw.common.web.undo import Undo, show_success
 from rs3gw.console.core.buttons import Button
 
 ENDED_MAX = 10
@@ -231,7 +231,7 @@ def _leave(run: LeaveRun) -> dict[str, Any]:
     }
 
 
-STEER = {"pause": steering.pause, "resume": steering.resume, "cancel": steering.cancel}
+STEER = {"pause": controls.pause, "resume": controls.resume, "cancel": controls.cancel}
 KINDS = {
     "leave": Kind(
         LeaveRun,

@@ -11,10 +11,10 @@ from rest_framework.fields import empty
 
 from replication.models import CopyJob, CopyKind
 from replication.regions.importing import imports
-from rs3gw.common import secretbox
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.form_fields import RateField
-from rs3gw.common.pages import page, respond
+from rs3gw.common.web.form_fields import RateField
+from rs3gw.common.web.pages import page, respond
 from rs3gw.minio import services
 from rs3gw.minio.order import FIELDS, Order
 from rs3gw.people.core.roles import ADMIN_ONLY

@@ -3,8 +3,8 @@
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from rs3gw.common.api_operations import Data, operation, serializer_of
-from rs3gw.common.api_paths import api_path
+from rs3gw.common.web.api_operations import Data, operation, serializer_of
+from rs3gw.common.web.api_paths import api_path
 from rs3gw.minio import services
 from rs3gw.minio.order import MinioOrderSerializer, Order
 from rs3gw.minio.report import Item, Report

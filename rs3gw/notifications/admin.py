@@ -11,8 +11,8 @@ from django.views.decorators.http import require_POST, require_safe
 
 from rs3gw.alerts.admin.channels import after_saving
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.form_fields import CountField
-from rs3gw.common.pages import page, respond
+from rs3gw.common.web.form_fields import CountField
+from rs3gw.common.web.pages import page, respond
 from rs3gw.notifications import status, targets
 from rs3gw.notifications.core.targets import DEFAULTS, HELP
 from rs3gw.notifications.models import NotificationTarget

@@ -7,8 +7,8 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from rs3gw.common.api_operations import Data, operation, serializer_of
-from rs3gw.common.api_paths import api_path
+from rs3gw.common.web.api_operations import Data, operation, serializer_of
+from rs3gw.common.web.api_paths import api_path
 from rs3gw.notifications import status, targets
 from rs3gw.notifications.core.targets import HELP
 from rs3gw.notifications.status import TargetStatus

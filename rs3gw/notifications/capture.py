@@ -16,8 +16,9 @@ from django.conf import settings
 from django.db import DatabaseError
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log.notifier import NOTIFY
-from rs3gw.common import clock, database, hlc, identity, request_ids
+from replication.log.notification_hooks import NOTIFY
+from rs3gw.common import clock, database, hlc, identity
+from rs3gw.common.logs import request_ids
 from rs3gw.notifications import queue
 from rs3gw.notifications.core.messages import Facts
 from rs3gw.notifications.core.rules import rules_in

@@ -15,7 +15,8 @@ from urllib.parse import unquote, urlsplit
 
 from replication.regions import addresses
 from rs3gw.alerts import webhook
-from rs3gw.common import clock, secretbox
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications.core.messages import Message
 from rs3gw.notifications.core.targets import SCHEMES, BadTarget, path_of

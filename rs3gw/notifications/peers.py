@@ -13,7 +13,7 @@ from cluster import transport
 from cluster.core.node import Liveness, NodeInfo
 from cluster.peer.auth import signed
 from cluster.services import LeaveProgress
-from replication.log import polling
+from replication.log import ask_members
 from replication.log.errors import ControlError
 from replication.log.peer_views import refuse
 from rs3gw.common import clock
@@ -97,7 +97,7 @@ def _ask(nodes: Sequence[NodeInfo], target: str, items: Sequence[Item] = ()) -> 
         path = "/_cluster/notifications"
         return client.request("POST", path, body=body, timeout_seconds=ASK_SECONDS).body
 
-    answers = polling.ask(
+    answers = ask_members.ask(
         nodes, question, is_enough=lambda _: False, timeout_seconds=ASK_SECONDS, skips_failed=False
     )
     return {node_id: json.loads(text) for node_id, text in answers.items()}

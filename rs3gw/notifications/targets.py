@@ -5,8 +5,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from cluster import selectors as cluster
-from replication.log import publishing, registers
-from rs3gw.common import clock, identity, secretbox
+from replication.log import register_writes, registers
+from rs3gw.common import clock, identity
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import clients, peers, queue, status
 from rs3gw.notifications.core import targets as core
@@ -63,7 +64,7 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
             f"The secret needs {WEBHOOK_SECRET_CHARS_MIN} characters or more.", "secret"
         )
     fields["target_secret"] = secretbox.seal_for_cluster(secret.encode(), purpose=SECRET_PURPOSE)
-    publishing.put_register(scope=SCOPE, name=name, value=fields, author=author)
+    register_writes.put_register(scope=SCOPE, name=name, value=fields, author=author)
     return generated
 
 
@@ -74,7 +75,7 @@ def delete(name: str, *, author: str) -> None:
             f"These buckets send events to {name}: {', '.join(buckets[:5])}. "
             "Remove their rules, or take their accounts off the target."
         )
-    publishing.delete_register(scope=SCOPE, name=name, author=author)
+    register_writes.delete_register(scope=SCOPE, name=name, author=author)
 
 
 def withdraw_from(account: str, *, author: str) -> None:
@@ -83,7 +84,7 @@ def withdraw_from(account: str, *, author: str) -> None:
         accounts: Any = value["accounts"]
         if account in accounts:
             rest = {**value, "accounts": [other for other in accounts if other != account]}
-            publishing.put_register(scope=SCOPE, name=name, value=rest, author=author)
+            register_writes.put_register(scope=SCOPE, name=name, value=rest, author=author)
 
 
 def apply(name: str, value: registers.Value) -> None:

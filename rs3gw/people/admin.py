@@ -16,8 +16,8 @@ from django.http import HttpRequest
 from django.urls import reverse
 from django.utils.safestring import SafeString
 
-from rs3gw.common.admin import ReadOnlyModelAdmin, ServiceModelAdmin, badge
-from rs3gw.common.search import HITS_MAX, Hit, finder
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, ServiceModelAdmin, badge
+from rs3gw.common.web.search import HITS_MAX, Hit, finder
 from rs3gw.people import services
 from rs3gw.people.core.roles import MEANINGS, Role
 from rs3gw.people.models import ApiToken

@@ -13,8 +13,10 @@ from django.contrib.auth.models import Group, Permission, User
 from django.core.exceptions import ValidationError
 from django.http import HttpRequest
 
-from rs3gw.common import clock, secretbox, trail
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import audit_trail
 from rs3gw.people.core.roles import Role, rights_of
 from rs3gw.people.models import ApiToken, Person
 
@@ -89,7 +91,7 @@ def person_of(user: User) -> Person:
 def demand_second_factor(user: User, *, is_needed: bool) -> None:
     if person_of(user).needs_second_factor != is_needed:
         fields = {"needs_second_factor": is_needed}
-        trail.note("person", user.username, {"needs_second_factor": not is_needed}, fields)
+        audit_trail.note("person", user.username, {"needs_second_factor": not is_needed}, fields)
         user.person, _ = Person.objects.update_or_create(user=user, defaults=fields)
 
 
@@ -104,7 +106,9 @@ def use_on_all_nodes(user: User) -> None:
         raise NotSharedError("This node works alone. Add a node first.")
     if not can_be_shared(user):
         raise NotSharedError(f"{user} must be active, and have a role and a password, first.")
-    trail.note("person", user.username, {"logs in on": "this node"}, {"logs in on": "all nodes"})
+    audit_trail.note(
+        "person", user.username, {"logs in on": "this node"}, {"logs in on": "all nodes"}
+    )
     Person.objects.update_or_create(user=user, defaults={"replaces": True})
 
 
@@ -121,7 +125,7 @@ def role_of(user: Any) -> Role | None:
 def set_role(user: User, role: Role | None) -> None:
     """Give a person a role instead of the former one; None removes all permissions."""
     former = role_of(user)
-    trail.note("person", user.get_username(), {"role": former}, {"role": role})
+    audit_trail.note("person", user.get_username(), {"role": former}, {"role": role})
     user.is_staff = role is not None
     user.is_superuser = role == Role.ADMIN
     user.save(update_fields=["is_staff", "is_superuser"])
@@ -154,7 +158,9 @@ def make_token(
     user_tokens.filter(expires_at__lt=now).delete()
     if user_tokens.count() >= TOKENS_MAX:
         raise TooManyTokensError
-    trail.note("token", name or user.get_username(), None, {"for": user.username, "role": role})
+    audit_trail.note(
+        "token", name or user.get_username(), None, {"for": user.username, "role": role}
+    )
     text = secrets.token_hex(TOKEN_BYTES)
     row = ApiToken.objects.create(
         user=user,
@@ -206,7 +212,7 @@ def change_person(
     if is_active is not None:
         user.is_active = is_active
     if password is not None:
-        trail.note("person", user.get_username(), {"password": "old"}, {"password": "new"})
+        audit_trail.note("person", user.get_username(), {"password": "old"}, {"password": "new"})
         user.set_password(password)
     user.save()
     if needs_second_factor is not None:
@@ -218,7 +224,7 @@ def change_person(
 
 def remove_person(user: User) -> None:
     check_not_last_admin(user)
-    trail.note("person", user.get_username(), {"role": role_of(user)}, None)
+    audit_trail.note("person", user.get_username(), {"role": role_of(user)}, None)
     user.delete()
 
 
@@ -233,7 +239,9 @@ def has_second_factor(user: User) -> bool:
 
 
 def drop_second_factor(user: User) -> None:
-    trail.note("person", user.get_username(), {"second factor": "on"}, {"second factor": "off"})
+    audit_trail.note(
+        "person", user.get_username(), {"second factor": "on"}, {"second factor": "off"}
+    )
     _authenticators(user).delete()
 
 

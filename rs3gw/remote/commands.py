@@ -14,7 +14,7 @@ import click
 from click.shell_completion import get_completion_class
 
 import rs3gw
-from rs3gw.common import env
+from rs3gw.common.environment import env
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.private_file import write_durably
 from rs3gw.remote import printing

@@ -6,7 +6,7 @@ from django.apps import AppConfig
 
 if TYPE_CHECKING:
     from replication.core.rules import Rule
-    from replication.regions.insight.draft import S3Call
+    from replication.regions.insight.rule_draft import S3Call
     from rs3gw.storage.core.objects import ObjectHeaders
     from rs3gw.storage.models import Bucket
 
@@ -23,7 +23,7 @@ class S3Config(AppConfig):
         from replication.jobs.turns import kinds
         from replication.models import CopyKind
         from replication.regions.importing import storing
-        from replication.regions.insight import draft
+        from replication.regions.insight import rule_draft
         from rs3gw.s3 import quotas
         from rs3gw.s3.accounts import access_keys, last_use, policies, sessions
         from rs3gw.s3.objects import emptying, jobs, moving, restoring
@@ -39,7 +39,7 @@ class S3Config(AppConfig):
         kinds[CopyKind.DELETE] = jobs.kind(moving.delete_objects, "delete-objects")
         storing.bucket_defaults.append(_apply_defaults)
         hooks.gossip_sections[last_use.SECTION] = (last_use.for_gossip, last_use.save_from_gossip)
-        draft.define_s3(_s3_call)
+        rule_draft.define_s3(_s3_call)
         quota_usage.account_quotas.append(quotas.of_accounts)
 
 

@@ -9,7 +9,8 @@ from functools import lru_cache
 
 from django.conf import settings
 
-from rs3gw.common import clock, secretbox
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
 from rs3gw.s3 import hosts
 from rs3gw.s3.accounts import cache, last_use, sessions
 from rs3gw.s3.accounts.access_keys import PURPOSE

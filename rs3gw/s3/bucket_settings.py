@@ -12,7 +12,7 @@ from typing import TypeVar, cast
 
 from replication.log import backlog, bucket_writes, selectors
 from replication.log.core.backpressure import BackpressureLimits, limits_from_json
-from replication.regions.serving import offers
+from replication.regions.serving import allowed_buckets
 from rs3gw.s3.core.cors_rules import CorsRule
 from rs3gw.s3.core.cors_rules import from_json as cors_from_json
 from rs3gw.s3.core.errors import S3Error
@@ -170,4 +170,6 @@ def _compile(bucket_name: str, texts: Mapping[str, str]) -> BucketSettings:
         backpressure=_backpressure(texts.get("backpressure", "{}"), bucket_name),
     )
     is_open = config.policy is None and not is_closed(config.acl, config.ownership)
-    return replace(config, is_open=is_open, read_through_from=offers.sources_of(bucket_name))
+    return replace(
+        config, is_open=is_open, read_through_from=allowed_buckets.sources_of(bucket_name)
+    )

@@ -12,7 +12,7 @@ from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.settings import put_json_setting
 from rs3gw.s3.core import cors_rules
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.objects import past
+from rs3gw.s3.objects import history_reads
 from rs3gw.s3.request import S3Request, wire_text
 from rs3gw.s3.response import Answer, add_headers, xml_answer
 from rs3gw.storage import selectors
@@ -38,7 +38,7 @@ def preflight(request: S3Request) -> HttpResponse:
     origin = request.headers.get("origin", "")
     if not origin:
         raise S3Error("BadRequest", "Insufficient information. Origin request header needed.")
-    snapshot = past.resolve(request.target.bucket)
+    snapshot = history_reads.resolve(request.target.bucket)
     bucket = snapshot[0] if snapshot else selectors.find_bucket(request.target.bucket)
     if bucket is None:
         raise S3Error("AccessForbidden", "CORSResponse: Bucket not found")

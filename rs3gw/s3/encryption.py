@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from django.conf import settings
 from django.http import HttpResponse
 
-from rs3gw.common import keyring
+from rs3gw.common.crypto import keyring
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.settings import put_setting
@@ -26,7 +26,7 @@ from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.secure_transport import is_secure
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Described, xml_answer
-from rs3gw.storage.core.sealed import KEY_BYTES
+from rs3gw.storage.core.encrypted_bodies import KEY_BYTES
 from rs3gw.storage.models import Bucket
 
 HEADER = "x-amz-server-side-encryption"

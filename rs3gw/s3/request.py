@@ -13,9 +13,9 @@ from django.utils.functional import cached_property
 
 from replication.regions.importing import read_through
 from replication.regions.serving import remote_reads
-from replication.repair import reads
-from rs3gw.common import forwarded
+from replication.repair import read_repair
 from rs3gw.common.cache import cached
+from rs3gw.common.web import forwarded
 from rs3gw.s3 import bucket_settings, hosts
 from rs3gw.s3.bucket_settings import BucketSettings
 from rs3gw.s3.core import routes, signature_v2, signature_v4
@@ -184,7 +184,7 @@ class S3Request:
         name = self.target.bucket
         found = _bucket_with_settings(name)
         if found is None:
-            reads.seek_missing_bucket(name)
+            read_repair.seek_missing_bucket(name)
             return selectors.get_bucket(name)
         bucket, self.settings = found
         return bucket
@@ -206,10 +206,10 @@ class S3Request:
         name = (bucket.pk, key, version_id)
         if name in self._versions:
             return self._versions[name]
-        reads.prepare_read(bucket, key, is_behind=self.is_behind)
+        read_repair.prepare_read(bucket, key, is_behind=self.is_behind)
         entry = selectors.find_version(bucket, key, version_id)
         # When the client has seen more, `prepare_read` has already asked the other nodes.
-        if entry is None and not self.is_behind and reads.seek_key(bucket, key):
+        if entry is None and not self.is_behind and read_repair.seek_key(bucket, key):
             entry = selectors.find_version(bucket, key, version_id)
         if entry is None or entry.headers.imported:
             entry = read_through.seek(

@@ -13,13 +13,14 @@ from replication.log import backlog, quorum_reads, session_tokens
 from replication.log.core.backpressure import decide
 from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefused
 from replication.repair import catch_up, index_repair
-from rs3gw.common import access_log, clock, identity, request_ids, spans
+from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import access_log, request_ids, spans
 from rs3gw.s3 import authentication, authorization, cors, encryption, metrics, traffic
 from rs3gw.s3.core import names, routes, signature_v4
 from rs3gw.s3.core.errors import S3Error, error_xml, status_of
 from rs3gw.s3.notifications import operations as notifications
-from rs3gw.s3.objects import past
+from rs3gw.s3.objects import history_reads
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Answer, add_headers
@@ -124,7 +125,9 @@ def _run(request: S3Request, operation: str) -> HttpResponseBase:
         names.check_key(key)
     if SESSION_HEADER in request.headers:
         _catch_up(request)
-    authorize = past.authorize if PAST_MARK in request.target.bucket else authorization.check
+    authorize = (
+        history_reads.authorize if PAST_MARK in request.target.bucket else authorization.check
+    )
     authorize(request, operation)
     if operation in WRITES:
         apply_backpressure(request, operation)

@@ -20,8 +20,9 @@ from django.http.response import HttpResponseBase, HttpResponseNotFound
 from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
 
-from rs3gw.common import access_log, clock, request_ids
+from rs3gw.common import clock
 from rs3gw.common.database import own_connection, release_connections
+from rs3gw.common.logs import access_log, request_ids
 from rs3gw.s3.core.errors import error_xml
 from rs3gw.s3.hosts import bucket_in
 from rs3gw.server.admission import Admission, AdmissionConfig

@@ -6,7 +6,7 @@ from typing import Any
 from django.apps import AppConfig
 from django.core.checks import CheckMessage, Tags, Warning, register
 
-from rs3gw.common import env
+from rs3gw.common.environment import env
 
 
 class ServerConfig(AppConfig):

@@ -7,7 +7,7 @@ from celery.signals import worker_init, worker_shutting_down
 from django.conf import settings
 
 from rs3gw.common import identity, shared, stopping
-from rs3gw.server import tables, token_startup
+from rs3gw.server import migrating, token_startup
 from rs3gw.server.broker import EmbeddedBroker
 
 
@@ -22,7 +22,7 @@ def prepare() -> EmbeddedBroker | None:
         token_startup.wait_for_join()
     # A supervisor has checked the tables already; that loads all migrations.
     if not shared.has_supervisor():
-        tables.wait_for_tables()
+        migrating.wait_for_tables()
     identity.load()
     if settings.RS3GW_BROKER_URL:
         return None

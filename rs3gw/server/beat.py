@@ -19,7 +19,8 @@ from celery import Celery
 from celery.beat import Scheduler
 from django.conf import settings
 
-from rs3gw.common import clock, database, request_ids, stopping
+from rs3gw.common import clock, database, stopping
+from rs3gw.common.logs import request_ids
 from rs3gw.server import background
 
 logger = logging.getLogger(__name__)

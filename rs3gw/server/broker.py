@@ -13,7 +13,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from rs3gw.common import clock
-from rs3gw.common.broker_url import socket_path
+from rs3gw.common.environment.broker_url import socket_path
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.server.supervisor import die_with_parent
 

@@ -13,12 +13,14 @@ from cluster import conf as cluster_conf
 from cluster.models import Node
 from cluster.services import joining
 from replication.log import backfill, lanes
-from rs3gw.common import env, grant, identity, keyring, secretbox
+from rs3gw.common import identity
+from rs3gw.common.crypto import keyring, secretbox
+from rs3gw.common.environment import env, join_grant
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts import users as accounts_users
 from rs3gw.s3.models import AccessKey
-from rs3gw.server import resealing, tables, token_startup
+from rs3gw.server import migrating, resealing, token_startup
 from rs3gw.storage import clock_shards, s3_bodies
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 
@@ -59,7 +61,7 @@ def prepare() -> FirstStart:
         raise token_startup.NotJoined
     _refuse_accidental_standalone()
     settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
-    tables.ensure_tables()
+    migrating.ensure_tables()
     node = identity.ensure()
     clock_shards.init_clock()
     admin_user, admin_password = _ensure_admin()
@@ -106,7 +108,7 @@ def _ensure_admin() -> tuple[str, str]:
     users = get_user_model().objects
     generated = ""
     # A node that has joined by token gets the admin users of its region.
-    has_people = users.exists() or grant.is_kept(settings.RS3GW_DATA_DIR)
+    has_people = users.exists() or join_grant.is_kept(settings.RS3GW_DATA_DIR)
     if not name and settings.RS3GW_HAS_OWN_KEY and not has_people:
         name, password = ADMIN_USER, (generated := secrets.token_urlsafe(12))
     if not name or not password:
@@ -169,7 +171,7 @@ def _keys_of_region() -> str:
         shown = ", ".join(sorted(usable)[:KEYS_SHOWN_MAX]) or "none is enabled"
         more = f" and {len(usable) - KEYS_SHOWN_MAX} more" if len(usable) > KEYS_SHOWN_MAX else ""
         return f"The access keys of the region {region} work on this node too: {shown}{more}."
-    if grant.is_kept(settings.RS3GW_DATA_DIR) or not (seeds or settings.RS3GW_INIT_ACCESS_KEY):
+    if join_grant.is_kept(settings.RS3GW_DATA_DIR) or not (seeds or settings.RS3GW_INIT_ACCESS_KEY):
         return f"The access keys of the region {region} work on this node too."
     first = min([config.advertise_addr, *seeds])
     if settings.RS3GW_INIT_ACCESS_KEY or first == config.advertise_addr:
@@ -191,7 +193,7 @@ def check(*, has_tables: bool = False) -> None:
     """
     identity.load()
     if not has_tables:
-        tables.check()
+        migrating.check()
     keyring.check()
     for problem in resealing.check(["default"]):
         logger.warning("%s %s", problem.msg, problem.hint)

@@ -15,7 +15,8 @@ from django.core.checks import CheckMessage, Warning
 from django.db import DatabaseError, connection, models, transaction
 from django.db.models.functions import Cast
 
-from rs3gw.common import grant, keyring, secretbox
+from rs3gw.common.crypto import keyring, secretbox
+from rs3gw.common.environment import join_grant
 from rs3gw.common.errors import SealError
 from rs3gw.storage import row_sums
 from rs3gw.storage.errors import EntryDamaged
@@ -92,9 +93,9 @@ def reseal(report: Callable[[str, int], None]) -> Outcome:
     """
     outcome = Outcome()
     try:
-        grant.renew(settings.RS3GW_DATA_DIR)
+        join_grant.renew(settings.RS3GW_DATA_DIR)
     except SealError:
-        outcome.lose(grant.FILE_NAME)
+        outcome.lose(join_grant.FILE_NAME)
     shared = {} if settings.RS3GW_CLUSTER_SECRET else SHARED_SECRETS
     for column, purposes in {**NODE_SECRETS, **dict.fromkeys(SHARED_COLUMNS, shared)}.items():
         rows_read = 0

@@ -8,9 +8,9 @@ import subprocess
 import sys
 from pathlib import Path
 
+from rs3gw.common.environment.systemd_node import DATA_DIR, SETTINGS, USER
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.installation import HOME, command
-from rs3gw.common.systemd_node import DATA_DIR, SETTINGS, USER
 
 UNITS = ("rs3gw-web.service", "rs3gw-worker.service")
 UNIT_DIR = Path("/etc/systemd/system")

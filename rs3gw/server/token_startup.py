@@ -12,7 +12,8 @@ from typing import Any, NoReturn
 from django.conf import settings
 
 from cluster.services import token_join
-from rs3gw.common import clock, grant
+from rs3gw.common import clock
+from rs3gw.common.environment import join_grant
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.server.tls import Certificate
@@ -73,7 +74,7 @@ def join(certificate: Certificate | None, report: Callable[[str], object]) -> No
 def wait_for_join() -> NoReturn:
     """Wait until the web process has joined, and restart; raise `NotJoined` after a timeout."""
     deadline = clock.monotonic() + WORKER_WAIT_SECONDS_MAX
-    while not grant.is_kept(settings.RS3GW_DATA_DIR):
+    while not join_grant.is_kept(settings.RS3GW_DATA_DIR):
         if clock.monotonic() > deadline:
             raise NotJoined
         clock.sleep(POLL_SECONDS)

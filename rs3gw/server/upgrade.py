@@ -25,7 +25,7 @@ from rs3gw.common import clock
 from rs3gw.common.build_info import commit, release
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.units import format_bytes, format_duration
-from rs3gw.server import tables
+from rs3gw.server import migrating
 from rs3gw.version import VERSION
 
 # SQLite rewrites a table that changes. These are pessimistic estimates.
@@ -70,8 +70,8 @@ def _settings() -> Iterator[Check]:
 
 def _data() -> list[Check]:
     try:
-        pending = tables.pending()
-    except tables.TablesNewer as error:
+        pending = migrating.pending()
+    except migrating.TablesNewer as error:
         return [_release(error.message, Verdict.FAILED)]
     except DatabaseError as error:
         advice = "Start the database, or correct RS3GW_DATABASE_URL."

@@ -14,7 +14,7 @@ from cluster.certificates import TlsMode
 from cluster.services import joining
 from replication.repair import catch_up
 from rs3gw.common import clock, stopping
-from rs3gw.common.cores import Affinity
+from rs3gw.common.environment.cpu_cores import Affinity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
 from rs3gw.console import process_metrics

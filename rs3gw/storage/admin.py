@@ -9,8 +9,8 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from rs3gw.common.admin import ReadOnlyModelAdmin, badge, table, trace_url
 from rs3gw.common.units import format_bytes
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, table, trace_url
 from rs3gw.storage.core.listing import successor
 from rs3gw.storage.core.objects import PartInfo
 from rs3gw.storage.models import MultipartUpload, ObjectState, ObjectVersion

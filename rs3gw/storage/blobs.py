@@ -26,7 +26,7 @@ from django.conf import settings
 from rs3gw.common import clock
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage import disk_reserve, file_sums, rows, s3_bodies
-from rs3gw.storage.core import sealed
+from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.block_sums import Summing
 from rs3gw.storage.core.checksums import Digests
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyStoreDown, EntityTooLarge, StorageFull
@@ -100,8 +100,8 @@ def stage(
     digests = Digests(algorithms)
     if key is None:
         return _stage(chunks, digests, settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
-    salt = secrets.token_bytes(sealed.SALT_BYTES)
-    body = stage_stored(sealed.seal(_hashed(chunks, digests), key, salt))
+    salt = secrets.token_bytes(encrypted_bodies.SALT_BYTES)
+    body = stage_stored(encrypted_bodies.seal(_hashed(chunks, digests), key, salt))
     body.size_bytes, body.md5_hex, body.plain_sha256_hex, body.checksums = digests.finish()
     return body
 
@@ -113,7 +113,7 @@ def stage_stored(chunks: Iterable[bytes]) -> StagedBody:
         EntityTooLarge: No body of RS3GW_OBJECT_SIZE_MAX is so large, even when it is encrypted.
         StorageFull: The disk is full or fails.
     """
-    size_max_bytes = sealed.sealed_size(settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
+    size_max_bytes = encrypted_bodies.sealed_size(settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
     return _stage(chunks, Digests(also=["sha256"]), size_max_bytes)
 
 

@@ -5,7 +5,7 @@ from typing import Any
 from django import forms
 from rest_framework import serializers
 
-from rs3gw.common.form_fields import CountField, SizeField
+from rs3gw.common.web.form_fields import CountField, SizeField
 from rs3gw.storage.core.quotas import HasQuota, Quota, parse_quota
 
 QUOTA_FIELDS = ["quota_size", "quota_objects"]

@@ -19,8 +19,8 @@ from django.utils.module_loading import import_string
 from rs3gw.common import database, hlc
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import rows
+from rs3gw.storage.core.conflict_preferences import Candidate
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.preferences import Candidate
 from rs3gw.storage.core.resolution import Decision, Resolver, Strategy, decide
 from rs3gw.storage.core.resolver_check import problem_of
 from rs3gw.storage.core.siblings import Pick, Sibling, winner

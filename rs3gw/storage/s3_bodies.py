@@ -22,8 +22,9 @@ from typing import TYPE_CHECKING
 
 from django.conf import settings
 
-from rs3gw.common import clock, identity, secretbox
-from rs3gw.common.body_endpoint import BodyEndpoint
+from rs3gw.common import clock, identity
+from rs3gw.common.crypto import secretbox
+from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage.errors import BodyDiffers, BodyStoreRefused
 
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ from botocore.exceptions import BotoCoreError, ClientError, HTTPClientError
 from django.db import OperationalError
 
 from rs3gw.common import clock
-from rs3gw.common.body_endpoint import BodyEndpoint
+from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage import capabilities
 from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.checksums import multipart_etag

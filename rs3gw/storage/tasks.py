@@ -4,7 +4,7 @@ from celery import shared_task
 from django.conf import settings
 
 from rs3gw.common import clock
-from rs3gw.storage import collector, commit, conflicts, relocation, usage, versions
+from rs3gw.storage import commit, conflicts, garbage_collector, move_bodies, usage, versions
 
 MOVE_SECONDS = 60.0
 
@@ -12,8 +12,8 @@ MOVE_SECONDS = 60.0
 @shared_task(time_limit=3600)
 def collect_unused_blobs(**_: object) -> None:
     """Delete unused bodies, and move some that are in the wrong store."""
-    collector.collect(now=clock.now(), grace_seconds=settings.RS3GW_BLOB_GRACE_SECONDS)
-    relocation.move_some(MOVE_SECONDS)
+    garbage_collector.collect(now=clock.now(), grace_seconds=settings.RS3GW_BLOB_GRACE_SECONDS)
+    move_bodies.move_some(MOVE_SECONDS)
 
 
 @shared_task(time_limit=600)
@@ -33,4 +33,4 @@ def measure_buckets(**_: object) -> None:
 @shared_task(time_limit=3600)
 def make_room(**_: object) -> None:
     """Free the space of deleted objects early if the disk is nearly full."""
-    collector.make_room(now=clock.now())
+    garbage_collector.make_room(now=clock.now())

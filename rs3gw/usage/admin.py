@@ -9,8 +9,8 @@ from django.http import HttpRequest, HttpResponse
 from django.utils.http import urlencode
 
 from rs3gw.common import clock
-from rs3gw.common.pages import page, respond
 from rs3gw.common.units import format_bytes
+from rs3gw.common.web.pages import page, respond
 from rs3gw.usage.report import Report
 
 ROWS_SHOWN = 100

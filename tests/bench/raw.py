@@ -167,7 +167,7 @@ def main():
     """Serve until killed."""
     os.environ.setdefault("RS3GW_SECRET_KEY", "b" * 40)
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
-    from rs3gw.common.cores import Affinity
+    from rs3gw.common.environment.cpu_cores import Affinity
     from rs3gw.server.http import HttpServer, ListenerConfig
 
     port, directory = sys.argv[1:]

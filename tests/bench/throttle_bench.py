@@ -112,7 +112,7 @@ def prepare(directory, redis_socket):
 
 def send(port, number):
     """Be a lane: send without end what the limit lets through."""
-    from replication.log import flow_control
+    from replication.log import throttling
     from replication.models import Lane
 
     lane = Lane.objects.get(destination=REGION, shard=number)
@@ -120,14 +120,14 @@ def send(port, number):
     with socket.create_connection(("127.0.0.1", port)) as connection:
         # What waits in the system's buffers has passed the limit, but has not arrived.
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 64 * KIB)
-        sending = flow_control.Flow(lane, None, lambda: False)
+        sending = throttling.Flow(lane, None, lambda: False)
         for piece in sending.paced(iter(lambda: chunk, None)):
             connection.sendall(piece)
 
 
 def send_to_s3(port, number):
     """Be a lane to an S3 endpoint: write objects without end."""
-    from replication.log import flow_control
+    from replication.log import throttling
     from replication.models import Lane
     from replication.regions.s3_endpoints.endpoint import Access, open_client
     from replication.regions.s3_endpoints.reader import RangeReader
@@ -139,7 +139,7 @@ def send_to_s3(port, number):
     client = open_client(access)
     chunk = bytes(MIB)
     lane = Lane.objects.get(destination=REGION, shard=number)
-    with flow_control.begin(flow_control.Flow(lane, None, lambda: False)):
+    with throttling.begin(throttling.Flow(lane, None, lambda: False)):
         while True:
             body = RangeReader(lambda _, length: [chunk] * (length // MIB), 0, OBJECT_BYTES)
             client.put_object(Bucket="b", Key="k", Body=body, ContentLength=OBJECT_BYTES)

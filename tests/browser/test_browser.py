@@ -14,7 +14,7 @@ from rs3gw.s3 import setting_documents
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.core.policies.templates import bucket_policy_text
 from rs3gw.s3.objects import emptying
-from rs3gw.s3.objects import links as objects_links
+from rs3gw.s3.objects import presigned_links as objects_links
 from rs3gw.server.app import s3_port_app
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.storage import blobs, listing, selectors, usage

@@ -7,7 +7,7 @@ import pytest
 
 from cluster import selectors as cluster_selectors
 from cluster.models import Node
-from replication.log import bandwidth, flow_control, link_history, link_reports
+from replication.log import bandwidth, link_history, link_reports, throttling
 from replication.log.core.link_reports import ReportedLink
 from replication.models import (
     BandwidthLimit,
@@ -135,7 +135,7 @@ def test_a_limit_that_holds_a_link_back_is_lifted_from_the_verdict(busy_node, op
     bandwidth.save_limit(scope="region", name="eu-west-1", bytes_per_second=1_000_000)
     soon = clock.utcnow() + timedelta(hours=1)
     Lane.objects.update(rate_bytes_per_second=990_000, last_success_at=soon)
-    flow_control.forget_limits()
+    throttling.forget_limits()
     page = open_page()
     lift = page.get_by_role("button", name="Lift limit for 1 hour")
     shoot(page, "limit")

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from rs3gw.common.broker_url import socket_path
+from rs3gw.common.environment.broker_url import socket_path
 from rs3gw.server.devcluster import postgres
 from tests.chaos.client import ACCESS_KEY, PORT, SECRET_KEY, Client
 from tests.chaos.lab import leftovers

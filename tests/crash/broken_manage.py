@@ -63,10 +63,10 @@ def answer_before_commit():
 
 def event_apart():
     """The event is written in a transaction of its own, after that of its change."""
-    from replication.log import outbox
+    from replication.log import event_log
     from rs3gw.storage import commit
 
-    append, run = outbox.append, commit.run
+    append, run = event_log.append, commit.run
     waiting = []
 
     def run_and_append(change):
@@ -77,7 +77,7 @@ def event_apart():
             run(lambda event=event, places=places: append(event, **places))
         return result
 
-    outbox.append = lambda event, **places: waiting.append((event, places))
+    event_log.append = lambda event, **places: waiting.append((event, places))
     commit.run = run_and_append
 
 

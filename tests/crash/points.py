@@ -22,10 +22,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from cluster.conf import cluster_id_of
+from cluster.request_signing import PeerRequest, body_sha256, sign
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.envelope import Batch, decode_results, encode_batch
 from rs3gw.common import hlc
-from rs3gw.common.signing import PeerRequest, body_sha256, sign
 from tests.chaos.lab.shim import Shim, build
 from tests.crash.audit import Audit
 from tests.crash.client import Client, NoAnswerError, md5_hex

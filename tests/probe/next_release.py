@@ -91,7 +91,7 @@ def _say_more():
 def _write_a_mood():
     """Write a register of a kind that is new, as soon as the node may write."""
     from replication.log.errors import WriteRefused
-    from replication.log.publishing import put_register
+    from replication.log.register_writes import put_register
     from rs3gw.common import identity
     from rs3gw.common.database import release_connections
     from rs3gw.server.http import HttpServer

@@ -12,7 +12,7 @@ from cluster import authority
 from cluster.core import certificate_names
 from cluster.core.config import NODE_ID
 from rs3gw.common import clock
-from rs3gw.common.report import ReportCommand, add_json, table
+from rs3gw.common.management_command import ReportCommand, add_json, table
 
 DAYS = 365
 DAYS_MAX = 3650

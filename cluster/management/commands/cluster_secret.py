@@ -9,7 +9,7 @@ from typing import Any
 
 from cluster.services import secret_rotation
 from cluster.services.secret_rotation import MemberUse, Progress
-from rs3gw.common.report import ReportCommand, add_json, table
+from rs3gw.common.management_command import ReportCommand, add_json, table
 
 AUTHOR = "rs3gw cluster_secret"
 COLUMNS = ("NODE", "HAS NEW SECRET", "SIGNS WITH")

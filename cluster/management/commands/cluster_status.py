@@ -8,7 +8,7 @@ from cluster.core import shared_settings
 from cluster.core.node import NodeInfo
 from rs3gw.common import clock
 from rs3gw.common.build_info import release
-from rs3gw.common.report import ReportCommand, table
+from rs3gw.common.management_command import ReportCommand, table
 from rs3gw.common.units import format_duration
 
 COLUMNS = ("NODE", "STATE", "MEMBER", "ADDRESS", "VERSION", "LAST SEEN")

@@ -7,7 +7,7 @@ from django.conf import settings
 from django.core.management.base import CommandError
 
 from cluster.services import joining, token_join
-from rs3gw.common.report import ReportCommand
+from rs3gw.common.management_command import ReportCommand
 
 
 class Command(ReportCommand):

@@ -7,8 +7,8 @@ from django.core.management.base import CommandError
 
 from cluster.models import JoinToken
 from cluster.services import tokens
-from rs3gw.common.env import parse_duration
-from rs3gw.common.report import ReportCommand, add_json, table
+from rs3gw.common.environment.env import parse_duration
+from rs3gw.common.management_command import ReportCommand, add_json, table
 
 AUTHOR = "rs3gw join_token"
 COLUMNS = ("TOKEN", "STATE", "NODE", "ADDRESS", "FINGERPRINT", "EXPIRES", "MADE BY")

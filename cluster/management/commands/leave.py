@@ -8,7 +8,7 @@ from django.core.management.base import CommandError
 from cluster.models import LeaveRun, LeaveState
 from cluster.services import leaving
 from rs3gw.common import clock, identity
-from rs3gw.common.report import ReportCommand
+from rs3gw.common.management_command import ReportCommand
 
 POLL_SECONDS = 0.5
 WORKER_SECONDS = 10.0

@@ -13,9 +13,9 @@ from replication.log import bandwidth
 from replication.log.admin.schedule_field import ScheduleField
 from replication.models import BandwidthLimit, LimitScope
 from rs3gw.common import clock
-from rs3gw.common.admin import ServiceModelAdmin, badge
-from rs3gw.common.form_fields import RateField
 from rs3gw.common.units import format_rate
+from rs3gw.common.web.admin import ServiceModelAdmin, badge
+from rs3gw.common.web.form_fields import RateField
 
 
 class LimitForm(forms.ModelForm):  # type: ignore[type-arg]

@@ -10,8 +10,8 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from replication.models import Register, RegisterRevision
-from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text
-from rs3gw.common.secretbox import PREFIX
+from rs3gw.common.crypto.secretbox import PREFIX
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text
 
 SCOPES_MAX = 1000
 

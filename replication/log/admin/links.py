@@ -13,7 +13,7 @@ from replication.log import links, operator_actions
 from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.models import LinkState, PeerLink
 from rs3gw.common import clock
-from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
 
 MINUTES_MAX = operator_actions.FORCE_SECONDS_MAX // 60
 MINUTES_DIGITS = 5

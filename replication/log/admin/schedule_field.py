@@ -13,8 +13,8 @@ from django.utils.safestring import SafeString
 from replication.core import schedule_text
 from replication.core.schedule import parse_schedule
 from rs3gw.common import clock, typed_values
-from rs3gw.common.pages import page
 from rs3gw.common.units import exact_rate
+from rs3gw.common.web.pages import page
 
 
 class Typed(NamedTuple):

@@ -9,7 +9,7 @@ from replication.log import bandwidth
 from replication.log.bandwidth import LIFT_SECONDS_DEFAULT, LIFT_SECONDS_MAX, NodeBandwidth
 from replication.models import BandwidthLimit
 from rs3gw.common import clock
-from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation
+from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
 
 SCOPES = "node, region, bucket or rule."
 

@@ -6,7 +6,7 @@ from rest_framework.views import APIView
 
 from replication.log import operator_actions
 from replication.log.failures import failures
-from rs3gw.common.api_operations import Data, Serializer, operation
+from rs3gw.common.web.api_operations import Data, Serializer, operation
 
 
 class FailureSerializer(Serializer):

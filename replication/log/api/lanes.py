@@ -14,7 +14,7 @@ from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.errors import ControlError
 from replication.log.selectors import LaneStatus
 from replication.models import Delivery, Lane, ReplicationEventRecord
-from rs3gw.common.api_operations import ModelSerializer, Serializer
+from rs3gw.common.web.api_operations import ModelSerializer, Serializer
 
 
 class LaneSerializer(ModelSerializer):

@@ -11,7 +11,7 @@ from replication.log.links import breaker_of
 from replication.log.operator_actions import FORCE_SECONDS_DEFAULT, FORCE_SECONDS_MAX
 from replication.models import LinkTraffic, PeerLink
 from rs3gw.common import clock
-from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation
+from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
 
 
 class LinkSerializer(ModelSerializer):

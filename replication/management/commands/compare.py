@@ -7,12 +7,12 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from replication.core.jobs import Order
-from replication.jobs import steering, turns
+from replication.jobs import controls, turns
 from replication.management.commands.jobs import as_json, follow
 from replication.models import Comparison, CopyJob, CopyKind, JobState
 from replication.repair.anti_entropy import comparisons
 from rs3gw.common import clock
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, table
 
 COLUMNS = ("PEER", "OUTCOME", "BUCKETS", "DIFFER", "IN FLIGHT", "REPAIRED", "CAUSES")
 
@@ -65,7 +65,7 @@ class Command(ReportCommand):
             bucket=options["bucket"],
             is_dry_run=not options["repair"],
         )
-        job = steering.start(order, "rs3gw compare", author=AUTHOR)
+        job = controls.start(order, "rs3gw compare", author=AUTHOR)
         follow(job)
         self.show(as_json(job), _region_lines(job))
         return job.state == JobState.DONE and not job.left

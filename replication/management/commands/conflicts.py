@@ -9,7 +9,7 @@ from django.core.management.base import CommandError
 
 from replication.regions import conflicts
 from replication.regions.api.conflicts import ConflictSerializer
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, table
 from rs3gw.storage.models import ConflictRecord, ConflictState
 from rs3gw.storage.selectors import get_bucket
 

@@ -10,7 +10,7 @@ from django.core.management.base import CommandError
 from replication.regions.failover import drills, exchange
 from replication.regions.failover.drills import Drill
 from rs3gw.common import clock, typed_values
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, table
 
 MEASURES = {
     "rpo_seconds": "RPO, seconds",

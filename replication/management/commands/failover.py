@@ -16,7 +16,7 @@ from replication.regions.core.failover import (
 )
 from replication.regions.failover import actions, decisions, exchange, plan
 from rs3gw.common import clock
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json, confirm, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, confirm, table
 from rs3gw.common.units import format_bytes, format_duration
 
 HEAD = ("bucket", "main site", "missing here", "writes at risk", "estimated since", "missing there")

@@ -6,21 +6,21 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.models import Addressing, CopyJob, CopyKind
 from replication.regions.core.imports import Options
 from replication.regions.importing import imports
 from replication.regions.region_writes import S3Options, save_s3_region
 from rs3gw.common import clock
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json, secret_in, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, secret_in, table
 from rs3gw.common.units import format_bytes, format_duration, format_rate, parse_size
 
 COLUMNS = ("BUCKET", "FROM", "STATE", "PHASE", "DONE", "RATE", "LEFT", "DIFFER", "PROBLEM")
 STEPS = {
     "finish": imports.finish,
-    "pause": steering.pause,
-    "resume": steering.resume,
-    "cancel": steering.cancel,
+    "pause": controls.pause,
+    "resume": controls.resume,
+    "cancel": controls.cancel,
 }
 POLL_SECONDS = 1.0
 JSON_FIELDS = (

@@ -5,14 +5,14 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob, Job, JobState
 from rs3gw.common import clock
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, table
 from rs3gw.common.units import format_bytes, format_duration
 
 COLUMNS = ("JOB", "STATE", "DONE", "LEFT", "SENT", "DIFFER", "UNSETTLED", "PROBLEM")
-STEPS = {"pause": steering.pause, "resume": steering.resume, "cancel": steering.cancel}
+STEPS = {"pause": controls.pause, "resume": controls.resume, "cancel": controls.cancel}
 STALL_SECONDS = 120.0
 POLL_SECONDS = 0.5
 JSON_FIELDS = (

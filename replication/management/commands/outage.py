@@ -6,7 +6,7 @@ from typing import Any
 
 from replication.regions.core.outage import Outage, RegionOutage
 from replication.regions.insight.outage import simulate
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.common.units import format_bytes, format_duration
 
 

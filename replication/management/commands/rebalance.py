@@ -12,7 +12,7 @@ from replication.log.placement import current
 from replication.models import JobKind
 from replication.repair.healing import report, worker
 from replication.repair.healing.report import Preview
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.common.units import format_bytes
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from replication.regions import pairing
 from replication.regions.pairing import EXPIRES_SECONDS
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json, secret_in
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, secret_in
 
 
 class Command(ReportCommand):

@@ -6,12 +6,12 @@ from typing import Any
 from django.core.management.base import CommandError
 from django.forms.models import model_to_dict
 
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.jobs.turns import Turn
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair import index_repair
 from replication.repair.healing import scrub, worker
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.common.units import format_bytes
 
 JSON_FIELDS = [
@@ -55,7 +55,7 @@ class Command(ReportCommand):
         open_job = HealingJob.objects.filter(kind=JobKind.SCRUB, state__in=OPEN_STATES).first()
         job = open_job or worker.start_scrub("rs3gw scrub")
         if job.state == JobState.PAUSED:
-            steering.resume(job, author="rs3gw scrub")
+            controls.resume(job, author="rs3gw scrub")
         if options["now"]:
             _finish(job)
         job.refresh_from_db()

@@ -4,7 +4,7 @@ from dataclasses import asdict
 from typing import Any
 
 from replication.regions.insight import canaries
-from rs3gw.common.report import ReportCommand
+from rs3gw.common.management_command import ReportCommand
 
 
 class Command(ReportCommand):

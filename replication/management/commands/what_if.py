@@ -13,7 +13,7 @@ from replication.core.rules import Rule
 from replication.log.errors import ControlError
 from replication.models import ReplicationRegion
 from replication.regions.insight.preview import Preview, preview
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.common.units import format_bytes, format_duration
 
 

@@ -18,10 +18,10 @@ from replication.log.quorum_reads import entries_of
 from replication.regions import conflicts
 from replication.regions.core.trace_summary import summarise
 from replication.regions.tracing import TraceQuery, trace
-from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import respond
 from rs3gw.common.units import format_bytes, format_duration, parse_count
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
+from rs3gw.common.web.pages import respond
 from rs3gw.storage.conflicts import read_entry
 from rs3gw.storage.models import ConflictRecord, ConflictState
 

@@ -18,10 +18,10 @@ from replication.regions.connecting import RegionDraft, run_region_test
 from replication.regions.core.pairing import TOKEN_CHARS_MAX
 from replication.regions.core.region_checks import Check, Verdict, worst
 from replication.regions.region_writes import S3Options
-from rs3gw.common.admin import secret_page
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import page, respond
-from rs3gw.common.undo import Undo, show_success
+from rs3gw.common.web.admin import secret_page
+from rs3gw.common.web.pages import page, respond
+from rs3gw.common.web.undo import Undo, show_success
 
 may_add = permission_required("replication.add_replicationregion", raise_exception=True)
 # Below the list of regions, so that the navigation highlights that entry.

@@ -8,8 +8,8 @@ from django.utils.safestring import SafeString
 from replication.jobs.admin import JobAdmin, change_all
 from replication.models import CopyJob, DeleteHold, HoldState, JobState
 from replication.regions import held_deletes
-from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
 from rs3gw.common.units import format_bytes
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
 
 HOLD_TONES = {HoldState.HELD: "bad", HoldState.RELEASED: "off", HoldState.REJECTED: "off"}
 

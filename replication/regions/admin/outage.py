@@ -8,8 +8,8 @@ from django.http import HttpRequest, HttpResponse
 from replication.regions.core.outage import Outage, RegionOutage
 from replication.regions.insight import outage
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import page, respond
 from rs3gw.common.units import format_duration
+from rs3gw.common.web.pages import page, respond
 
 DURATIONS = (
     (600, "10 minutes"),

@@ -12,8 +12,8 @@ from replication.core.pause import REASON_CHARS_MAX
 from replication.models import ReplicationRegion
 from replication.regions import pauses
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.form_fields import MomentField
-from rs3gw.common.pages import page, redirect_back, respond
+from rs3gw.common.web.form_fields import MomentField
+from rs3gw.common.web.pages import page, redirect_back, respond
 
 may_pause = permission_required("replication.change_lane", raise_exception=True)
 

@@ -30,7 +30,7 @@ from replication.regions.core.shared_settings import (
 )
 from replication.regions.insight.rule_states import states
 from replication.regions.region_writes import PAIRING_KEY_BYTES, new_pairing_key
-from rs3gw.common.admin import ServiceModelAdmin, badge, long_text, secret_page, table
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text, secret_page, table
 from rs3gw.storage.models import EndpointCapabilities
 
 COMMON_FIELDS = ["name", "label", "kind", "endpoints", "priority", "is_enabled"]

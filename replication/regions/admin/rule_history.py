@@ -16,9 +16,9 @@ from replication.models import BucketReplicationConfig
 from replication.regions import rule_history
 from replication.regions.admin.rule_preview import label_of
 from replication.regions.core.rule_wording import SINCE, Change, changes, format_option
-from rs3gw.common.admin import AdminMixin
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import respond
+from rs3gw.common.web.admin import AdminMixin
+from rs3gw.common.web.pages import respond
 
 _NAME = "replication_bucketreplicationconfig"
 

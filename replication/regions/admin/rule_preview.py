@@ -16,10 +16,10 @@ from replication.regions import region_writes
 from replication.regions.admin.filter_field import FilterWidget, editors_context
 from replication.regions.core.conditions import Conditions
 from replication.regions.core.rule_wording import SINCE
-from replication.regions.insight.draft import parse_tags, preview_draft
+from replication.regions.insight.rule_draft import parse_tags, preview_draft
 from rs3gw.common import clock, hlc
-from rs3gw.common.admin import AdminMixin
-from rs3gw.common.pages import respond
+from rs3gw.common.web.admin import AdminMixin
+from rs3gw.common.web.pages import respond
 
 # The form asks at every pause in typing, so the limit is lower than for REST.
 SECONDS_MAX = 0.7

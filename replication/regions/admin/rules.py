@@ -18,7 +18,7 @@ from django.views.decorators.http import require_POST
 from replication.core.filters import ReplicationFilter
 from replication.core.jobs import Order
 from replication.core.rules import OPTION_NAMES, Left
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.jobs.admin import change_all
 from replication.log import bandwidth
 from replication.log.admin.schedule_field import ScheduleField
@@ -30,12 +30,12 @@ from replication.regions.admin.rule_preview import RulePreviewMixin
 from replication.regions.core.rule_wording import describe_filter
 from replication.regions.insight import preview
 from replication.regions.insight.rule_states import states
-from rs3gw.common.admin import AdminMixin, ServiceModelAdmin, badge, long_text
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.form_fields import DurationField, RateField
-from rs3gw.common.pages import redirect_back
-from rs3gw.common.undo import Undo, show_success
 from rs3gw.common.units import format_duration
+from rs3gw.common.web.admin import AdminMixin, ServiceModelAdmin, badge, long_text
+from rs3gw.common.web.form_fields import DurationField, RateField
+from rs3gw.common.web.pages import redirect_back
+from rs3gw.common.web.undo import Undo, show_success
 from rs3gw.storage import selectors
 
 _NAME = "replication_bucketreplicationconfig"
@@ -228,7 +228,7 @@ def _verify(rule: BucketReplicationConfig, *, is_dry_run: bool, author: str) -> 
     order = Order(
         kind=CopyKind.VERIFY, region=rule.region.name, bucket=rule.bucket, is_dry_run=is_dry_run
     )
-    steering.start(order, "asked for", author=author)
+    controls.start(order, "asked for", author=author)
 
 
 @admin.register(BucketReplicationConfig)

@@ -6,7 +6,7 @@ from django.db.models import Q
 from django.urls import reverse
 
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from rs3gw.common.search import HITS_MAX, Hit, finder
+from rs3gw.common.web.search import HITS_MAX, Hit, finder
 
 
 @finder("Regions", icon="region", right="replication.view_replicationregion", rank=40)

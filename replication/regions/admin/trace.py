@@ -18,9 +18,9 @@ from replication.regions.core.timeline import steps
 from replication.regions.core.trace_summary import newest_of, summarise
 from replication.regions.tracing import TraceQuery, trace
 from rs3gw.common import identity
-from rs3gw.common.admin import trace_url
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import page, respond
+from rs3gw.common.web.admin import trace_url
+from rs3gw.common.web.pages import page, respond
 from rs3gw.storage.selectors import get_bucket, list_buckets
 
 BUCKETS_MAX = 500

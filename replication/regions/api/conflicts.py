@@ -18,7 +18,13 @@ from replication.log.errors import ControlError
 from replication.regions import conflicts
 from replication.regions.conflicts import MANY_MAX, Texts
 from replication.regions.core.conflict_choices import Line
-from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation, serializer_of
+from rs3gw.common.web.api_operations import (
+    Data,
+    ModelSerializer,
+    Serializer,
+    operation,
+    serializer_of,
+)
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ConflictRecord
 

@@ -13,7 +13,7 @@ from replication.models import CopyJob, CopyKind
 from replication.regions.api.jobs import CopyJobSerializer
 from replication.regions.core.imports import Options, Phase
 from replication.regions.importing import imports
-from rs3gw.common.api_operations import Data, Serializer, operation
+from rs3gw.common.web.api_operations import Data, Serializer, operation
 
 
 class ImportOptionsSerializer(Serializer):

@@ -13,12 +13,12 @@ from replication.regions.core.outage import Outage
 from replication.regions.core.preview import Leaving
 from replication.regions.core.topology import Place
 from replication.regions.insight import canaries, outage, topology
-from replication.regions.insight.draft import Calls, S3Call, preview_draft
 from replication.regions.insight.outage import Answer
 from replication.regions.insight.preview import Preview, Trial
+from replication.regions.insight.rule_draft import Calls, S3Call, preview_draft
 from replication.regions.region_writes import checked_rule
 from rs3gw.common import clock, hlc
-from rs3gw.common.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 
 LeavingSerializer = serializer_of(
     Leaving, sample="Some of their keys.", is_complete="Whether all objects were looked at."

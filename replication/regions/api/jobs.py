@@ -7,12 +7,12 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from replication.core.jobs import Order
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.jobs.api import ChangedByServices, JobViewSet
 from replication.jobs.turns import kinds
 from replication.models import CopyJob, CopyKind, DeleteHold, HoldState
 from replication.regions import held_deletes
-from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation
+from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
 
 
 class CopyJobSerializer(ModelSerializer):
@@ -93,7 +93,7 @@ class CopyJobViewSet(mixins.CreateModelMixin, JobViewSet):
     def create(self, request: Request, data: Data) -> CopyJob:
         """Start a job, such as copying a bucket or comparing it with its copy."""
         author = request.user.get_username()
-        return steering.start(Order(**data), "asked for", author=author)
+        return controls.start(Order(**data), "asked for", author=author)
 
 
 class DeleteHoldSerializer(ModelSerializer):

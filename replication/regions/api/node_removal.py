@@ -7,7 +7,7 @@ from rest_framework.views import APIView
 from replication.regions.core.node_removal import Step
 from replication.regions.insight import node_removal
 from replication.repair.api.healing import LoadSerializer
-from rs3gw.common.api_operations import Data, Serializer, operation
+from rs3gw.common.web.api_operations import Data, Serializer, operation
 
 
 class StepQuerySerializer(Serializer):

@@ -13,7 +13,7 @@ from replication.regions.api.regions import RegionSerializer
 from replication.regions.core.pairing import TOKEN_CHARS_MAX
 from replication.regions.core.shared_settings import HOMED, MEANINGS, Decided, Share, Standing
 from replication.regions.pairing import EXPIRES_SECONDS, EXPIRES_SECONDS_MAX
-from rs3gw.common.api_operations import Data, Serializer, operation
+from rs3gw.common.web.api_operations import Data, Serializer, operation
 
 
 class InviteSerializer(Serializer):

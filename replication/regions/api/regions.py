@@ -21,7 +21,13 @@ from replication.regions.core.pairing import TOKEN_CHARS_MAX
 from replication.regions.core.region_checks import Check, Verdict, worst
 from replication.regions.core.shared_settings import ENDPOINTS_MAX
 from replication.regions.region_writes import PAIRING_KEY_BYTES, S3Options, new_pairing_key
-from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation, serializer_of
+from rs3gw.common.web.api_operations import (
+    Data,
+    ModelSerializer,
+    Serializer,
+    operation,
+    serializer_of,
+)
 from rs3gw.storage.models import EndpointCapabilities
 
 CheckSerializer = serializer_of(

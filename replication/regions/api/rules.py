@@ -20,7 +20,13 @@ from replication.regions import region_writes, rule_history
 from replication.regions.core.rule_wording import Change
 from replication.regions.insight.rule_states import RuleState, states
 from replication.regions.rule_history import RuleRevision
-from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation, serializer_of
+from rs3gw.common.web.api_operations import (
+    Data,
+    ModelSerializer,
+    Serializer,
+    operation,
+    serializer_of,
+)
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 

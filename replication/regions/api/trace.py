@@ -9,7 +9,7 @@ from replication.regions.api.jobs import CopyJobSerializer
 from replication.regions.copying import single_object
 from replication.regions.core.trace_summary import Explained
 from replication.regions.tracing import TraceQuery, trace
-from rs3gw.common.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.storage.selectors import get_bucket
 
 

@@ -10,12 +10,13 @@ from replication.core.digest import Item
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.rules import Rule, choose, decided_hlc
 from replication.log import entries
-from replication.log.outbox import LogEntry
+from replication.log.event_log import LogEntry
 from replication.log.senders import Original, Parcel
 from replication.models import AppliedActor, Register
 from replication.regions.core.copies import ATTRIBUTE, change_detail
 from replication.regions.core.rewriting import new_key, restoration
-from rs3gw.common import database, hlc, identity, request_ids
+from rs3gw.common import database, hlc, identity
+from rs3gw.common.logs import request_ids
 from rs3gw.storage import clock_shards, rows
 from rs3gw.storage.core.attributes import TAGGING, Attribute
 from rs3gw.storage.core.objects import Entry

@@ -20,9 +20,9 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
 from replication.core.jobs import Order
 from replication.core.rules import OnExit, Rule, by_rank, decided_hlc
-from replication.jobs.steering import start
+from replication.jobs.controls import start
 from replication.jobs.turns import Turn
-from replication.log import entries, outbox
+from replication.log import entries, event_log
 from replication.log.doorbell import doorbell
 from replication.log.senders import Parcel, Sender
 from replication.models import (
@@ -98,7 +98,7 @@ def _delete(bucket: Bucket, item: Item) -> int | None:
     seen = VectorClock({item.actor: item.seq})
     stored = write_entry(entry, stamp=stamp, inline=None, seen=seen)
     event = entries.entry_event(stored, bucket, origin_region=settings.RS3GW_REGION)
-    outbox.append(event, shard=shard, position=position)
+    event_log.append(event, shard=shard, position=position)
     return shard
 
 

@@ -8,7 +8,7 @@ from django.conf import settings
 from replication.core.failures import Cause, explain, read, reason_text
 from replication.core.rules import PriorityClass, Rule
 from replication.jobs.turns import Turn
-from replication.log import flow_control
+from replication.log import throttling
 from replication.log.core.envelope import ItemResult
 from replication.log.core.lanes import DELIVERED_CODES, plan_batch
 from replication.log.entries import OBJECT_KINDS
@@ -24,7 +24,7 @@ RETRY_SECONDS = 1.0
 REFUSED_CODES = frozenset({"parked", "stale_bucket"})
 
 
-class _JobFlow(flow_control.Flow):
+class _JobFlow(throttling.Flow):
     """Flow control of a job. It ignores pauses of lanes and rules: jobs are paused separately."""
 
     def _is_stopped(self) -> bool:

@@ -7,8 +7,8 @@ from django.conf import settings
 from replication.core.filters import ReplicationFilter
 from replication.core.jobs import Order
 from replication.core.rules import Rule
+from replication.jobs.controls import start
 from replication.jobs.registers import forget_job
-from replication.jobs.steering import start
 from replication.jobs.turns import Turn
 from replication.log import entries
 from replication.log.errors import ControlError

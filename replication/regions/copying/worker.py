@@ -10,7 +10,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
 from cluster.transport import PeerError
 from replication.core.jobs import Order, worker_of
-from replication.jobs.steering import start
+from replication.jobs.controls import start
 from replication.jobs.turns import Turn, work_on_all
 from replication.log import links, progress
 from replication.log.core.circuit_breaker import Outcome, Permission

@@ -7,7 +7,7 @@ between the equal ends counts as changed, so its time is bounded.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from rs3gw.storage.core.preferences import Candidate
+from rs3gw.storage.core.conflict_preferences import Candidate
 
 CELLS_MAX = 400_000
 CONTEXT_LINES = 3

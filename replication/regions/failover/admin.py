@@ -18,8 +18,8 @@ from django.views.decorators.http import require_POST
 from replication.regions.core.failover import HOLD_SECONDS, HOLD_SECONDS_MAX
 from replication.regions.failover import actions, drills, exchange, plan
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.form_fields import DurationField
-from rs3gw.common.pages import page, respond
+from rs3gw.common.web.form_fields import DurationField
+from rs3gw.common.web.pages import page, respond
 
 needs = partial(permission_required, raise_exception=True)
 SWITCH, PRACTISE = "replication.change_replicationregion", "replication.change_copyjob"

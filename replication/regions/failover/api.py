@@ -10,8 +10,8 @@ from rest_framework.views import APIView
 
 from replication.regions.core.failover import HOLD_SECONDS, HOLD_SECONDS_MAX, Decision
 from replication.regions.failover import actions, drills, exchange, plan
-from rs3gw.common.api_operations import Data, Serializer, operation, serializer_of
-from rs3gw.common.api_paths import api_path
+from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.web.api_paths import api_path
 
 serializer_of(Decision, "FailoverDecision")
 serializer_of(

@@ -13,12 +13,12 @@ from django.db.models import QuerySet
 
 from replication.core.rules import OPTION_NAMES, Left
 from replication.log import registers, write_holds
-from replication.log.publishing import delete_register, put_register
+from replication.log.register_writes import delete_register, put_register
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions import pairing_keys, region_writes
 from replication.regions.core.failover import BucketReport, Decision, Phase, parse
 from replication.regions.core.shared_settings import Share
-from replication.regions.serving import offers
+from replication.regions.serving import allowed_buckets
 
 SCOPE = "main-site"
 # Rules that are off only because another region is the main site.
@@ -165,4 +165,4 @@ def _switch(row: BucketReplicationConfig, *, is_enabled: bool) -> None:
     )
     if is_enabled and rule.read_through:
         # No transaction may wait for a region that is cut off.
-        transaction.on_commit(lambda: offers.send(rule), robust=True)
+        transaction.on_commit(lambda: allowed_buckets.send(rule), robust=True)

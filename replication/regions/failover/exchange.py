@@ -22,7 +22,8 @@ from replication.regions.core.failover import (
 from replication.regions.core.shared_settings import Share
 from replication.regions.failover import decisions, reports
 from rs3gw.audit import services as audit
-from rs3gw.common import clock, trail
+from rs3gw.common import clock
+from rs3gw.common.logs import audit_trail
 from rs3gw.storage.models import Bucket, ObjectVersion
 
 PATH = "/_cluster/failover"
@@ -116,7 +117,7 @@ def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
             newer.append(decision)
     if not newer:
         return
-    with trail.collect_changes() as changes:
+    with audit_trail.collect_changes() as changes:
         decisions.record(region, newer)
     if changes and not all(decision.bucket.startswith(DRILL_PREFIX) for decision in newer):
         who = f"region {region}"

@@ -17,9 +17,9 @@ from cluster.core.node import NodeInfo, NodeState
 from replication.core.filters import ReplicationFilter
 from replication.core.jobs import Order
 from replication.core.rules import Rule
-from replication.jobs import steering
-from replication.log import bucket_writes, selectors, unsent, write_holds
-from replication.log.unsent import Unsent
+from replication.jobs import controls
+from replication.log import bucket_writes, rule_backlog, selectors, write_holds
+from replication.log.rule_backlog import Unsent
 from replication.models import (
     OPEN_STATES,
     CopyJob,
@@ -60,7 +60,7 @@ def of_node(region: str) -> list[BucketReport]:
                 rows.observe_clock(shard, 0)
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
     is_running = lanes.filter(state=LaneState.RUNNING).count() >= clock_shards.shard_count()
-    in_log, arriving = unsent.of_rules(), _arriving(region)
+    in_log, arriving = rule_backlog.of_rules(), _arriving(region)
     deliveries = Delivery.objects.filter(
         lane__in=lanes, state__in=[DeliveryState.RETRY, DeliveryState.PARKED]
     ).values_list("event__bucket")
@@ -239,4 +239,4 @@ def compare(region: str, report: BucketReport, author: str, *, for_ms: int = 0) 
             options={"failover": for_ms},
             is_dry_run=not for_ms,
         )
-        steering.start(order, "comparison for a fail-over", author=author, is_anew=True)
+        controls.start(order, "comparison for a fail-over", author=author, is_anew=True)

@@ -12,7 +12,7 @@ from replication.regions.core import import_history
 from replication.regions.core.import_history import by_id, is_imported, is_missing, rank
 from replication.regions.core.imports import VERSION_ID, Found, Listed
 from replication.regions.importing.storing import Transfer, import_version
-from replication.repair import reads
+from replication.repair import read_repair
 from rs3gw.common import clock
 from rs3gw.storage import attributes, rows, selectors
 from rs3gw.storage.core.attributes import LEGAL_HOLD, RETENTION, TAGGING, retention_value
@@ -116,7 +116,7 @@ class KeyHistory:
 
     def _write(self, make: object_writes.MakeSome, inline: bytes | None = None) -> None:
         # Fetch what a client has just written on another node, so that it stays on top.
-        reads.prepare_read(self.bucket, self.key, is_behind=True)
+        read_repair.prepare_read(self.bucket, self.key, is_behind=True)
         # It is stored here, and on its way to the other nodes.
         with suppress(WriteIndeterminate):
             object_writes.write_entries(self.bucket, self.key, make, inline)

@@ -9,7 +9,7 @@ from django.conf import settings
 
 from cluster.errors import PeerError
 from replication.core.jobs import Order
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.jobs.turns import Turn
 from replication.log import bucket_writes, consistency, links
 from replication.log.core.circuit_breaker import Outcome, Permission
@@ -19,7 +19,7 @@ from replication.log.errors import (
     EventRefused,
     WriteIndeterminate,
 )
-from replication.log.flow_control import Halted
+from replication.log.throttling import Halted
 from replication.models import (
     OPEN_STATES,
     CopyJob,
@@ -41,7 +41,7 @@ from replication.regions.core.imports import (
 from replication.regions.core.s3_endpoint import SIDECAR_KEY
 from replication.regions.importing.history import KeyHistory, entries_of
 from replication.regions.importing.storing import Overtaken, Transfer, import_version, local_state
-from replication.repair import reads
+from replication.repair import read_repair
 from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import selectors
@@ -84,7 +84,7 @@ def start(
             bucket=target, name="versioning", value="Enabled", author=author
         )
     order = Order(kind=CopyKind.IMPORT, region=region, bucket=bucket, options=options.to_json())
-    return steering.start(order, f"import of {options.source}", author=author, is_anew=is_anew)
+    return controls.start(order, f"import of {options.source}", author=author, is_anew=is_anew)
 
 
 def find(bucket: str) -> CopyJob:
@@ -116,7 +116,7 @@ def finish(job: CopyJob, *, author: str) -> None:
     """
     if job.kind != CopyKind.IMPORT:
         raise ControlError(f"{job} ends by itself.")
-    steering.change_options(job, author, is_finishing=True)
+    controls.change_options(job, author, is_finishing=True)
 
 
 def advice_of(job: CopyJob) -> str:
@@ -355,7 +355,7 @@ class _Walk:
     def _fetch(self, key: _Key) -> tuple[int, str]:
         # Fetch what a client has just written on another node, so that the import does not
         # replace it.
-        reads.prepare_read(self._bucket, key.newest.key, is_behind=True)
+        read_repair.prepare_read(self._bucket, key.newest.key, is_behind=True)
         source, bucket, transfer = self._source, self._bucket, self._transfer
         return sum(import_version(source, bucket, one, transfer) for one in key.wanted), ""
 

@@ -77,8 +77,8 @@ def seek(
 ) -> Entry | None:
     """Return an object that has not arrived yet; None if the source does not have it either.
 
-    Without `is_stored`, the result may be `is_at_source`. `held` is the imported version that the caller
-    has found here.
+    Without `is_stored`, the result may be `is_at_source`. `held` is the imported version that the
+    caller has found here.
 
     Raises:
         SourceUnavailable: The source does not answer.

@@ -12,7 +12,7 @@ from replication.jobs.pace import Pace
 from replication.log import multipart_uploads, object_writes
 from replication.log.errors import EventRefused
 from replication.regions.core.imports import Found, Held, Listed, is_md5, parts_in, piece_bytes
-from rs3gw.common import keyring
+from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import blobs, rows, selectors, uploads
 from rs3gw.storage.core.checksums import multipart_etag

@@ -17,10 +17,10 @@ from django.http import HttpRequest, HttpResponse, JsonResponse
 from cluster import selectors as cluster_selectors
 from cluster.errors import PeerError
 from cluster.peer.auth import signed
-from replication.log import polling
+from replication.log import ask_members
 from replication.models import BucketReplicationConfig, Lane, LaneState, ReplicationRegion
 from replication.regions.insight import rule_states
-from replication.regions.serving import questions
+from replication.regions.serving import region_requests
 from replication.regions.serving.source import is_being_copied
 from rs3gw.common import clock, shared
 
@@ -84,7 +84,7 @@ def _refresh(regions: Iterable[str]) -> None:
 def _ask(region: str) -> None:
     asked_at = clock.monotonic()
     try:
-        lags = json.loads(questions.ask(region, PATH, {}))
+        lags = json.loads(region_requests.ask(region, PATH, {}))
         former, report = _reports.get(region, {}), {}
         # Of several rules and nodes, the one that is furthest over its target comes last.
         for name, lag, target in sorted(
@@ -124,11 +124,11 @@ def for_member(request: HttpRequest) -> HttpResponse:
     return JsonResponse(_own_lags(request.GET.get("region", "")), safe=False)
 
 
-@questions.answering
-def for_region(region: str, _: questions.Question) -> bytes:
+@region_requests.answering
+def for_region(region: str, _: region_requests.Question) -> bytes:
     lags, peers = _own_lags(region), cluster_selectors.registered_peers()
     path = f"{MEMBER_PATH}?region={region}"
-    answers = polling.ask(
+    answers = ask_members.ask(
         [node for node in peers if node.is_routable],
         lambda client: client.request("GET", path).body,
         is_enough=lambda received: len(received) == len(peers),

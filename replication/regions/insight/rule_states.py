@@ -6,7 +6,7 @@ from datetime import datetime
 
 from django.db.models import Count, Max, Min
 
-from replication.log import unsent
+from replication.log import rule_backlog
 from replication.models import (
     BucketReplicationConfig,
     Delivery,
@@ -37,7 +37,7 @@ class RuleState:
 def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
     """Return the status of each rule, by its id; `region` must be loaded."""
     rules = list(rules)
-    in_log = unsent.of_rules(rules[0].bucket if len(rules) == 1 else "")
+    in_log = rule_backlog.of_rules(rules[0].bucket if len(rules) == 1 else "")
     deliveries, failing = _open_deliveries(), _failing_lanes()
     now = clock.utcnow()
     by_id = {}

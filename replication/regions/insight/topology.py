@@ -25,7 +25,7 @@ from replication.regions import routing
 from replication.regions.core import topology as core
 from replication.regions.core.rewriting import body_steps
 from replication.regions.core.topology import Edge, Place, shared_with
-from replication.regions.serving import offers
+from replication.regions.serving import allowed_buckets
 from rs3gw.common.database import release_connections
 
 logger = logging.getLogger(__name__)
@@ -104,7 +104,7 @@ def links_answer(asking: str) -> dict[str, object]:
     return {
         "links": [report.to_json() for report in links],
         "nodes": [up, len(nodes)],
-        "read_through": offers.made_to(asking),
+        "read_through": allowed_buckets.made_to(asking),
     }
 
 
@@ -114,7 +114,7 @@ def ask_links() -> None:
         if answer is not None:
             links, nodes, offered = answer
             link_reports.save(DestinationKind.REGION, name, links, nodes)
-            offers.save(name, offered)
+            allowed_buckets.save(name, offered)
 
 
 def _fetch_links(

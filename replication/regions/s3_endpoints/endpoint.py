@@ -24,7 +24,7 @@ from urllib3.connectionpool import HTTPConnectionPool, HTTPSConnectionPool
 from urllib3.exceptions import HTTPError
 
 from cluster.errors import PeerError, PeerUnreachable
-from replication.log import flow_control
+from replication.log import throttling
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused
 from replication.regions import addresses
@@ -74,7 +74,7 @@ class _PacedConnection(HTTPConnection):
         Raises:
             Halted: The request is given up, to be made again later.
         """
-        for piece in flow_control.paced([data], is_whole=True):
+        for piece in throttling.paced([data], is_whole=True):
             if self.sock is not None:
                 # Without this, the short timeout for connecting would count for sending too.
                 self.sock.settimeout(settings.RS3GW_S3_REGION_TIMEOUT_SECONDS)

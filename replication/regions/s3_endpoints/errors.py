@@ -21,7 +21,7 @@ from replication.core.failures import Cause, reason_text
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.lanes import UNFINISHED_CODE
 from replication.log.errors import DestinationRefused, EventRefused, KeyClaimed, NotStored
-from replication.log.flow_control import Halted
+from replication.log.throttling import Halted
 from rs3gw.common.errors import SealError
 from rs3gw.storage.errors import BodyBroken, BodyMissing, BodySealed, EntryDamaged
 

@@ -15,8 +15,8 @@ from replication.core.rules import Rule, precedes
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.envelope import ItemResult
 from replication.log.errors import DestinationRefused, EventRefused
-from replication.log.flow_control import Halted
 from replication.log.senders import Original, Parcel
+from replication.log.throttling import Halted
 from replication.models import ReplicationRegion
 from replication.regions.core.copies import Answer, Span
 from replication.regions.delete_guard import DELETE_KINDS

@@ -15,7 +15,7 @@ from replication.log.errors import ReadRefused
 from replication.log.selectors import applied
 from replication.regions import pairing_keys
 from replication.regions.secrets_between_regions import from_region
-from replication.regions.serving import questions
+from replication.regions.serving import region_requests
 from replication.regions.serving.source import PIECE_BYTES
 from rs3gw.common import clock
 from rs3gw.storage import rows, selectors
@@ -41,11 +41,13 @@ def find(
     """Return a version, the other region that has it, and a region that did not answer, or ""."""
     unreachable = ""
     question = {"bucket": bucket.name, "key": key, "version_id": version_id}
-    with _acquired(_lookups, questions.WAIT_SECONDS + 1):
-        deadline = clock.monotonic() + questions.WAIT_SECONDS
+    with _acquired(_lookups, region_requests.WAIT_SECONDS + 1):
+        deadline = clock.monotonic() + region_requests.WAIT_SECONDS
         for region in regions:
             try:
-                answer = questions.ask(region, ENTRY_PATH, question, deadline - clock.monotonic())
+                answer = region_requests.ask(
+                    region, ENTRY_PATH, question, deadline - clock.monotonic()
+                )
             except PeerError:
                 _lookups_total.labels(region, "unreachable").inc()
                 unreachable = region
@@ -101,7 +103,7 @@ def open_body(
         }
         try:
             with _acquired(_pieces, PIECE_SECONDS):
-                data = questions.ask(region, PIECE_PATH, question, PIECE_SECONDS)
+                data = region_requests.ask(region, PIECE_PATH, question, PIECE_SECONDS)
         except PeerError:
             raise ReadRefused(
                 f"The object is in {region}, which does not send it now. Retry."

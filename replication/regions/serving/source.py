@@ -15,8 +15,8 @@ from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, Co
 from replication.regions import pairing_keys
 from replication.regions.core import rewriting
 from replication.regions.secrets_between_regions import for_region
-from replication.regions.serving.questions import Question, answering
-from replication.repair import reads
+from replication.regions.serving.region_requests import Question, answering
+from replication.repair import read_repair
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 
@@ -70,7 +70,7 @@ def _offered(
         bucket = selectors.find_bucket(rule.bucket)
         if not rule.read_through or not key or bucket is None:
             continue
-        reads.prepare_read(bucket, key, is_behind=asks_members)
+        read_repair.prepare_read(bucket, key, is_behind=asks_members)
         version = selectors.find_entry(bucket, key, question["version_id"])
         if version is None:
             continue

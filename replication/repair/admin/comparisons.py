@@ -5,7 +5,7 @@ from django.utils.safestring import SafeString
 
 from replication.jobs.admin import JobAdmin
 from replication.models import Comparison, JobState
-from rs3gw.common.admin import badge, long_text
+from rs3gw.common.web.admin import badge, long_text
 
 
 @admin.register(Comparison)

@@ -8,8 +8,8 @@ from django.utils.safestring import SafeString
 from replication.jobs.admin import change_all
 from replication.models import Eviction, QuarantinedVersion, QuarantineOutcome
 from replication.repair import eviction
-from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
 from rs3gw.common.units import format_bytes
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
 
 QUARANTINE_TONES = {
     QuarantineOutcome.OPEN: "warn",

@@ -9,8 +9,8 @@ from django.utils.safestring import SafeString
 from replication.jobs.admin import JobAdmin
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind, JobState
 from replication.repair.healing import report
-from rs3gw.common.admin import ReadOnlyModelAdmin, badge, long_text
 from rs3gw.common.units import format_bytes, format_rate
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text
 
 
 @admin.register(HealingJob)

@@ -7,11 +7,11 @@ from django.db.models import QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness, NodeInfo
-from replication.jobs.steering import forget_ended
+from replication.jobs.controls import forget_ended
 from replication.jobs.turns import Turn, work_on_all
 from replication.log import progress
 from replication.log.errors import ControlError
-from replication.log.flow_control import Halted
+from replication.log.throttling import Halted
 from replication.models import OPEN_STATES, Comparison
 from replication.repair.anti_entropy.compare import compare_with
 from rs3gw.common import clock

@@ -9,7 +9,7 @@ from replication.jobs.api import JobViewSet
 from replication.log.api.viewsets import NewestFirst
 from replication.models import Comparison
 from replication.repair.anti_entropy import comparisons
-from rs3gw.common.api_operations import ModelSerializer, Serializer
+from rs3gw.common.web.api_operations import ModelSerializer, Serializer
 
 
 class ComparisonSerializer(ModelSerializer):

@@ -12,7 +12,7 @@ from replication.jobs.api import ChangedByServices
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.models import Eviction, QuarantinedVersion
 from replication.repair import eviction
-from rs3gw.common.api_operations import ModelSerializer
+from rs3gw.common.web.api_operations import ModelSerializer
 
 
 class EvictionSerializer(ModelSerializer):

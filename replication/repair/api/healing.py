@@ -14,7 +14,7 @@ from replication.log.core.body_placement import Load
 from replication.log.placement import current
 from replication.models import DamagedBody, HealingJob, JobKind
 from replication.repair.healing import report, worker
-from rs3gw.common.api_operations import Data, ModelSerializer, Serializer, operation
+from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
 
 MANUAL_KINDS = (JobKind.AUDIT.value, JobKind.SCRUB.value)
 

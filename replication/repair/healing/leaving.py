@@ -12,7 +12,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
 from cluster.services import LeaveProgress
 from replication.jobs import turns
-from replication.jobs.steering import start_local
+from replication.jobs.controls import start_local
 from replication.jobs.turns import Turn
 from replication.log import bodies
 from replication.log.errors import ControlError

@@ -20,7 +20,7 @@ from replication.repair import index_repair
 from replication.repair.anti_entropy import index_sums
 from replication.repair.healing import peers, transfers
 from rs3gw.common import clock
-from rs3gw.storage import body_upkeep, collector, commit, row_sums, rows
+from rs3gw.storage import body_upkeep, commit, garbage_collector, row_sums, rows
 from rs3gw.storage.body_upkeep import CheckResult
 from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import InlineBody, ObjectVersion
@@ -157,7 +157,7 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
         path = body_upkeep.quarantine_inline(sha256, now_ms=clock.now_ms())
     if path is None:
         return False
-    is_needed = collector.is_referenced(sha256)
+    is_needed = garbage_collector.is_referenced(sha256)
     row = DamagedBody(
         sha256=sha256,
         path=str(path.relative_to(settings.RS3GW_DATA_DIR)),
@@ -229,7 +229,7 @@ def _check(item: HealingItem) -> int:
     if reading is not None and reading.problem and quarantine(item.sha256, reading):
         return 1
     # The body is intact after all, or gone.
-    if reading is None and collector.is_referenced(item.sha256):
+    if reading is None and garbage_collector.is_referenced(item.sha256):
         note_damage(ItemKind.FETCH, [(item.sha256, item.size_bytes, 0)])
     else:
         HealingItem.objects.filter(pk=item.pk, kind=ItemKind.CHECK).delete()

@@ -19,8 +19,8 @@ from cluster.transport import PeerError
 from replication.jobs.turns import Turn
 from replication.log import bodies, moved_bodies
 from replication.log.core.body_placement import may_drop, retry_seconds
-from replication.log.flow_control import Halted
 from replication.log.placement import holder_ids
+from replication.log.throttling import Halted
 from replication.models import (
     DamagedBody,
     DropMark,
@@ -33,7 +33,7 @@ from replication.models import (
 from replication.repair.healing import peers
 from replication.repair.healing.peers import NOTHING, Body, Holding
 from rs3gw.common import clock, identity
-from rs3gw.storage import blobs, body_upkeep, collector, commit, rows
+from rs3gw.storage import blobs, body_upkeep, commit, garbage_collector, rows
 from rs3gw.storage.errors import StorageError
 
 BATCH_ITEMS = 32
@@ -127,7 +127,7 @@ def _is_needed(item: HealingItem) -> bool:
     is_here = blobs.stored_bytes(item.sha256) is not None
     if not is_here and bodies.is_inline(item.size_bytes):
         is_here = rows.read_inline(item.sha256) is not None
-    if is_here or not collector.is_referenced(item.sha256):
+    if is_here or not garbage_collector.is_referenced(item.sha256):
         _delete([item], is_repaired=is_here)
         return False
     return True

@@ -8,7 +8,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
-from replication.jobs.steering import start_local
+from replication.jobs.controls import start_local
 from replication.jobs.turns import work_on_all
 from replication.log.core.body_placement import Plan, WalkHistory, next_walk
 from replication.log.doorbell import QUEUE_MAINTAIN, TASK_HEAL

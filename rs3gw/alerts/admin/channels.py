@@ -14,9 +14,9 @@ from rs3gw.alerts import mail, selectors, services
 from rs3gw.alerts.admin.forms import MailForm, MailServerForm, WebhookForm, add_error
 from rs3gw.alerts.errors import AlertError, NoSuchAlert
 from rs3gw.alerts.models import AlertChannel, ChannelKind
-from rs3gw.common.admin import secret_page
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import page, redirect_back, respond
+from rs3gw.common.web.admin import secret_page
+from rs3gw.common.web.pages import page, redirect_back, respond
 
 CHANGE = "alerts.change_alertchannel"
 TITLES = {ChannelKind.WEBHOOK: "New webhook", ChannelKind.MAIL: "New mail channel"}

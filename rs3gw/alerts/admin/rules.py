@@ -19,10 +19,10 @@ from rs3gw.alerts.core.rules import Rule
 from rs3gw.alerts.errors import AlertError, NoSuchAlert
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.form_fields import MomentField
-from rs3gw.common.pages import page, redirect_back, respond
-from rs3gw.common.undo import Undo, show_success
 from rs3gw.common.units import format_duration
+from rs3gw.common.web.form_fields import MomentField
+from rs3gw.common.web.pages import page, redirect_back, respond
+from rs3gw.common.web.undo import Undo, show_success
 
 CHANGE = "alerts.change_alertrule"
 EPISODES_SHOWN = 8

@@ -20,7 +20,7 @@ from rs3gw.alerts.api.serializers import (
 )
 from rs3gw.alerts.core.rules import check, make_rule
 from rs3gw.alerts.errors import NoSuchAlert
-from rs3gw.common.api_operations import Data, operation
+from rs3gw.common.web.api_operations import Data, operation
 
 
 def _state_of(name: str) -> selectors.RuleState:

@@ -2,7 +2,7 @@
 
 It has a manifest, rows of tables, objects, and an end with the totals and a hash of everything. No
 record contains a path: tables must be known, and objects are named by their hash, which is checked.
-The records are encrypted by `rs3gw.storage.core.sealed`.
+The records are encrypted by `rs3gw.storage.core.encrypted_bodies`.
 """
 
 import hashlib

@@ -15,9 +15,9 @@ from replication.log import bucket_writes, consistency
 from replication.log.core.consistency import DEGRADE_SECONDS_MAX, ReadMode
 from replication.log.core.consistency import make as make_consistency
 from replication.regions import conflicts, held_deletes
-from rs3gw.common.api_operations import Data, Serializer, operation
+from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.console.api.parsers import BoundedJsonParser
-from rs3gw.storage.core.preferences import RULE_CHARS_MAX
+from rs3gw.storage.core.conflict_preferences import RULE_CHARS_MAX
 from rs3gw.storage.core.resolution import ConflictResolution
 from rs3gw.storage.models import Bucket
 

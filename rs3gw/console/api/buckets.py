@@ -9,8 +9,8 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from replication.log import bucket_writes
-from replication.repair import reads
-from rs3gw.common.api_operations import Data, Serializer, operation
+from replication.repair import read_repair
+from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.console.api.bucket_settings import BucketSettingViews, bucket_action
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.names import check_bucket_name
@@ -161,7 +161,7 @@ class BucketViewSet(
         query = ListingQuerySerializer(data=request.query_params)
         query.is_valid(raise_exception=True)
         options, bucket = dict(query.validated_data), self.get_object()
-        reads.prepare_listing(bucket)
+        read_repair.prepare_listing(bucket)
         page = listing.list_keys(bucket=bucket, max_keys=options.pop("limit"), **options)
         return Response(
             {

@@ -10,7 +10,7 @@ from cluster import selectors as cluster
 from cluster.conf import cluster_id, is_enabled
 from replication.log import selectors as replication
 from replication.log.api.lanes import LaneSerializer
-from rs3gw.common.api_operations import Data, Serializer, operation
+from rs3gw.common.web.api_operations import Data, Serializer, operation
 
 
 class HealthSerializer(Serializer):

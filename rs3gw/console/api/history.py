@@ -6,7 +6,7 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.log import link_history
-from rs3gw.common.api_operations import Data, Serializer, operation
+from rs3gw.common.web.api_operations import Data, Serializer, operation
 
 SIGNIFICANT_DIGITS = 4
 

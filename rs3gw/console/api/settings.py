@@ -5,7 +5,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from rs3gw.common.api_operations import serializer_of
+from rs3gw.common.web.api_operations import serializer_of
 from rs3gw.console.effective_settings import Setting, effective_settings
 
 SettingSerializer = serializer_of(

@@ -2,7 +2,7 @@
 
 from rest_framework.routers import SimpleRouter
 
-from rs3gw.common.api_paths import api_path
+from rs3gw.common.web.api_paths import api_path
 from rs3gw.console import site_health
 from rs3gw.console.api import buckets, cluster, description, history, settings, work
 

@@ -6,7 +6,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from rs3gw.common.api_operations import Serializer, operation
+from rs3gw.common.web.api_operations import Serializer, operation
 from rs3gw.console import work
 from rs3gw.console.work import WorkState
 

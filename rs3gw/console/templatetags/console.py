@@ -10,10 +10,10 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from rs3gw.common import clock
-from rs3gw.common.admin import badge, trace_url
 from rs3gw.common.units import format_bytes, format_duration, format_rate
-from rs3gw.common.visible_text import shown
+from rs3gw.common.web.admin import badge, trace_url
 from rs3gw.console.core.buttons import Button
+from rs3gw.console.visible_text import shown
 
 BUTTON_HTML = (
     '<button class="{}" form="acts" formaction="{}" name="{}" value="{}" data-stay>{}</button>'

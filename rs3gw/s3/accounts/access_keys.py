@@ -4,8 +4,9 @@ from datetime import datetime, timedelta
 
 from django.db.models import Q, QuerySet
 
-from replication.log import publishing, registers
-from rs3gw.common import cache, clock, ids, secretbox
+from replication.log import register_writes, registers
+from rs3gw.common import cache, clock, ids
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core import checks
@@ -58,7 +59,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
         "revoked": 0,
         "created_at_ms": clock.now_ms(),
     }
-    publishing.put_register(scope=users.KEY_SCOPE, name=key_id, value=value, author=author)
+    register_writes.put_register(scope=users.KEY_SCOPE, name=key_id, value=value, author=author)
     return AccessKey.objects.get(access_key_id=key_id), secret
 
 
@@ -124,12 +125,12 @@ def enable_access_key(key: AccessKey, *, author: str = "") -> None:
 
 
 def delete_access_key(key: AccessKey, *, author: str = "") -> None:
-    publishing.delete_register(scope=users.KEY_SCOPE, name=key.access_key_id, author=author)
+    register_writes.delete_register(scope=users.KEY_SCOPE, name=key.access_key_id, author=author)
 
 
 def _put(key: AccessKey, value: dict[str, object], author: str) -> None:
     name = key.access_key_id
-    publishing.put_register(scope=users.KEY_SCOPE, name=name, value=value, author=author)
+    register_writes.put_register(scope=users.KEY_SCOPE, name=name, value=value, author=author)
 
 
 def _current(key: AccessKey) -> dict[str, object]:

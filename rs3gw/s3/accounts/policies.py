@@ -5,7 +5,7 @@ Each is one register. A user's own register names its groups and attached polici
 
 from collections.abc import Iterable
 
-from replication.log import publishing, registers
+from replication.log import register_writes, registers
 from rs3gw.common import cache
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core import checks
@@ -26,7 +26,7 @@ def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
     checks.check_user_policy(document)
     users.require_upgraded("named policies")
     value = {"document": document}
-    publishing.put_register(scope=POLICY_SCOPE, name=name, value=value, author=author)
+    register_writes.put_register(scope=POLICY_SCOPE, name=name, value=value, author=author)
     return S3Policy.objects.get(name=name)
 
 
@@ -36,7 +36,7 @@ def delete_policy(name: str, *, author: str = "") -> None:
         if holders := holders_of(name):
             first = users.first_names(holders)
             raise users.UserConflict(f"Detach the policy {name} first from {first}.")
-        publishing.delete_register(scope=POLICY_SCOPE, name=name, author=author)
+        register_writes.delete_register(scope=POLICY_SCOPE, name=name, author=author)
 
 
 def put_group(
@@ -68,7 +68,7 @@ def put_group(
         if is_enabled is not None and is_enabled != value["is_enabled"]:
             value = {**value, "is_enabled": True} if is_enabled else users.disabled(value)
         if value != former:
-            publishing.put_register(scope=GROUP_SCOPE, name=name, value=value, author=author)
+            register_writes.put_register(scope=GROUP_SCOPE, name=name, value=value, author=author)
     for user in joining_or_leaving:
         set_member(name, user, is_member=user.user_id in wanted, author=author)
     return S3Group.objects.get(name=name)
@@ -80,7 +80,7 @@ def delete_group(name: str, *, author: str = "") -> None:
         if members := members_by_group().get(name):
             first = users.first_names(members)
             raise users.UserConflict(f"Remove the members of the group {name} first: {first}.")
-        publishing.delete_register(scope=GROUP_SCOPE, name=name, author=author)
+        register_writes.delete_register(scope=GROUP_SCOPE, name=name, author=author)
 
 
 def set_member(group: str, user: S3User, *, is_member: bool, author: str = "") -> None:
@@ -118,7 +118,7 @@ def _set_listed(
         if isinstance(holder, S3User):
             users.publish(holder.user_id, value, author)
         else:
-            publishing.put_register(scope=scope, name=holder.name, value=value, author=author)
+            register_writes.put_register(scope=scope, name=holder.name, value=value, author=author)
 
 
 def members_by_group() -> dict[str, list[str]]:

@@ -18,9 +18,10 @@ from django.conf import settings
 
 from cluster import conf
 from cluster import selectors as cluster
-from replication.log import publishing, registers
-from rs3gw.common import clock, ids, secretbox
+from replication.log import register_writes, registers
+from rs3gw.common import clock, ids
 from rs3gw.common.cache import cached, invalidate
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
 from rs3gw.s3.accounts import access_keys, cache, users
 from rs3gw.s3.core.errors import S3Error
@@ -220,7 +221,7 @@ def end(*, access_key_id: str = "", user: str = "", author: str = "") -> None:
         raise users.NoSuchUser(f"There is no user {user}. A web identity is {WEB_PREFIX}SUBJECT.")
     name = f"user/{user}" if user else f"key/{access_key_id}"
     value = {"revoked": max(_revocation_count(f"{END_SCOPE}/{name}") + 1, clock.now_ms())}
-    publishing.put_register(scope=END_SCOPE, name=name, value=value, author=author)
+    register_writes.put_register(scope=END_SCOPE, name=name, value=value, author=author)
 
 
 def define_registers() -> None:

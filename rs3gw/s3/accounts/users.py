@@ -12,7 +12,7 @@ from django.conf import settings
 from django.db.models import Count, Max, Q
 
 from cluster import selectors as cluster
-from replication.log import publishing, registers
+from replication.log import register_writes, registers
 from replication.models import Register
 from rs3gw.common import cache, clock, ids, shared
 from rs3gw.common.errors import Rs3gwError
@@ -226,7 +226,7 @@ def delete_user(user: S3User, *, author: str = "") -> None:
             first = first_names(owned)
             raise UserConflict(f"{user.user_id} still has {what}: {first}. Delete them first.")
     targets.withdraw_from(user.user_id, author=author)
-    publishing.delete_register(scope=USER_SCOPE, name=user.user_id, author=author)
+    register_writes.delete_register(scope=USER_SCOPE, name=user.user_id, author=author)
 
 
 def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> S3User:
@@ -284,7 +284,7 @@ def publish(user_id: str, value: dict[str, object], author: str) -> None:
     value["account_id"] = value.pop("limited_account", value["account_id"])
     if value.get("attached_policies") or value.get("groups"):
         value |= {"account_id": LIMITED, "limited_account": value["account_id"]}
-    publishing.put_register(scope=USER_SCOPE, name=user_id, value=value, author=author)
+    register_writes.put_register(scope=USER_SCOPE, name=user_id, value=value, author=author)
 
 
 def _current(user: S3User) -> dict[str, object]:

@@ -11,8 +11,8 @@ from django.views.decorators.http import require_POST, require_safe
 
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import errors_as_messages, page, respond
 from rs3gw.common.units import format_duration
+from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3.accounts import access_keys, sessions, users
 from rs3gw.s3.admin.addresses import address, require_permission
 from rs3gw.s3.admin.forms import GrantForm, UserWithKeyForm

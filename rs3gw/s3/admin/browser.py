@@ -11,13 +11,13 @@ from replication.log import selectors as replication
 from replication.log.errors import WriteIndeterminate
 from replication.models import OPEN_STATES, CopyJob
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import page, respond
+from rs3gw.common.web.pages import page, respond
 from rs3gw.s3 import quotas
 from rs3gw.s3.admin.addresses import address, asked_bucket, require_permission
 from rs3gw.s3.admin.rows import DELIMITER, code_of, crumbs_of, folder_of, item_of
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.objects.jobs import KINDS
-from rs3gw.s3.objects.links import can_sign
+from rs3gw.s3.objects.presigned_links import can_sign
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket

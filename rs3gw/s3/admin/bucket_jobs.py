@@ -13,8 +13,8 @@ from replication.log import selectors as replication
 from replication.models import CopyJob, JobState
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.form_fields import MomentField
-from rs3gw.common.pages import errors_as_messages, page, respond
+from rs3gw.common.web.form_fields import MomentField
+from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3.admin.addresses import address, asked_bucket, require_permission
 from rs3gw.s3.admin.rows import code_of, crumbs_of, folder_above
 from rs3gw.s3.objects import emptying, jobs, moving, restoring

@@ -8,7 +8,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
 from replication.log.errors import WriteIndeterminate
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import errors_as_messages, page, respond
+from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3.admin import bucket_jobs
 from rs3gw.s3.admin.addresses import address, require_permission
 from rs3gw.s3.admin.rows import code_of

@@ -11,8 +11,8 @@ from django.http import HttpRequest, HttpResponseRedirect
 from replication.models import DeleteHold, HoldState
 from replication.regions import delete_guard
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.form_fields import MomentField
-from rs3gw.common.pages import page, respond
+from rs3gw.common.web.form_fields import MomentField
+from rs3gw.common.web.pages import page, respond
 from rs3gw.s3.admin import setting_summaries
 from rs3gw.s3.admin.addresses import address, require_permission
 from rs3gw.s3.admin.browser import ITEMS_A_PAGE, asked_prefix

@@ -8,7 +8,7 @@ from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.utils.safestring import SafeString
 
-from rs3gw.common.admin import ServiceModelAdmin, badge, secret_page
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.admin.addresses import address
 from rs3gw.s3.admin.forms import PolicyField

@@ -6,14 +6,14 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
 from replication.log.errors import WriteIndeterminate
 from replication.log.placement import holder_ids
-from rs3gw.common.admin import trace_url
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import page, respond
+from rs3gw.common.web.admin import trace_url
+from rs3gw.common.web.pages import page, respond
 from rs3gw.s3.admin.addresses import address, asked_bucket, asked_key, require_permission
 from rs3gw.s3.admin.rows import Item, crumbs_of, download_url, folder_above, item_of, marks_of
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.objects import admin_actions
-from rs3gw.s3.objects.links import Link, LinkRequest, make_link
+from rs3gw.s3.objects.presigned_links import Link, LinkRequest, make_link
 from rs3gw.s3.objects.previews import preview_of
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry

@@ -9,7 +9,7 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from rs3gw.common.admin import ServiceModelAdmin, badge, long_text
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text
 from rs3gw.s3.accounts import policies
 from rs3gw.s3.admin.forms import PolicyField, names_field
 from rs3gw.s3.core.policies.templates import describe, policy_text, summarize

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from rs3gw.common.admin import trace_url
-from rs3gw.common.search import HITS_MAX, Hit, finder
+from rs3gw.common.web.admin import trace_url
+from rs3gw.common.web.search import HITS_MAX, Hit, finder
 from rs3gw.s3.accounts.access_keys import find_key
 from rs3gw.s3.accounts.users import list_users
 from rs3gw.s3.admin.addresses import address

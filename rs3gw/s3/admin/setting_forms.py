@@ -9,7 +9,7 @@ from django import forms
 
 from replication.log import bucket_history, bucket_writes
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.form_fields import CountField
+from rs3gw.common.web.form_fields import CountField
 from rs3gw.notifications import targets
 from rs3gw.notifications.core import rules as notifications
 from rs3gw.s3 import bucket_settings, setting_documents, traffic

@@ -13,8 +13,8 @@ from replication.log import consistency
 from replication.log.errors import WriteIndeterminate
 from replication.models import BucketReplicationConfig
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.pages import page, respond
 from rs3gw.common.units import parse_count
+from rs3gw.common.web.pages import page, respond
 from rs3gw.s3 import quotas, setting_documents
 from rs3gw.s3.admin import setting_forms as forms
 from rs3gw.s3.admin import setting_summaries

@@ -9,8 +9,8 @@ from django.urls import reverse
 from django.utils.html import format_html
 
 from replication.models import StorageClass
-from rs3gw.common.admin import ServiceModelAdmin, badge, long_text
 from rs3gw.common.units import format_bytes
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text
 from rs3gw.s3.tiers import classes, job
 
 COST = ("stored", "moved", "read_back", "freed")

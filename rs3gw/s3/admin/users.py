@@ -9,8 +9,8 @@ from django.http import HttpRequest, HttpResponseRedirect
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from rs3gw.common.admin import ServiceModelAdmin, badge, table
-from rs3gw.common.pages import errors_as_messages
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, table
+from rs3gw.common.web.pages import errors_as_messages
 from rs3gw.s3.accounts import users
 from rs3gw.s3.admin.addresses import address
 from rs3gw.s3.admin.forms import NEW_NAME, NEW_TEXT, POLICY_PREFIX, NewUserForm, form_for

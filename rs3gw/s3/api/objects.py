@@ -18,8 +18,8 @@ from replication.log import bodies as bodies_service
 from replication.log.placement import holder_ids
 from replication.models import CopyJob
 from replication.regions.api.jobs import CopyJobSerializer
-from rs3gw.common.api_operations import Data, operation
 from rs3gw.common.units import parse_count
+from rs3gw.common.web.api_operations import Data, operation
 from rs3gw.s3 import quotas
 from rs3gw.s3.api import serializers
 from rs3gw.s3.core.errors import S3Error
@@ -27,7 +27,7 @@ from rs3gw.s3.core.ranges import parse_range
 from rs3gw.s3.core.storage_classes import listed_class
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.objects import admin_actions, emptying, moving, previews, restoring
-from rs3gw.s3.objects.links import Link, LinkRequest, make_link
+from rs3gw.s3.objects.presigned_links import Link, LinkRequest, make_link
 from rs3gw.s3.objects.selection import Selection, zip_response
 from rs3gw.storage import listing, selectors, usage
 from rs3gw.storage.core.objects import Entry

@@ -7,7 +7,7 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from rs3gw.common.api_operations import Data, Serializer, operation
+from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import policies, users
 from rs3gw.s3.api.serializers import OptionalBooleanField, author_of
 from rs3gw.s3.api.users import PolicyTextSerializer, names_field

@@ -4,7 +4,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from rs3gw.common.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.s3.accounts import sessions
 from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.sts.history import SessionList, list_sessions

@@ -11,7 +11,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.log import bucket_history
-from rs3gw.common.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.s3 import setting_documents
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.documents import parse_lifecycle

@@ -8,7 +8,8 @@ from urllib.parse import quote
 
 from replication.log import consistency, object_writes
 from replication.log.errors import WriteIndeterminate
-from rs3gw.common import clock, trail
+from rs3gw.common import clock
+from rs3gw.common.logs import audit_trail
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import names, object_lock, xml
 from rs3gw.s3.core.errors import S3Error
@@ -72,14 +73,16 @@ def apply_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
 
 
 @contextmanager
-def _audited(bucket: Bucket, key: str, before: trail.Value, after: trail.Value) -> Iterator[None]:
+def _audited(
+    bucket: Bucket, key: str, before: audit_trail.Value, after: audit_trail.Value
+) -> Iterator[None]:
     """Add a change to the audit log once it is stored here, even if it is unconfirmed."""
     try:
         yield
     except WriteIndeterminate:
-        trail.note("object", f"{bucket.name}/{key}", before, after)
+        audit_trail.note("object", f"{bucket.name}/{key}", before, after)
         raise
-    trail.note("object", f"{bucket.name}/{key}", before, after)
+    audit_trail.note("object", f"{bucket.name}/{key}", before, after)
 
 
 def make_folder(*, bucket: Bucket, key: str) -> Entry:

@@ -15,7 +15,7 @@ from rs3gw.s3.objects.headers import EXTRACT, META_PREFIX, is_on, new_headers
 from rs3gw.s3.request import S3Request, wire_text
 from rs3gw.s3.response import Answer
 from rs3gw.storage import blobs
-from rs3gw.storage.core import sealed
+from rs3gw.storage.core import encrypted_bodies
 
 PREFIX = f"{META_PREFIX}minio-snowball-prefix"
 IGNORE_DIRS = f"{META_PREFIX}minio-snowball-ignore-dirs"
@@ -43,7 +43,7 @@ def extract(request: S3Request) -> HttpResponse:
     headers = {name: text for name, text in request.headers.items() if name not in _ARCHIVE_HEADERS}
     consistency.preflight(bucket)
     # Encrypted on the disk, because the bucket may demand that for the files.
-    key = secrets.token_bytes(sealed.KEY_BYTES)
+    key = secrets.token_bytes(encrypted_bodies.KEY_BYTES)
     archive = receive(request, key=key)
     try:
         count = size_bytes = 0
@@ -67,7 +67,7 @@ def _members(
     request: S3Request, archive: blobs.StagedBody, key: bytes
 ) -> Iterator[archives.Member]:
     return archives.members(
-        sealed.open_stream(_read_staged(archive), key),
+        encrypted_bodies.open_stream(_read_staged(archive), key),
         prefix=wire_text(request.headers.get(PREFIX, "")),
         with_directories=not is_on(request.headers, IGNORE_DIRS),
         bytes_max=settings.RS3GW_OBJECT_SIZE_MAX_BYTES,

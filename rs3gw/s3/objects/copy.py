@@ -11,7 +11,7 @@ from rs3gw.s3.core import names, xml
 from rs3gw.s3.core.conditions import check_read
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.versions import describe_expiration
-from rs3gw.s3.objects import past
+from rs3gw.s3.objects import history_reads
 from rs3gw.s3.objects.core import part_checksums
 from rs3gw.s3.objects.headers import describe_version, new_headers, request_tags
 from rs3gw.s3.objects.put import write_condition
@@ -42,10 +42,10 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
     """Return the version that a copy reads, and its bucket."""
     # In this header a plus stands for a space, unlike in a path.
     bucket_name, key, version_id = _source_address(request, plus=" ")
-    snapshot = past.resolve(bucket_name) if PAST_MARK in bucket_name else None
+    snapshot = history_reads.resolve(bucket_name) if PAST_MARK in bucket_name else None
     bucket = snapshot[0] if snapshot else selectors.get_bucket(bucket_name)
     if snapshot:
-        version_id = past.version_at(
+        version_id = history_reads.version_at(
             request, authorization.Target(bucket, key, version_id), snapshot[1]
         )
     current = request.find_version(bucket, key, version_id)

@@ -10,7 +10,7 @@ from replication.log import consistency, object_writes
 from replication.log.errors import WriteIndeterminate
 from replication.log.object_writes import Delete
 from replication.regions.importing import read_through
-from replication.repair import reads
+from replication.repair import read_repair
 from rs3gw.common import clock
 from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError
@@ -66,7 +66,7 @@ def delete_object(request: S3Request) -> HttpResponse:
     is_conditional = conditions != UNCONDITIONAL
     check = partial(_check, request, version_id, conditions)
     consistency.preflight(bucket)
-    reads.prepare_delete(bucket, key)
+    read_repair.prepare_delete(bucket, key)
     if version_id and request.settings.lock:
         # The version may be locked at the source of an import.
         read_through.seek(bucket, key, is_stored=True, version_id=version_id)
@@ -141,7 +141,7 @@ def _prepare(request: S3Request, item: xml.DeleteItem) -> Delete:
         authorization.require(request, action, target)
         if version_id and wants_bypass(request):
             authorization.require(request, "s3:BypassGovernanceRetention", target)
-        reads.prepare_delete(bucket, key)
+        read_repair.prepare_delete(bucket, key)
         if version_id and request.settings.lock:
             read_through.seek(bucket, key, is_stored=True, version_id=version_id)
         if is_conditional and consistency.is_confirmed(bucket):

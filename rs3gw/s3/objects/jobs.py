@@ -6,7 +6,7 @@ from itertools import groupby, islice
 from typing import Any
 
 from replication.core.jobs import Order
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.jobs.registers import publish_progress
 from replication.jobs.turns import Kind, Turn
 from replication.log import consistency, object_writes
@@ -43,7 +43,7 @@ def start(
 ) -> CopyJob:
     """Start a job; raise `ControlError` while the bucket has another one of its kind."""
     order = Order(kind=job_kind, bucket=bucket.name, key=prefix, options=options)
-    job = steering.start(order, "asked for", author=author)
+    job = controls.start(order, "asked for", author=author)
     # This node runs the job: it has the objects that the user saw, and another node may run an
     # older release.
     job.node = identity.load().node_id

@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 
 from django.http import HttpResponse
 
-from replication.repair import reads
+from replication.repair import read_repair
 from rs3gw.common import clock, hlc
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import authorization
@@ -128,7 +128,7 @@ def list_objects(request: S3Request) -> HttpResponse:
         "max_keys": limit,
     }
     owner = bucket.owner if with_owner else ""
-    reads.prepare_listing(bucket)
+    read_repair.prepare_listing(bucket)
     page: Page[Any]
     has_metadata = query.get("metadata") == "true"
     if request.as_of is not None:
@@ -197,7 +197,7 @@ def list_versions(request: S3Request) -> HttpResponse:
         raise S3Error(
             "InvalidArgument", "A version-id marker cannot be specified without a key marker."
         )
-    reads.prepare_listing(bucket)
+    read_repair.prepare_listing(bucket)
     page = listing.list_versions(
         bucket=bucket,
         prefix=query.get("prefix", ""),

@@ -9,9 +9,9 @@ from replication.jobs.turns import Turn
 from replication.log import bodies, consistency, object_writes
 from replication.log.errors import ControlError
 from replication.models import CopyJob, CopyKind
-from replication.repair import reads
-from rs3gw.common import trail
+from replication.repair import read_repair
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import audit_trail
 from rs3gw.s3 import encryption, quotas
 from rs3gw.s3.core import names
 from rs3gw.s3.objects import admin_actions, jobs
@@ -79,7 +79,7 @@ def move_object(
     """Copy an object to a free key, and delete it when the copy is confirmed."""
     names.check_key(key)
     consistency.preflight(target)
-    reads.prepare_read(target, key)
+    read_repair.prepare_read(target, key)
     if target.pk != bucket.pk:
         quotas.check(target, key, entry.size_bytes)
 
@@ -105,6 +105,8 @@ def move_object(
             object_writes.copy_object(
                 bucket=target, key=key, source=entry, headers=headers, condition=check_free
             )
-    trail.note("object", f"{bucket.name}/{entry.key}", {}, {"moved_to": f"{target.name}/{key}"})
+    audit_trail.note(
+        "object", f"{bucket.name}/{entry.key}", {}, {"moved_to": f"{target.name}/{key}"}
+    )
     if error := jobs.delete_unchanged(bucket, [entry])[0]:
         raise error

@@ -6,7 +6,7 @@ from django.http import HttpResponse
 
 from replication.log import consistency, object_writes
 from replication.regions.importing import read_through
-from replication.repair import reads
+from replication.repair import read_repair
 from rs3gw.s3 import encryption, quotas
 from rs3gw.s3.body import receive
 from rs3gw.s3.core.conditions import check_write
@@ -50,7 +50,7 @@ def put_object(request: S3Request) -> HttpResponse:
     condition = write_condition(request)
     consistency.preflight(bucket)
     if condition is not None:
-        reads.prepare_condition(bucket, request.target.key)
+        read_repair.prepare_condition(bucket, request.target.key)
         read_through.seek(bucket, request.target.key, is_stored=True)
         condition(selectors.find_entry(bucket, request.target.key))
     body = receive(request, key=sealing.data_key)

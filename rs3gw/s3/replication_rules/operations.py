@@ -16,7 +16,7 @@ from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, ReplicationRegion, StorageClass
 from replication.regions import region_writes
 from replication.regions.importing.imports import exact_sources
-from replication.regions.insight.draft import HERE, S3Call
+from replication.regions.insight.rule_draft import HERE, S3Call
 from replication.regions.tracing import without_versions
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.body import read_document

@@ -20,8 +20,9 @@ from cluster import selectors as cluster
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.peer.auth import signed
-from rs3gw.common import clock, log_lines
+from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import log_lines
 from rs3gw.s3.accounts import sessions
 from rs3gw.s3.accounts.sessions import Session
 from rs3gw.s3.core.errors import S3Error

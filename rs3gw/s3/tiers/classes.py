@@ -5,11 +5,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from replication.log import polling, registers
+from replication.log import ask_members, registers
 from replication.log.errors import ControlError
-from replication.log.publishing import delete_register, put_register
+from replication.log.register_writes import delete_register, put_register
 from replication.models import RegionKind, ReplicationRegion, StorageClass
-from rs3gw.common import cache, clock, identity, trail
+from rs3gw.common import cache, clock, identity
+from rs3gw.common.logs import audit_trail
 from rs3gw.s3.tiers import marks, members
 from rs3gw.s3.tiers.errors import EndpointFailed, NoSuchStorageClass
 
@@ -75,7 +76,7 @@ def change(tier: StorageClass, *, brings_back: bool, author: str) -> StorageClas
 def confirm_restore(tier: StorageClass) -> None:
     """Let a node that was restored from a backup write and delete at the endpoint."""
     StorageClass.objects.filter(uid=tier.uid).update(actor=identity.load().actor, problem="")
-    trail.note("storage class", tier.name, {"is_confirmed": False}, {"is_confirmed": True})
+    audit_trail.note("storage class", tier.name, {"is_confirmed": False}, {"is_confirmed": True})
 
 
 def remove(tier: StorageClass, *, author: str) -> None:
@@ -115,7 +116,7 @@ class Cost:
 
 
 def cost(tier: StorageClass) -> Cost:
-    answers = members.ask(tier.uid, seconds=polling.ASK_TIMEOUT_SECONDS)
+    answers = members.ask(tier.uid, seconds=ask_members.ASK_TIMEOUT_SECONDS)
     reports = [one for one in answers.by_node.values() if one]
     counts = [(one["counted_ms"], one["stored_bytes"]) for one in reports]
     problems = sorted({one["problem"] for one in reports} - {""})

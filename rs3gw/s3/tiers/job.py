@@ -14,7 +14,7 @@ from typing import Any
 
 from django.conf import settings
 
-from replication.jobs.steering import forget_ended, start_local
+from replication.jobs.controls import forget_ended, start_local
 from replication.jobs.turns import Turn
 from replication.log import bodies, moved_bodies, progress
 from replication.log.core.body_placement import Verdict
@@ -31,7 +31,7 @@ from rs3gw.s3.tiers.classes import ENDPOINTS, open_store
 from rs3gw.s3.tiers.core.blocks import Damaged
 from rs3gw.s3.tiers.core.copies import Copy, Use, may_delete
 from rs3gw.s3.tiers.errors import EndpointFailed
-from rs3gw.storage import blobs, body_upkeep, collector, selectors
+from rs3gw.storage import blobs, body_upkeep, garbage_collector, selectors
 from rs3gw.storage.core.attributes import Mark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import StorageError
@@ -179,7 +179,7 @@ class _Run:
                 continue
             # A file that came after the move, from healing or a backup, may be the only good copy.
             self._repair_copy(tier, copy, size, reads=arrived_at > moved_at)
-            with collector.unless_held() as may_drop:
+            with garbage_collector.unless_held() as may_drop:
                 is_spare = may_drop and not moved_bodies.belongs_on_disks(sha256)
                 if is_spare and body_upkeep.drop(sha256, older_than=cutoff):
                     tier.add(freed_bytes=size)

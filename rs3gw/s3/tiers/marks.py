@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from django.conf import settings
 from django.db.models import Exists, OuterRef
 
-from replication.log import engine, outbox
+from replication.log import engine, event_log
 from replication.log.doorbell import doorbell
 from replication.log.entries import attribute_event
 from replication.log.moved_bodies import mark_of
@@ -87,7 +87,7 @@ def write(entry: Entry, mark: Mark) -> bool:
         event = attribute_event(entry, bucket, attribute, origin_node=node, origin_region=region)
         if bucket.notification and mark.uid:
             event = capture.attach(event, bucket)
-        outbox.append(event, shard=shard, position=position)
+        event_log.append(event, shard=shard, position=position)
         return True
 
     is_written = commit.run(change)

@@ -11,7 +11,7 @@ from django.http import HttpRequest, HttpResponse, JsonResponse
 from cluster import selectors as cluster
 from cluster.peer.auth import signed
 from cluster.transport import PeerClient, PeerRefused
-from replication.log import bodies, moved_bodies, polling, selectors
+from replication.log import ask_members, bodies, moved_bodies, selectors
 from replication.log.peer_views import refuse
 from replication.log.placement import holder_ids
 from replication.models import AppliedActor, StorageClass
@@ -56,7 +56,7 @@ def ask(uid: str, *, seconds: float = ASK_SECONDS, **more: object) -> Answers:
             return b""
 
     peers = cluster.registered_peers()
-    bodies_by_node = polling.ask(
+    bodies_by_node = ask_members.ask(
         peers,
         send,
         is_enough=lambda so_far: len(so_far) == len(peers),

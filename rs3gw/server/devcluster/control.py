@@ -14,7 +14,7 @@ from urllib.parse import quote
 import requests
 
 from rs3gw.common import clock, ids, installation
-from rs3gw.common.cores import default_web_processes
+from rs3gw.common.environment.cpu_cores import default_web_processes
 from rs3gw.common.private_file import write_durably
 from rs3gw.server.devcluster import certificates, postgres
 from rs3gw.server.devcluster.calls import authority, call

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from rs3gw.common.broker_url import socket_path
+from rs3gw.common.environment.broker_url import socket_path
 from rs3gw.common.private_file import write_durably
 
 FILE_NAME = "devcluster.json"

@@ -8,7 +8,7 @@ from typing import Any
 
 from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
 from rs3gw.storage.core import placing, row_sums
-from rs3gw.storage.core.sealed import sealed_size
+from rs3gw.storage.core.encrypted_bodies import sealed_size
 from rs3gw.storage.core.siblings import NULL_VERSION as NULL_VERSION
 from rs3gw.storage.core.siblings import Stamp
 

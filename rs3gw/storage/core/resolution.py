@@ -11,7 +11,7 @@ from enum import StrEnum
 from functools import lru_cache
 
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.storage.core.preferences import Candidate, choose, parse_rule
+from rs3gw.storage.core.conflict_preferences import Candidate, choose, parse_rule
 from rs3gw.storage.core.siblings import Sibling, last_write
 
 
@@ -34,7 +34,7 @@ class Strategy:
 
     Attributes:
         kind: One of the four strategies.
-        resolver: For `custom`: a rule of `rs3gw.storage.core.preferences`, or the dotted path of
+        resolver: For `custom`: a rule of `conflict_preferences`, or the dotted path of
             a function that every node has registered.
         version: Which version of that function; "" for a rule.
     """

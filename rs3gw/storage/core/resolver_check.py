@@ -7,7 +7,7 @@ cannot prove that, but they find the usual mistakes.
 import random
 from collections.abc import Sequence
 
-from rs3gw.storage.core.preferences import Candidate
+from rs3gw.storage.core.conflict_preferences import Candidate
 from rs3gw.storage.core.resolution import Resolver
 
 ROUNDS = 100

@@ -6,9 +6,9 @@ import secrets
 from django.test import Client
 
 from cluster.core.tokens import parse
-from cluster.services import tokens
-from rs3gw.common import clock, handover
-from rs3gw.common.signing import PeerRequest, body_sha256, sign
+from cluster.request_signing import PeerRequest, body_sha256, sign
+from cluster.services import handover, tokens
+from rs3gw.common import clock
 
 PATH = "/_cluster/introduce"
 

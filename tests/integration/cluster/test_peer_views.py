@@ -14,9 +14,9 @@ from cluster.core.membership import Membership, records_from_json
 from cluster.core.node import Lifecycle, NodeState
 from cluster.models import Node
 from cluster.peer import auth
+from cluster.request_signing import WINDOW_SECONDS, PeerRequest, body_sha256, sign
 from cluster.services import joining, leaving, member_table
 from rs3gw.common import clock
-from rs3gw.common.signing import WINDOW_SECONDS, PeerRequest, body_sha256, sign
 from tests.unit.cluster.nodes import record
 
 

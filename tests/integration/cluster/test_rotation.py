@@ -12,7 +12,7 @@ from cluster import conf, selectors
 from cluster.core.secret_rotation import Use
 from cluster.models import ClusterSecret, Node
 from cluster.services import secret_rotation
-from rs3gw.common import grant
+from rs3gw.common.environment import join_grant
 from tests.integration.cluster.test_peer_views import PeerCaller
 from tests.unit.cluster.nodes import record
 
@@ -102,13 +102,13 @@ def test_a_node_that_was_away_is_given_the_new_secret_by_hand(seeded, settings, 
 def test_a_node_that_came_by_a_token_signs_with_what_it_was_given(settings, tmp_path):
     settings.RS3GW_DATA_DIR = tmp_path
     later = "l" * 64
-    given = grant.Grant(
+    given = join_grant.Grant(
         region="us-east-1",
         cluster_id=conf.cluster_id(),
         sealed_secret="",
         seed_nodes=(),
-        sealed_signing=grant.seal(later, settings.SECRET_KEY),
+        sealed_signing=join_grant.seal(later, settings.SECRET_KEY),
     )
-    grant.keep(tmp_path, given)
+    join_grant.keep(tmp_path, given)
     conf.forget()
     assert conf.keys.signing() == later

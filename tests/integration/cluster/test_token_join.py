@@ -10,10 +10,10 @@ from django.core.management import CommandError, call_command
 from cluster import conf, transport
 from cluster.core.tokens import BadToken
 from cluster.models import Node
-from cluster.services import joining, token_join, tokens
+from cluster.services import handover, joining, token_join, tokens
 from cluster.services.errors import ClusterConflict, TokenRefused
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
-from rs3gw.common import env, grant, handover
+from rs3gw.common.environment import env, join_grant
 
 TOKEN = "rs3gw-join.0123456789ab." + "s" * 43
 SECRET = "the secret of the region, 32 bytes or more"
@@ -83,8 +83,8 @@ def test_a_node_waits_and_keeps_what_it_is_given(member, settings, tmp_path):
     given = enter(said)
 
     assert given.secret(settings.SECRET_KEY) == SECRET
-    assert grant.load(tmp_path) == given
-    path = tmp_path / grant.FILE_NAME
+    assert join_grant.load(tmp_path) == given
+    path = tmp_path / join_grant.FILE_NAME
     assert path.stat().st_mode & 0o077 == 0
     assert SECRET not in path.read_text()
     assert not (tmp_path / token_join.KEY_FILE_NAME).exists()
@@ -97,7 +97,7 @@ def test_a_node_takes_over_how_its_region_keeps_writes(member, tmp_path, monkeyp
     region = {"RS3GW_REPLICATION_MODE": "quorum", "RS3GW_REPLICATION_FACTOR": "3", "NEWER": "1"}
     member.answers = [lambda body: lets_in(body, settings=region)]
     enter()
-    given = grant.load(tmp_path).settings
+    given = join_grant.load(tmp_path).settings
     assert given == {"RS3GW_REPLICATION_MODE": "quorum", "RS3GW_REPLICATION_FACTOR": "3"}
 
     monkeypatch.delenv("RS3GW_REPLICATION_MODE", raising=False)
@@ -118,7 +118,7 @@ def test_a_node_that_is_set_to_keep_writes_otherwise_stays_out(member, monkeypat
     member.answers = [lambda body: lets_in(body, settings={"RS3GW_REPLICATION_MODE": "quorum"})]
     with pytest.raises(ClusterConflict, match="MODE is async on this node and quorum in the reg"):
         enter()
-    assert not grant.is_kept(tmp_path)
+    assert not join_grant.is_kept(tmp_path)
 
     monkeypatch.delenv("RS3GW_REPLICATION_MODE")
     enter()
@@ -176,7 +176,7 @@ def test_an_answer_of_somebody_else_is_not_believed(member, tmp_path, answer, sa
 
     with pytest.raises(TokenRefused, match=said):
         enter()
-    assert not grant.is_kept(tmp_path)
+    assert not join_grant.is_kept(tmp_path)
 
 
 def test_a_node_that_cannot_join_by_a_token_is_told_before_it_asks(member, settings):
@@ -209,4 +209,4 @@ def test_the_command_joins_a_new_node_and_asks_for_a_token(member, settings):
     call_command("join", "--token", TOKEN, "--seed", "node-2:9001", stdout=out)
 
     assert out.getvalue().endswith("rs3gw serve --init, and rs3gw worker.\n")
-    assert grant.is_kept(settings.RS3GW_DATA_DIR)
+    assert join_grant.is_kept(settings.RS3GW_DATA_DIR)

@@ -7,10 +7,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from cluster import conf, connections, signals, transport
+from cluster.request_signing import HEADER_ACTOR, HEADERS, UNSIGNED_BODY, verify
 from cluster.transport import PeerClient, PeerRefused, PeerUnreachable
 from rs3gw.common import clock, identity
 from rs3gw.common.allowed_addresses import refusal_of
-from rs3gw.common.signing import HEADER_ACTOR, HEADERS, UNSIGNED_BODY, verify
 from tests.servers import free_port, patience
 
 

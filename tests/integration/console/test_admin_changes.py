@@ -16,7 +16,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions import region_writes
-from rs3gw.common import secretbox
+from rs3gw.common.crypto import secretbox
 from rs3gw.s3.accounts import users
 from rs3gw.s3.models import AccessKey
 from rs3gw.storage.models import Bucket, BucketState

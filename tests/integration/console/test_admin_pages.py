@@ -11,7 +11,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from cluster import selectors as cluster_selectors
-from replication.log import backlog, flow_control
+from replication.log import backlog, throttling
 from replication.models import Lane
 from replication.regions import region_writes
 from rs3gw.people import services as people
@@ -114,7 +114,7 @@ def test_the_number_of_queries_does_not_grow_with_the_rows(
 ):
     # A slow machine would read these again in one of the two.
     monkeypatch.setattr(cluster_selectors, "SNAPSHOT_SECONDS", 3600)
-    monkeypatch.setattr(flow_control.cached_limits, "seconds", 3600)
+    monkeypatch.setattr(throttling.cached_limits, "seconds", 3600)
     monkeypatch.setattr(backlog.cached, "seconds", 3600)
     url = reverse(name)
     park(make_events(1))
@@ -135,7 +135,7 @@ def test_the_number_of_queries_does_not_grow_with_the_rows(
 
 
 def test_a_huge_list_is_counted_only_so_far(console, make_events, monkeypatch):
-    monkeypatch.setattr("rs3gw.common.admin.COUNT_MAX", 20)
+    monkeypatch.setattr("rs3gw.common.web.admin.COUNT_MAX", 20)
     make_events(60)
 
     page = console.get(reverse("admin:replication_replicationeventrecord_changelist"))

@@ -19,8 +19,8 @@ from rs3gw.alerts import measuring, selectors, services, tasks
 from rs3gw.alerts.core.messages import signature
 from rs3gw.alerts.models import AlertMessage, AlertStanding, Reading
 from rs3gw.common import clock
+from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.mail_server import mail_server
 from rs3gw.people import services as people
 
 SECRET = "a secret that both know"

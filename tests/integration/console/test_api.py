@@ -16,7 +16,8 @@ from replication.models import (
     ReplicationEventRecord,
     ReplicationRegion,
 )
-from rs3gw.common import clock, secretbox
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
 from rs3gw.s3.models import AccessKey
 from rs3gw.storage.models import Bucket, BucketState
 from tests.integration.console.conftest import PASSWORD

@@ -11,7 +11,7 @@ from django.test import Client
 from rs3gw.audit import services, tasks
 from rs3gw.audit.commands import logged
 from rs3gw.audit.models import AuditChain, AuditEntry
-from rs3gw.common import trail
+from rs3gw.common.logs import audit_trail
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from tests.integration.console.conftest import PASSWORD
@@ -103,7 +103,7 @@ def test_old_entries_go_and_the_rest_is_still_whole(node, settings, monkeypatch)
 
 def test_commands_leave_an_entry_without_their_secrets(node):
     with logged(["create_user", "--secret-key", "very secret"]):
-        trail.note("s3 user", "ben", None, {"secret_key": "very secret"})
+        audit_trail.note("s3 user", "ben", None, {"secret_key": "very secret"})
     with logged(["list_users"]):
         pass
 

@@ -12,7 +12,7 @@ def test_alerts_and_dashboards_ask_only_for_metrics_that_a_node_has(node, settin
     # What the web process counts is there once it has loaded what counts.
     for name in (
         "rs3gw.s3.metrics",
-        "replication.repair.reads",
+        "replication.repair.read_repair",
         "replication.log.peer_views",
     ):
         import_module(name)

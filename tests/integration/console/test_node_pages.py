@@ -9,7 +9,7 @@ from django.urls import reverse
 from replication.log import bandwidth, bucket_writes
 from replication.log.lanes import ensure_lanes
 from replication.regions import region_writes
-from rs3gw.common import env
+from rs3gw.common.environment import env
 from rs3gw.console.effective_settings import read_manual, without_secrets
 
 

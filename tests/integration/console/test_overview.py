@@ -21,9 +21,9 @@ from replication.log import (
     backlog,
     bandwidth,
     bucket_writes,
-    flow_control,
     link_history,
     link_reports,
+    throttling,
     transport,
 )
 from replication.log.core.link_reports import ReportedLink
@@ -81,7 +81,7 @@ def test_a_limit_that_holds_a_link_back_is_lifted_from_the_verdict(console, regi
     bandwidth.save_limit(scope="region", name="eu-west-1", bytes_per_second=1_000_000)
     now = clock.utcnow()
     Lane.objects.update(cursor=999, rate_bytes_per_second=990_000, last_success_at=now)
-    flow_control.forget_limits()
+    throttling.forget_limits()
     verdict = live(console)["verdict"]
     assert "s behind: 40 changes (40.0 KiB) waiting" in verdict
     assert "Lift limit for 1 hour" in verdict
@@ -201,7 +201,7 @@ def test_many_links_cost_as_many_queries_as_few(console, region, make_events, pa
 
     def cost():
         # What is read once a second is read now, however slow the machine is.
-        flow_control.forget_limits()
+        throttling.forget_limits()
         backlog.forget()
         with CaptureQueriesContext(connection) as captured:
             page = console.get("/admin/").content.decode()

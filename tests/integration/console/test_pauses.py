@@ -6,7 +6,7 @@ import pytest
 
 from cluster import selectors as cluster
 from replication.core.filters import ReplicationFilter
-from replication.log import link_history, outbox, selectors, unsent
+from replication.log import event_log, link_history, rule_backlog, selectors
 from replication.models import Lane, ReplicationEventRecord, ReplicationRegion
 from replication.regions import pauses, region_writes
 from rs3gw.alerts import measuring
@@ -63,8 +63,8 @@ def test_a_pause_that_cannot_be_kept_is_refused(console, region, monkeypatch):
 def test_only_what_a_rule_sends_is_waiting(
     console, bucket, region, put_object, monkeypatch, judged_max
 ):
-    monkeypatch.setattr(unsent, "JUDGED_MAX", judged_max)
-    cursors = [outbox.last_position(shard) for shard in range(clock_shards.shard_count())]
+    monkeypatch.setattr(rule_backlog, "JUDGED_MAX", judged_max)
+    cursors = [event_log.last_position(shard) for shard in range(clock_shards.shard_count())]
     for key in ("tmp/1", "eu/1", "eu/2", "tmp/2", "eu/3"):
         put_object(bucket, key)
     ReplicationEventRecord.objects.update(created_at=clock.utcnow() - timedelta(days=1))

@@ -10,7 +10,7 @@ from django.contrib.auth import get_user_model
 from django.urls import reverse
 
 from cluster import selectors as cluster
-from replication.log import publishing, registers
+from replication.log import register_writes, registers
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
 from rs3gw.people import services as people
@@ -113,7 +113,7 @@ def test_a_form_leaves_omitted_fields_as_they_are(api):
 def test_a_policy_that_another_node_deleted_denies_everything(shop):
     users.put_user_policy(shop, "all", EVERYTHING)
     users.update_user(shop, attached_policies=["read"])
-    publishing.delete_register(scope=policies.POLICY_SCOPE, name="read")
+    register_writes.delete_register(scope=policies.POLICY_SCOPE, name="read")
 
     assert allowed(client_of("shop")) == set()
 

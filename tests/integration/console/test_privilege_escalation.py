@@ -11,7 +11,7 @@ from django.urls import get_resolver, reverse
 
 from cluster.services import tokens as join_tokens
 from replication.log import bucket_writes
-from rs3gw.common.forwarded import networks
+from rs3gw.common.web.forwarded import networks
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import access_keys

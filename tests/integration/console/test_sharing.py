@@ -3,7 +3,7 @@
 import pytest
 from django.urls import reverse
 
-from replication.log.publishing import put_register
+from replication.log.register_writes import put_register
 from replication.models import BucketReplicationConfig, RegionPairing
 from replication.regions import share_agreements
 from replication.regions.region_writes import S3Options, save_s3_region

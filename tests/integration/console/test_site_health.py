@@ -10,7 +10,7 @@ from replication.log.errors import ControlError
 from replication.models import AppliedActor
 from replication.regions import region_writes
 from replication.regions.insight import topology
-from replication.regions.serving import offers, questions, remote_reads
+from replication.regions.serving import allowed_buckets, region_requests, remote_reads
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -46,10 +46,10 @@ def test_a_missed_offer_comes_with_the_report_of_links(bucket, region, monkeypat
     peer = SimpleNamespace(request=lambda *_, **__: SimpleNamespace(body=json.dumps(report)))
     monkeypatch.setattr(transport, "reachable_client", lambda _: peer)
     topology.ask_links()
-    assert offers.sources_of("photos") == ("eu-west-1",)
+    assert allowed_buckets.sources_of("photos") == ("eu-west-1",)
     del report["read_through"]
     topology.ask_links()
-    assert offers.sources_of("photos") == ()
+    assert allowed_buckets.sources_of("photos") == ()
 
 
 def test_neither_a_forgotten_delete_nor_a_namesake_bucket_is_read_through(
@@ -59,7 +59,7 @@ def test_neither_a_forgotten_delete_nor_a_namesake_bucket_is_read_through(
         entry = Entry(bucket_id=0, key="a", actor=7 << 20, seq=5, hlc=1)
         event = entries.entry_event(entry, source, origin_region="eu-west-1")
         answer = json.dumps({"event": event.to_wire(), "is_being_copied": False})
-        monkeypatch.setattr(questions, "ask", lambda *_: answer)
+        monkeypatch.setattr(region_requests, "ask", lambda *_: answer)
         return remote_reads.find(["eu-west-1"], bucket, "a", None)[0] is not None
 
     assert found_in(bucket)

@@ -8,8 +8,8 @@ from django.test.utils import CaptureQueriesContext
 
 from replication.models import CopyJob, Delivery, Lane, ReplicationEventRecord
 from replication.regions import tracing
-from rs3gw.common import request_ids
-from rs3gw.common.admin import trace_url
+from rs3gw.common.logs import request_ids
+from rs3gw.common.web.admin import trace_url
 from tests.answers import peers_answer
 
 KEY = 'a/"<b>\u202e'

@@ -11,7 +11,15 @@ from django.db import connection
 from cluster import conf, selectors
 from cluster import transport as cluster_transport
 from replication import models as rows
-from replication.log import deliveries, lanes, links, object_writes, outbox, peer_views, transport
+from replication.log import (
+    deliveries,
+    event_log,
+    lanes,
+    links,
+    object_writes,
+    peer_views,
+    transport,
+)
 from replication.regions.failover import peer_views as failover
 from replication.regions.peer_views import copies, shares
 from replication.regions.routing import region_route
@@ -163,8 +171,8 @@ def deliver(name):
     route = region_route(name)
     found = []
     for lane in rows.Lane.objects.filter(destination=name):
-        entries = outbox.read_after(lane.shard, lane.cursor, 500)
+        entries = event_log.read_after(lane.shard, lane.cursor, 500)
         parcels = [parcel for parcel in map(route.select, entries) if parcel is not None]
         found += route.connect().send(parcels)[1]
-        rows.Lane.objects.filter(pk=lane.pk).update(cursor=outbox.last_position(lane.shard))
+        rows.Lane.objects.filter(pk=lane.pk).update(cursor=event_log.last_position(lane.shard))
     return [result.code for result in found]

@@ -4,7 +4,7 @@ import pytest
 
 from replication.core.filters import ReplicationFilter
 from replication.core.jobs import Order
-from replication.jobs import steering, turns
+from replication.jobs import controls, turns
 from replication.log import bucket_writes, lanes, object_writes
 from replication.log.errors import ControlError
 from replication.models import CopyJob, Lane, ReplicationEventRecord
@@ -77,7 +77,7 @@ def test_a_copy_that_has_newer_writes_keeps_them(regions, west, old, finish):
 
 def verify(finish, *, repairs=False):
     order = Order(kind="verify", region=WEST, bucket="photos", is_dry_run=not repairs)
-    return finish(steering.start(order, "asked for", author="olga").name)
+    return finish(controls.start(order, "asked for", author="olga").name)
 
 
 def test_what_was_lost_there_is_found_and_brought_back(regions, west, old, finish):
@@ -151,18 +151,18 @@ def once():
 def test_jobs_are_paused_resumed_and_cancelled(regions, west, old, finish):
     region_writes.save_rule(name="out", bucket="photos", region=west)
     job = CopyJob.objects.get(name="backfill:out")
-    steering.pause(job, author="olga")
+    controls.pause(job, author="olga")
     assert (job.state, job.changed_by) == ("paused", "olga")
     worker.work()
     assert finish(job.name).sent_objects == 0
     with pytest.raises(ControlError):
-        steering.pause(job, author="olga")
-    steering.resume(job, author="olga")
+        controls.pause(job, author="olga")
+    controls.resume(job, author="olga")
     worker.work()
     job.refresh_from_db()
     assert (job.state, job.sent_objects) == ("done", 5)
     with pytest.raises(ControlError):
-        steering.cancel(job, author="olga")
+        controls.cancel(job, author="olga")
 
 
 def test_a_region_that_is_down_is_waited_for(regions, west, old, finish):

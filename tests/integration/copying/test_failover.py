@@ -304,7 +304,7 @@ def test_read_through_is_turned_round_and_offered_after_the_commit(
     sites, monkeypatch, django_capture_on_commit_callbacks
 ):
     offered = []
-    monkeypatch.setattr("replication.regions.serving.offers.send", offered.append)
+    monkeypatch.setattr("replication.regions.serving.allowed_buckets.send", offered.append)
     BucketReplicationConfig.objects.update(read_through=True)
     with django_capture_on_commit_callbacks(execute=True):
         sites.promote(WEST, force=True)

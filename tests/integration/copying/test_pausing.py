@@ -3,7 +3,7 @@
 import pytest
 
 from replication.core.filters import ReplicationFilter
-from replication.log import lanes, object_writes, paused_rules, unsent
+from replication.log import lanes, object_writes, paused_rules, rule_backlog
 from replication.log.errors import ControlError
 from replication.models import CopyJob, Lane, ReplicationEventRecord, RulePause
 from replication.regions import region_writes
@@ -43,7 +43,7 @@ def test_a_paused_rule_waits_and_the_other_goes_on(regions, old, rules):
     deliver(WEST)
     assert there(regions) == {"dogs/1"}
     rules["cats"].refresh_from_db()
-    assert unsent.of_rules()["cats"].changes == 1
+    assert rule_backlog.of_rules()["cats"].changes == 1
     region_writes.resume_rule(rules["cats"], author="olga")
     assert not RulePause.objects.exists()
     assert sorted(deliver(WEST)) == ["applied", "duplicate"]

@@ -7,8 +7,8 @@ import pytest
 from replication.core.events import EventKind
 from replication.core.jobs import Order
 from replication.core.rules import Left
-from replication.jobs import steering
-from replication.log import bucket_writes, object_writes, outbox
+from replication.jobs import controls
+from replication.log import bucket_writes, event_log, object_writes
 from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.transport import bucket_records
@@ -57,7 +57,7 @@ def delete_bucket(name="photos"):
 def compare(finish):
     """Compare a bucket with its copy, and mend what differs."""
     order = Order(kind="verify", region=WEST, bucket="photos")
-    job = finish(steering.start(order, "asked for", author="olga").name)
+    job = finish(controls.start(order, "asked for", author="olga").name)
     deliver(WEST)
     return job
 
@@ -139,7 +139,7 @@ def test_what_was_deleted_before_it_was_sent_is_not_missed(regions, photos):
 
 def event_of(kind):
     """Return the newest event of a kind in the log."""
-    (entry,) = [e for e in outbox.read_after(0, 0, 500) if e.event.kind == kind][-1:]
+    (entry,) = [e for e in event_log.read_after(0, 0, 500) if e.event.kind == kind][-1:]
     return entry.event
 
 

@@ -6,7 +6,7 @@ import os
 import pytest
 
 from replication.log import bodies, bucket_writes, object_writes
-from rs3gw.common.body_endpoint import BodyEndpoint
+from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage import blobs, capabilities, checks, s3_bodies, s3_endpoint
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyStoreRefused

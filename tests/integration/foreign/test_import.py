@@ -7,7 +7,7 @@ import pytest
 from botocore.exceptions import ClientError
 from django.core.management import call_command
 
-from replication.jobs import steering, turns
+from replication.jobs import controls, turns
 from replication.log import bodies
 from replication.log.errors import ControlError, KeyClaimed
 from replication.models import ReplicationRegion
@@ -189,9 +189,9 @@ def test_versions_come_in_their_order_and_once_and_as_their_bucket_keeps_them(or
 def test_an_import_rests_and_ends_as_it_is_told(origin):
     origin.put("k", b"x")
     job = begin(origin)
-    steering.pause(job, author="ann")
+    controls.pause(job, author="ann")
     assert go_on(job).state == "paused" and read("k") is None
-    steering.resume(job, author="ann")
+    controls.resume(job, author="ann")
     origin.client.delete_object(Bucket=origin.name, Key="k")
     origin.client.delete_bucket(Bucket=origin.name)
     turns.work_on(job)
@@ -199,7 +199,7 @@ def test_an_import_rests_and_ends_as_it_is_told(origin):
     assert "has no bucket" in job.last_error
     with pytest.raises(ControlError, match="here is being imported"):
         region_writes.delete_region(region=ReplicationRegion.objects.get(name="far"))
-    steering.cancel(job, author="ann")
+    controls.cancel(job, author="ann")
     assert go_on(job).state == "cancelled"
 
 

@@ -9,7 +9,7 @@ from django.core.management import call_command
 from replication.core.filters import ReplicationFilter
 from replication.core.jobs import Order
 from replication.core.rules import Left, OnExit
-from replication.jobs import steering, turns
+from replication.jobs import controls, turns
 from replication.log import bucket_writes, object_writes
 from replication.models import (
     CopyJob,
@@ -61,7 +61,7 @@ def work(name):
 
 def verify(*, repairs=False):
     order = Order(kind="verify", region="far", is_dry_run=not repairs)
-    return work(steering.start(order, "asked for").name)
+    return work(controls.start(order, "asked for").name)
 
 
 def texts(far, bucket=""):
@@ -136,7 +136,7 @@ def test_what_another_bucket_sends_to_the_same_copy_stays(copied):
     # The copy is of a version that no bucket here has any more.
     copied.put("film", b"new")
     order = Order(kind="verify", region="far", bucket=name)
-    assert work(steering.start(order, "asked for").name).is_equal
+    assert work(controls.start(order, "asked for").name).is_equal
     assert texts(copied, name) == {**ALL, "film": "old"}
 
 

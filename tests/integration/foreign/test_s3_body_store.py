@@ -17,11 +17,12 @@ from replication.repair.healing import scrub, walk
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables
 from rs3gw.backup.keys import BackupKey
-from rs3gw.common import clock, secretbox
-from rs3gw.common.body_endpoint import BodyEndpoint
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
+from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.errors import SettingError
 from rs3gw.server import first_start
-from rs3gw.storage import blobs, body_upkeep, checks, collector, s3_bodies, s3_endpoint
+from rs3gw.storage import blobs, body_upkeep, checks, garbage_collector, s3_bodies, s3_endpoint
 from rs3gw.storage.blobs import open_held
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown, BodyStoreRefused
@@ -88,7 +89,9 @@ def read(entry, start=0, length=None):
 
 
 def sweep(hours):
-    return collector.collect(now=clock.now() + hours * HOUR_SECONDS, grace_seconds=HOUR_SECONDS)
+    return garbage_collector.collect(
+        now=clock.now() + hours * HOUR_SECONDS, grace_seconds=HOUR_SECONDS
+    )
 
 
 def incoming_files():

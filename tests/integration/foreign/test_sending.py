@@ -9,7 +9,7 @@ from replication.log import bucket_writes, object_writes, operator_actions
 from replication.models import BucketReplicationConfig
 from replication.regions import region_writes
 from replication.regions.core.s3_endpoint import IDENTITY_NAME, parse_identity
-from rs3gw.common import keyring
+from rs3gw.common.crypto import keyring
 from rs3gw.storage import blobs, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
 

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.signals import node_state_changed
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.jobs.turns import Turn, work_on
 from replication.log import bodies, placement
 from replication.log.core.body_placement import Verdict
@@ -268,20 +268,20 @@ def test_a_job_can_be_paused_resumed_and_cancelled_and_goes_on_where_it_was(regi
         turn = Turn.take(job)
         assert Turn.take(job) is None
         assert walk._check_page(turn, is_urgent=False)
-        steering.pause(job, author="olga")
+        controls.pause(job, author="olga")
         turn.save()
         assert not turn.should_continue()
         turn.release()
         assert Turn.take(job) is None
         with pytest.raises(ControlError, match="paused"):
-            steering.pause(job, author="olga")
-        steering.resume(job, author="olga")
+            controls.pause(job, author="olga")
+        controls.resume(job, author="olga")
         assert job.done_bodies == 1
         work_on(job)
         job.refresh_from_db()
         assert (job.state, job.done_bodies) == (JobState.DONE, 3)
         with pytest.raises(ControlError, match="done"):
-            steering.cancel(job, author="olga")
+            controls.cancel(job, author="olga")
     finally:
         walk.PAGE_ROWS = walk_rows
 

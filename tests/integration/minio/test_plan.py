@@ -8,7 +8,7 @@ import pytest
 from botocore.exceptions import ClientError
 from django.core.management import call_command
 
-from replication.log import notifier
+from replication.log import notification_hooks
 from replication.models import Register, RegisterRevision
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common.errors import Rs3gwError
@@ -87,7 +87,9 @@ def test_notification_rules_come_once_their_target_exists_and_skip_old_objects(m
     targets.save("hook", target, author="")
     assert move.start()[name].result == "new"
     keys = []
-    monkeypatch.setattr(notifier, "attach", lambda event, _: keys.append(event.key) or event)
+    monkeypatch.setattr(
+        notification_hooks, "attach", lambda event, _: keys.append(event.key) or event
+    )
 
     move.finish()
     move.new.put_object(**move.at("new.jpg"))

@@ -15,7 +15,7 @@ from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.electorate import Electorate
 from cluster.core.node import NodeInfo, NodeState
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.jobs.turns import Turn
 from replication.log import backfill, bodies, bucket_writes, entries, object_writes, progress
 from replication.log import transport as replication_transport
@@ -313,7 +313,7 @@ def test_what_arrives_between_two_looks_was_on_its_way(bucket, peer, monkeypatch
 
 def test_a_run_is_a_row_that_can_be_cancelled(bucket, peer):
     [run] = comparisons.start(author="olga")
-    steering.cancel(run, author="olga")
+    controls.cancel(run, author="olga")
     comparisons.work()
     run.refresh_from_db()
     assert (run.state, run.started_at) == ("cancelled", None)
@@ -332,7 +332,7 @@ def test_a_comparison_that_is_paused_ends_before_its_next_step_and_begins_again(
     answer = answers.answer
 
     def pause_meanwhile(*args):
-        steering.pause(Comparison.objects.get(), author="olga")
+        controls.pause(Comparison.objects.get(), author="olga")
         assert comparisons.why_tombstones_stay() == "indexes are being compared"
         return answer(*args)
 
@@ -341,7 +341,7 @@ def test_a_comparison_that_is_paused_ends_before_its_next_step_and_begins_again(
         comparisons.work()
     run.refresh_from_db()
     assert (run.state, run.done, comparisons.why_tombstones_stay()) == ("paused", 0, "")
-    steering.resume(run, author="olga")
+    controls.resume(run, author="olga")
     comparisons.work()
     run.refresh_from_db()
     assert (run.state, run.is_equal) == ("done", True)

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 import pytest
 
 from replication.core.rules import PriorityClass
-from replication.log import bandwidth, flow_control
+from replication.log import bandwidth, throttling
 from replication.log.core.traffic_classes import Bound, Traffic
 from replication.log.errors import ControlError
-from replication.log.flow_control import Meter
+from replication.log.throttling import Meter
 from replication.manager import AdvancedReplicationManager
 from replication.models import BandwidthLimit, Lane, LaneState
 from replication.regions import region_writes
@@ -52,7 +52,7 @@ def rule(lane):
 
 def seconds_for(lane, rule, size_bytes):
     began = clock.monotonic()
-    sending = flow_control.Flow(lane, rule, lambda: False)
+    sending = throttling.Flow(lane, rule, lambda: False)
     assert sum(map(len, sending.paced([bytes(size_bytes)]))) == size_bytes
     return clock.monotonic() - began
 
@@ -80,20 +80,20 @@ def test_a_limit_that_was_lifted_comes_back(lane, rule, monkeypatch):
     wanted = rule(bandwidth_bytes_per_second=100 * KIB)
     time = Clock(monkeypatch)
     bandwidth.lift_limit(scope="rule", name="photos-to-eu", seconds=60)
-    assert flow_control.rule_limits(wanted) == ()
+    assert throttling.rule_limits(wanted) == ()
     assert seconds_for(lane, wanted, 1000 * KIB) == 0
     time.now += 61
-    assert flow_control.rule_limits(wanted) == (Bound("rule/photos-to-eu", 100.0 * KIB),)
+    assert throttling.rule_limits(wanted) == (Bound("rule/photos-to-eu", 100.0 * KIB),)
     bandwidth.lift_limit(scope="rule", name="photos-to-eu", seconds=60)
     bandwidth.lift_limit(scope="rule", name="photos-to-eu", seconds=0)
-    assert flow_control.rule_limits(wanted) != ()
+    assert throttling.rule_limits(wanted) != ()
 
 
 def test_a_transfer_that_waits_too_long_ends_and_goes_on_later(lane, rule, monkeypatch):
     wanted = rule(bandwidth_bytes_per_second=KIB, priority_class=PriorityClass.BULK)
     Clock(monkeypatch)
-    flow_control.meter.take(flow_control.rule_limits(wanted), Traffic.BULK, 100 * KIB)
-    with pytest.raises(flow_control.Halted):
+    throttling.meter.take(throttling.rule_limits(wanted), Traffic.BULK, 100 * KIB)
+    with pytest.raises(throttling.Halted):
         seconds_for(lane, wanted, KIB)
 
 
@@ -122,12 +122,12 @@ def test_a_rule_with_a_schedule_that_cannot_be_is_refused(rule):
 
 def test_a_paused_lane_stops_its_own_transfers_but_not_those_of_a_job(lane, monkeypatch):
     Lane.objects.update(state=LaneState.PAUSED)
-    monkeypatch.setattr(flow_control.rates, "is_due", lambda _: True)
-    with pytest.raises(flow_control.Halted):
+    monkeypatch.setattr(throttling.rates, "is_due", lambda _: True)
+    with pytest.raises(throttling.Halted):
         seconds_for(lane, None, KIB)
 
     def send(_):
-        return sum(map(len, flow_control.paced([bytes(KIB)]))), []
+        return sum(map(len, throttling.paced([bytes(KIB)]))), []
 
     job = SimpleNamespace(region="eu")
     turn = SimpleNamespace(job=job, is_over=lambda: False)

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster import transport as cluster_transport
-from replication.log import drain, flow_control, lanes
+from replication.log import drain, lanes, throttling
 from replication.log.core.envelope import ItemResult
 from replication.log.core.pacing import Window
 from replication.models import Delivery, Lane
@@ -30,9 +30,9 @@ class Member:
     def send(self, parcels):
         events = [parcel.event for parcel in parcels]
         self.batches.append([event.key for event in events])
-        flow_control.meanwhile()()
+        throttling.meanwhile()()
         # A connection that was closed in the meantime makes a request go out twice.
-        flow_control.meanwhile()()
+        throttling.meanwhile()()
         self.known.append(lane().cursor)
         if self.refuses == len(self.batches) - 1:
             raise cluster_transport.PeerUnreachable("It has gone.")

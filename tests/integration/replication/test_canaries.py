@@ -5,13 +5,13 @@ import hashlib
 import pytest
 
 from cluster import transport as cluster_transport
+from cluster.request_signing import body_sha256
 from replication.log import lanes, routes
 from replication.log.senders import Route
 from replication.log.transport import PeerSender
 from replication.models import Comparison, JobState, LinkCanary
 from replication.regions.insight import canaries
 from rs3gw.common import clock
-from rs3gw.common.signing import body_sha256
 from tests.integration.cluster.test_peer_views import PeerCaller
 
 

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from replication.log import bucket_writes, polling
+from replication.log import ask_members, bucket_writes
 from replication.log.core.consistency import make
 from replication.log.errors import ReadRefused
-from replication.repair import catch_up, reads
+from replication.repair import catch_up, read_repair
 from rs3gw.common import clock
 
 WRITER = 77 << 8
@@ -24,7 +24,7 @@ def others(region, monkeypatch):
         assert {node.node_id for node in members} == {"east-2", "east-3"}
         return {node_id: json.dumps(applied).encode() for node_id, applied in told.items()}
 
-    monkeypatch.setattr(polling, "ask", ask)
+    monkeypatch.setattr(ask_members, "ask", ask)
     return told
 
 
@@ -38,7 +38,7 @@ def careful(bucket):
 def test_a_listing_waits_for_what_a_majority_has(region, others, careful, monkeypatch):
     others |= {"east-2": {str(WRITER): [1, []]}, "east-3": {str(WRITER): [1, []]}}
     monkeypatch.setattr(clock, "sleep", lambda _: region.arrive(careful, "k", WRITER, 1))
-    reads.prepare_listing(careful)
+    read_repair.prepare_listing(careful)
 
     assert list(others) == ["east-2", "east-3"]
 
@@ -57,17 +57,17 @@ def test_a_listing_that_would_leave_something_out_is_refused(others, careful, mo
     monkeypatch.setattr(catch_up, "WAIT_SECONDS_MAX", 0.0)
     others |= told
     with pytest.raises(ReadRefused):
-        reads.prepare_listing(careful)
+        read_repair.prepare_listing(careful)
 
 
 def test_what_only_its_writer_has_was_confirmed_by_nobody(others, careful, monkeypatch):
     monkeypatch.setattr(catch_up, "WAIT_SECONDS_MAX", 0.0)
     others |= {"east-2": {str(WRITER): [1, []]}, "east-3": {}}
-    reads.prepare_listing(careful)
+    read_repair.prepare_listing(careful)
 
 
 def test_other_buckets_ask_nobody(others, bucket):
-    reads.prepare_listing(bucket)
+    read_repair.prepare_listing(bucket)
 
 
 def test_members_that_have_applied_the_same_tell_nothing(region, bucket):

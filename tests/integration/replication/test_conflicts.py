@@ -8,7 +8,7 @@ from django.core.management import CommandError, call_command
 from replication.core.bucket_config import BucketReplicationConfig
 from replication.core.events import EventKind
 from replication.core.region import ReplicationRegion
-from replication.log import bodies, bucket_writes, outbox
+from replication.log import bodies, bucket_writes, event_log
 from replication.log.entries import event_entry
 from replication.log.errors import ControlError, StaleEdit
 from replication.manager import AdvancedReplicationManager
@@ -49,7 +49,7 @@ def body_of(bucket, key):
 
 
 def last_event():
-    return outbox.read_after(0, outbox.last_position(0) - 1, 1)[0].event
+    return event_log.read_after(0, event_log.last_position(0) - 1, 1)[0].event
 
 
 def test_the_strategy_is_a_setting_that_travels(region, bucket):

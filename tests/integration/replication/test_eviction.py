@@ -28,7 +28,7 @@ from replication.models import (
 from replication.regions import region_writes
 from replication.repair import eviction, garbage_collection, returned_members
 from rs3gw.common import clock
-from rs3gw.storage import collector
+from rs3gw.storage import garbage_collector
 from rs3gw.storage import selectors as storage_selectors
 from rs3gw.storage.models import ClockShard, KeptBody, ObjectVersion
 
@@ -333,10 +333,10 @@ def test_the_body_of_a_quarantined_object_is_kept_until_it_is_discarded(three, b
     entry = three.put(bucket, "k", "text")
     reviewed(three)
     later = clock.now() + 10
-    assert collector.collect(now=later, grace_seconds=0) == 0
-    assert collector.is_referenced(entry.sha256)
+    assert garbage_collector.collect(now=later, grace_seconds=0) == 0
+    assert garbage_collector.is_referenced(entry.sha256)
     eviction.discard_quarantined(QuarantinedVersion.objects.get(), author="olga")
-    assert collector.collect(now=later, grace_seconds=0) == 1
+    assert garbage_collector.collect(now=later, grace_seconds=0) == 1
 
 
 def test_a_member_says_what_it_knows_of_a_value(three, bucket):

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from replication.log import link_history, rates, selectors
+from replication.log import lane_counters, link_history, selectors
 from replication.models import Lane, LinkSample, NodeSample, ReplicationEventRecord, Span
 from rs3gw.common import clock
 from rs3gw.storage.clock_shards import init_clock
@@ -69,7 +69,7 @@ def test_where_much_waits_its_bytes_are_those_of_the_last_minute(lanes):
 
 
 def test_a_minute_is_written_once(lanes):
-    rates.arrived(lanes["near"].pk, [1.0] * 50 + [8.0] * 50)
+    lane_counters.arrived(lanes["near"].pk, [1.0] * 50 + [8.0] * 50)
     assert link_history.write_samples()
     assert not link_history.write_samples()
     near = LinkSample.objects.get(destination="near")

@@ -10,7 +10,14 @@ from django.core.management import call_command
 from django.db import connection
 
 from replication.jobs.turns import work_on
-from replication.log import backfill, bodies, bucket_writes, object_writes, polling, quorum_reads
+from replication.log import (
+    ask_members,
+    backfill,
+    bodies,
+    bucket_writes,
+    object_writes,
+    quorum_reads,
+)
 from replication.models import DamagedBody, HealingJob
 from replication.repair import index_repair
 from replication.repair.healing import report, worker
@@ -54,7 +61,7 @@ class Member:
 def member(region, monkeypatch):
     region.add("east-2", FOREIGN)
     played = Member()
-    monkeypatch.setattr(polling, "ask", played.ask)
+    monkeypatch.setattr(ask_members, "ask", played.ask)
     return played
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from replication.core.jobs import Order
-from replication.jobs import steering
+from replication.jobs import controls
 from replication.jobs.turns import Kind, Turn, kinds, work_on
 from replication.log.errors import ControlError
 from replication.models import CopyJob, HealingJob
@@ -28,7 +28,7 @@ def count_keys(turn):
 def job(region, one_shard, monkeypatch):
     """A job of a kind that has nothing but the function that does it."""
     monkeypatch.setitem(kinds, "resync", Kind(work=count_keys))
-    return steering.start(Order(kind="resync", bucket="photos"), "asked for", author="olga")
+    return controls.start(Order(kind="resync", bucket="photos"), "asked for", author="olga")
 
 
 def test_a_job_is_done_in_turns(job):
@@ -39,7 +39,7 @@ def test_a_job_is_done_in_turns(job):
     work_on(job)
     assert (job.state, job.percent, job.seconds_left) == ("done", 100, None)
     with pytest.raises(ControlError, match="done"):
-        steering.pause(job, author="olga")
+        controls.pause(job, author="olga")
 
 
 def test_only_one_process_works_on_a_job(job):
@@ -54,7 +54,7 @@ def test_only_one_process_works_on_a_job(job):
 
 def test_what_is_done_while_a_job_is_paused_counts(job):
     turn = Turn.take(CopyJob.objects.get())
-    steering.pause(job, author="ann")
+    controls.pause(job, author="ann")
     turn.job.cursor_key = "k3"
     turn.save()
     assert not turn.should_continue()
@@ -62,14 +62,14 @@ def test_what_is_done_while_a_job_is_paused_counts(job):
     job.refresh_from_db()
     assert (job.state, job.changed_by, job.cursor_key) == ("paused", "ann", "k3")
     assert not work_on(job)
-    steering.resume(job, author="ann")
+    controls.resume(job, author="ann")
     work_on(job)
     assert job.cursor_key == "k4"
 
 
 def test_who_worked_on_a_job_before_it_began_anew_changes_nothing(job):
     turn = Turn.take(CopyJob.objects.get())
-    again = steering.start(Order(kind="resync", bucket="photos"), "once more", is_anew=True)
+    again = controls.start(Order(kind="resync", bucket="photos"), "once more", is_anew=True)
     turn.job.cursor_key = "k3"
     turn.finish()
     turn.release()

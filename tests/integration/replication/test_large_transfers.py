@@ -6,14 +6,14 @@ from replication.log import (
     bandwidth,
     bucket_writes,
     drain,
-    flow_control,
     lanes,
     large_transfers,
     selectors,
+    throttling,
 )
 from replication.log.core.envelope import ItemResult
 from replication.log.core.traffic_classes import Traffic
-from replication.log.flow_control import meter
+from replication.log.throttling import meter
 from replication.models import Delivery, DeliveryState, Lane
 from replication.regions import region_writes, routing
 from replication.repair import garbage_collection
@@ -36,7 +36,7 @@ class Taker:
     def send(self, parcels):
         sent = 0
         for parcel in parcels:
-            for piece in flow_control.paced([b"x" * parcel.event.body_size_bytes]):
+            for piece in throttling.paced([b"x" * parcel.event.body_size_bytes]):
                 sent += len(piece)
         self.keys += [parcel.event.key for parcel in parcels if parcel.event.key]
         events = [parcel.event for parcel in parcels]
@@ -112,7 +112,7 @@ def test_a_rule_without_bandwidth_left_holds_up_no_other(region, bucket, taker):
     save_rule("other-to-eu", "other")
     narrow = save_rule(bandwidth_bytes_per_second=1024)
     drain_all()
-    meter.take(flow_control.rule_limits(narrow), Traffic.CHANGES, 100_000)
+    meter.take(throttling.rule_limits(narrow), Traffic.CHANGES, 100_000)
     region.put(bucket, "late")
     region.put(other, "now")
     drain_all()

@@ -8,7 +8,7 @@ import hashlib
 import pytest
 
 from replication.core.events import EventKind
-from replication.log import bucket_writes, outbox
+from replication.log import bucket_writes, event_log
 from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.transport import bucket_records
@@ -29,7 +29,7 @@ def change(region, bucket):
         (event,) = (
             entry.event
             for shard in range(clock_shards.shard_count())
-            for entry in outbox.read_after(shard, 0, 100)
+            for entry in event_log.read_after(shard, 0, 100)
             if entry.event.kind != EventKind.CREATE_BUCKET and entry.event.seq not in seen
         )
         seen.add(event.seq)

@@ -12,7 +12,7 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.models import RemovedNode
 from cluster.services import joining
-from replication.log import bucket_writes, publishing, selectors
+from replication.log import bucket_writes, register_writes, selectors
 from replication.log.errors import WriteRefused
 from replication.models import AppliedActor, MemberFrontier, ReplicationEventRecord
 from replication.repair import garbage_collection, peer_views, writer_ids
@@ -162,6 +162,6 @@ def test_a_removed_node_refuses_writes_and_keeps_its_log(node, settings):
     with pytest.raises(WriteRefused, match="removed from the cluster by ann on node-2"):
         bucket_writes.create_bucket(name="two", owner="root")
     with pytest.raises(WriteRefused):
-        publishing.put_register(scope="region", name="x", value=None)
+        register_writes.put_register(scope="region", name="x", value=None)
     assert garbage_collection.trim_log(before=clock.utcnow()) == 0
     assert len(_dots()) == 1

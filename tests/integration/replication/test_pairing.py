@@ -9,7 +9,7 @@ from cluster import transport as cluster_transport
 from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.errors import ControlError
-from replication.log.outbox import read_after
+from replication.log.event_log import read_after
 from replication.models import PairingInvite, RegionPairing, Register, ReplicationRegion
 from replication.regions import (
     connecting,

@@ -6,8 +6,8 @@ import pytest
 from prometheus_client import REGISTRY
 
 from cluster.models import Node
-from replication.log import backfill, bodies, bucket_writes, polling, quorum_reads
-from replication.repair import reads
+from replication.log import ask_members, backfill, bodies, bucket_writes, quorum_reads
+from replication.repair import read_repair
 from replication.repair.core.missing_changes import MOMENT_SECONDS
 from rs3gw.common import clock
 from rs3gw.storage import selectors
@@ -21,7 +21,7 @@ def others(region, monkeypatch):
     """A member that answers what the test says; what it was asked is noted."""
     region.add("east-2", FOREIGN)
     played = Others()
-    monkeypatch.setattr(polling, "ask", played.ask)
+    monkeypatch.setattr(ask_members, "ask", played.ask)
     return played
 
 
@@ -37,7 +37,7 @@ class Others:
 
 
 def is_up_to_date():
-    reads.note_frontiers("east-2", {})
+    read_repair.note_frontiers("east-2", {})
 
 
 def let_pass(monkeypatch, seconds):
@@ -56,9 +56,9 @@ def asked(what, outcome):
 
 def test_a_node_that_lacks_nothing_asks_nobody(region, others, bucket, django_assert_num_queries):
     is_up_to_date()
-    assert reads.seek_key(bucket, "k") is False
+    assert read_repair.seek_key(bucket, "k") is False
     with django_assert_num_queries(0):
-        assert reads.seek_missing_key(bucket, "k") is False
+        assert read_repair.seek_missing_key(bucket, "k") is False
     assert others.asked == 0
 
 
@@ -67,11 +67,11 @@ def test_a_node_that_is_behind_finds_a_key_at_another(region, others, bucket, mo
     others.answer = quorum_reads.answer(bucket, "k", "")
     forget_key(bucket, "k")
     is_up_to_date()
-    reads.note_frontiers("east-2", {FOREIGN: 9})
-    assert not reads.seek_key(bucket, "k")
+    read_repair.note_frontiers("east-2", {FOREIGN: 9})
+    assert not read_repair.seek_key(bucket, "k")
     let_pass(monkeypatch, MOMENT_SECONDS)
     before = asked("key", "found")
-    assert reads.seek_key(bucket, "k")
+    assert read_repair.seek_key(bucket, "k")
     found = selectors.find_entry(bucket, "k")
     assert b"".join(bodies.open_body(found)) == b"text"
     assert (others.asked, asked("key", "found") - before) == (1, 1)
@@ -79,27 +79,27 @@ def test_a_node_that_is_behind_finds_a_key_at_another(region, others, bucket, mo
 
 def test_what_has_come_since_the_last_gossip_ends_the_asking(region, others, bucket, monkeypatch):
     is_up_to_date()
-    reads.note_frontiers("east-2", {FOREIGN: 1})
+    read_repair.note_frontiers("east-2", {FOREIGN: 1})
     let_pass(monkeypatch, MOMENT_SECONDS)
-    assert not reads.seek_key(bucket, "none") and others.asked == 1
+    assert not read_repair.seek_key(bucket, "none") and others.asked == 1
     region.arrive(bucket, "k", FOREIGN, 1)
-    assert not reads.seek_key(bucket, "none") and others.asked == 1
+    assert not read_repair.seek_key(bucket, "none") and others.asked == 1
 
 
 def test_a_node_that_joins_asks_whatever_it_has_heard(region, others, bucket):
     is_up_to_date()
     Node.objects.filter(is_self=True).update(state="joining")
-    reads.cluster_selectors.forget()
-    reads.seek_key(bucket, "none")
+    read_repair.cluster_selectors.forget()
+    read_repair.seek_key(bucket, "none")
     assert others.asked == 1
 
 
 def test_an_answer_that_cannot_be_read_is_no_answer(region, others, bucket):
     others.answer = b"{"
-    assert reads.seek_key(bucket, "k") is False
-    assert reads.seek_missing_bucket("elsewhere") is False
+    assert read_repair.seek_key(bucket, "k") is False
+    assert read_repair.seek_missing_bucket("elsewhere") is False
     others.answer = json.dumps({"buckets": 5}).encode()
-    assert reads.seek_missing_bucket("elsewhere") is False
+    assert read_repair.seek_missing_bucket("elsewhere") is False
 
 
 def test_a_bucket_comes_with_its_settings(region, others, bucket):
@@ -111,10 +111,10 @@ def test_a_bucket_comes_with_its_settings(region, others, bucket):
     backfill.Register.objects.all().delete()
     assert selectors.find_bucket("photos") is None
     others.answer = json.dumps(snapshot, default=str).encode()
-    assert reads.seek_missing_bucket("photos")
+    assert read_repair.seek_missing_bucket("photos")
     assert bucket_writes.get_bucket_setting(selectors.get_bucket("photos"), "policy") == "{}"
 
 
 def test_buckets_that_the_others_do_not_know_either_are_missing(region, others):
     others.answer = json.dumps(backfill.control_snapshot("none")).encode()
-    assert not reads.seek_missing_bucket("none")
+    assert not read_repair.seek_missing_bucket("none")

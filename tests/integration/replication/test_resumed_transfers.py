@@ -5,10 +5,10 @@ import hashlib
 import pytest
 from django.test import Client
 
+from cluster.request_signing import UNSIGNED_BODY
 from cluster.transport import PeerRefused, PeerResponse
-from replication.log import flow_control, transport
+from replication.log import throttling, transport
 from replication.models import Lane
-from rs3gw.common.signing import UNSIGNED_BODY
 from rs3gw.storage import blobs
 from tests.integration.cluster.test_peer_views import PeerCaller
 
@@ -76,15 +76,15 @@ def wire(region, settings, monkeypatch):
 def send(wire, lane, pieces):
     """Send the body in a turn that ends after so many pieces."""
     left = iter(range(pieces))
-    sending = flow_control.Flow(lane, None, lambda: next(left, None) is None)
-    with flow_control.begin(sending):
+    sending = throttling.Flow(lane, None, lambda: next(left, None) is None)
+    with throttling.begin(sending):
         return transport.send_bodies(wire, [(SHA256, len(BODY))], must_take=[SHA256])
 
 
 def test_each_turn_sends_what_the_one_before_left(wire):
     lane = Lane.objects.create(destination_kind="member", destination="node-2")
     for _ in range(2):
-        with pytest.raises(flow_control.Halted):
+        with pytest.raises(throttling.Halted):
             send(wire, lane, 10)
     assert not blobs.has_file(SHA256)
 

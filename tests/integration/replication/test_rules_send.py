@@ -11,7 +11,7 @@ from replication.core.rules import OnExit, Rule
 from replication.log import object_writes, transport
 from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import decode_batch, encode_results
-from replication.log.outbox import read_after
+from replication.log.event_log import read_after
 from replication.models import ReplicationRegion
 from replication.regions import region_writes, routing
 from replication.regions.region_sender import RegionSender

@@ -9,8 +9,8 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.log import bucket_writes, transport
 from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
-from replication.log.outbox import read_after
-from replication.log.publishing import CONTROL_SHARD
+from replication.log.event_log import read_after
+from replication.log.register_writes import CONTROL_SHARD
 from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion
 from replication.regions import (
     pairing_keys,
@@ -22,7 +22,8 @@ from replication.regions import (
 from replication.regions.copying import worker
 from replication.regions.region_rows import credentials_of
 from replication.regions.region_writes import S3Options, save_s3_region
-from rs3gw.common import clock, hlc, secretbox
+from rs3gw.common import clock, hlc
+from rs3gw.common.crypto import secretbox
 
 HERE, THERE, KEY = "us-east-1", "eu-west-1", "p" * 43
 ALL = ["regions", "rules", "users"]

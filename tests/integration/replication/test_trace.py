@@ -10,12 +10,12 @@ from django.core.management import CommandError, call_command
 from django.test import Client
 
 from cluster import conf
+from cluster.request_signing import PeerRequest, body_sha256, sign
 from replication.log import bucket_writes, lanes
 from replication.models import Lane
 from replication.regions import region_writes, replication_status, tracing
 from replication.regions.tracing import TraceQuery, entry_of, served_of
 from rs3gw.common import clock
-from rs3gw.common.signing import PeerRequest, body_sha256, sign
 from rs3gw.storage.models import ClockShard
 from tests.answers import peers_answer
 

@@ -10,7 +10,7 @@ import pytest
 from django.conf import settings
 from django.db import transaction
 
-from replication.log import backfill, bucket_writes, object_writes, outbox
+from replication.log import backfill, bucket_writes, event_log, object_writes
 from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.transport import bucket_records
@@ -134,7 +134,7 @@ def test_every_order_of_arrival_ends_where_the_history_was_made(node):
     logged = [
         entry.event
         for shard in range(clock_shards.shard_count())
-        for entry in outbox.read_after(shard, 0, 1000)
+        for entry in event_log.read_after(shard, 0, 1000)
     ]
     records = bucket_records({event.bucket_incarnation for event in logged})
     logged.sort(key=lambda event: (event.hlc, event.actor))
@@ -152,7 +152,7 @@ def test_new_objects_of_a_batch_are_written_together(node, django_assert_max_num
     logged = [
         entry.event
         for shard in range(clock_shards.shard_count())
-        for entry in outbox.read_after(shard, 0, 1000)
+        for entry in event_log.read_after(shard, 0, 1000)
         if entry.event.key
     ]
     records = bucket_records({str(bucket.incarnation)})

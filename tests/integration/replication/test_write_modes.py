@@ -13,21 +13,22 @@ from cluster.core.config import ReplicationMode
 from cluster.core.electorate import Electorate
 from cluster.core.node import NodeInfo, NodeState
 from replication.log import (
+    ask_members,
     bodies,
     bucket_writes,
     consistency,
     engine,
     links,
     object_writes,
-    polling,
     quorum_reads,
     session_tokens,
 )
 from replication.log.core.consistency import make as make_consistency
 from replication.log.errors import KeyClaimed, ReadRefused, WriteIndeterminate, WriteRefused
 from replication.models import ReplicationEventRecord
-from replication.repair import reads
-from rs3gw.common import clock, hlc, identity, request_ids
+from replication.repair import read_repair
+from rs3gw.common import clock, hlc, identity
+from rs3gw.common.logs import request_ids
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import blobs, buckets, clock_shards, selectors
 from rs3gw.storage.core.attributes import TAGGING
@@ -62,8 +63,8 @@ def region(db, monkeypatch, settings):
     monkeypatch.setattr(cluster_selectors, "electorate", lambda: everybody)
     played = Played()
     monkeypatch.setattr(engine.pusher, "push", played.push)
-    monkeypatch.setattr(polling, "ask", played.ask)
-    monkeypatch.setattr(polling, "notify", lambda *_: None)
+    monkeypatch.setattr(ask_members, "ask", played.ask)
+    monkeypatch.setattr(ask_members, "notify", lambda *_: None)
     return played
 
 
@@ -303,7 +304,7 @@ def test_a_read_takes_over_what_a_majority_has(region, bucket):
     # As if the newer write had never come here.
     buckets.purge_versions(bucket, VectorClock({e.actor: e.seq for e in old.events}))
     region.answers = {"east-2": new, "east-3": None}
-    reads.prepare_read(bucket, "k")
+    read_repair.prepare_read(bucket, "k")
     found = selectors.find_entry(bucket, "k")
     assert b"".join(bodies.open_body(found)) == b"new"
 
@@ -313,7 +314,7 @@ def test_a_read_that_asks_a_majority_is_refused_without_one(region, bucket):
     bucket = selectors.get_bucket("photos")
     region.answers = dict.fromkeys(PEERS)
     with pytest.raises(ReadRefused):
-        reads.prepare_read(bucket, "k")
+        read_repair.prepare_read(bucket, "k")
 
 
 def test_the_same_state_is_answered_with_nothing(region, bucket):

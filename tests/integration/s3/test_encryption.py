@@ -7,7 +7,7 @@ import os
 import pytest
 from botocore.exceptions import ClientError, IncompleteReadError, ResponseStreamingError
 
-from rs3gw.storage.core.sealed import frame_span, sealed_size
+from rs3gw.storage.core.encrypted_bodies import frame_span, sealed_size
 from tests.integration.s3.signing import Signed, send
 
 LARGE = hashlib.shake_128(b"secret").digest(6 * 2**20)

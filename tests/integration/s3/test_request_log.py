@@ -6,7 +6,7 @@ import pytest
 import requests
 from botocore.exceptions import ClientError
 
-from rs3gw.common import access_log
+from rs3gw.common.logs import access_log
 from tests.servers import wait_until
 
 

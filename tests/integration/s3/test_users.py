@@ -13,8 +13,9 @@ from cluster import selectors as cluster
 from replication.log import bucket_writes, registers
 from replication.log.doorbell import Doorbell
 from replication.models import Register, ReplicationEventRecord
-from rs3gw.common import clock, identity, secretbox
+from rs3gw.common import clock, identity
 from rs3gw.common.cache import FRESH_SECONDS, forget
+from rs3gw.common.crypto import secretbox
 from rs3gw.s3.accounts import access_keys, cache, users
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.models import AccessKey, S3User

@@ -7,7 +7,7 @@ from importlib.util import find_spec
 import pytest
 import redis
 
-from rs3gw.common.broker_url import socket_path
+from rs3gw.common.environment.broker_url import socket_path
 from rs3gw.server.broker import EmbeddedBroker
 from tests.servers import wait_until
 

@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 from django.db.utils import ConnectionHandler
 
-from rs3gw.common.database_url import database_of
+from rs3gw.common.environment.database_url import database_of
 from tests.servers import python_path
 
 LISTS = (

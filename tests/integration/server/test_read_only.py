@@ -5,7 +5,7 @@ from django.conf import settings
 from django.db import DatabaseError, connection
 from django.db.utils import ConnectionHandler
 
-from rs3gw.common.database_url import database_of
+from rs3gw.common.environment.database_url import database_of
 
 
 def test_a_read_only_connection_refuses_writes(tmp_path, db):

@@ -21,12 +21,14 @@ from replication.regions import pairing, pairing_keys, region_rows, region_write
 from replication.regions.core.pairing import Keys
 from replication.regions.pairing import invite_secrets
 from replication.regions.region_writes import S3Options, save_s3_region
-from rs3gw.alerts import replicated
+from rs3gw.alerts import alert_registers
 from rs3gw.alerts import services as alerts
 from rs3gw.alerts.models import AlertChannel
 from rs3gw.audit import services as audit
 from rs3gw.audit.models import AuditChain
-from rs3gw.common import clock, grant, identity, secretbox
+from rs3gw.common import clock, identity
+from rs3gw.common.crypto import secretbox
+from rs3gw.common.environment import join_grant
 from rs3gw.notifications import targets
 from rs3gw.s3.models import AccessKey
 from rs3gw.server import resealing
@@ -47,7 +49,7 @@ def alone(transactional_db, settings):
     identity.ensure()
     clock_shards.init_clock()
     yield settings
-    (settings.RS3GW_DATA_DIR / grant.FILE_NAME).unlink(missing_ok=True)
+    (settings.RS3GW_DATA_DIR / join_grant.FILE_NAME).unlink(missing_ok=True)
 
 
 @pytest.fixture
@@ -91,7 +93,7 @@ def opens_everything(s3):
     assert pairing_keys.keys_of("west").next == "n" * 40
     assert region_rows.credentials_of(aws) == ("a", "its secret")
     assert invite_secrets(PairingInvite.objects.get().invite_id)
-    assert replicated.secrets_of(AlertChannel.objects.get())["url"].endswith("T0KEN")
+    assert alert_registers.secrets_of(AlertChannel.objects.get())["url"].endswith("T0KEN")
     assert (
         secretbox.unseal(targets.get("hook").sealed_secret, purpose="notification-target")
         == b"h" * 16
@@ -179,14 +181,14 @@ def test_what_no_key_opens_is_named(s3, alone):
 
 
 def test_what_the_region_gave_is_sealed_again(alone):
-    directory, sealed = alone.RS3GW_DATA_DIR, grant.seal("s" * 40, alone.SECRET_KEY)
-    given = grant.Grant(region="r", cluster_id="c", sealed_secret=sealed, seed_nodes=())
-    grant.keep(directory, given)
+    directory, sealed = alone.RS3GW_DATA_DIR, join_grant.seal("s" * 40, alone.SECRET_KEY)
+    given = join_grant.Grant(region="r", cluster_id="c", sealed_secret=sealed, seed_nodes=())
+    join_grant.keep(directory, given)
     change_key(alone)
 
-    grant.renew(directory)
+    join_grant.renew(directory)
 
-    assert grant.load(directory).secret(alone.SECRET_KEY) == "s" * 40
+    assert join_grant.load(directory).secret(alone.SECRET_KEY) == "s" * 40
 
 
 def sealing_calls():

@@ -7,7 +7,7 @@ import requests
 
 from cluster.services import token_join
 from cluster.services.errors import TokenRefused
-from rs3gw.common import grant
+from rs3gw.common.environment import join_grant
 from rs3gw.server import first_start, token_startup
 from tests.probe.cluster import free_base_port
 
@@ -56,9 +56,9 @@ def test_a_refused_node_does_not_start(monkeypatch):
 
 
 def test_the_worker_waits_for_the_web_process(monkeypatch, settings):
-    given = grant.Grant(region="r", cluster_id="c", sealed_secret="s", seed_nodes=())
+    given = join_grant.Grant(region="r", cluster_id="c", sealed_secret="s", seed_nodes=())
     monkeypatch.setattr(
-        token_startup.clock, "sleep", lambda _: grant.keep(settings.RS3GW_DATA_DIR, given)
+        token_startup.clock, "sleep", lambda _: join_grant.keep(settings.RS3GW_DATA_DIR, given)
     )
 
     with pytest.raises(Replaced):

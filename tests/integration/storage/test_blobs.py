@@ -7,8 +7,8 @@ import pytest
 from django.conf import settings
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, collector, file_sums, rows
-from rs3gw.storage.core import sealed
+from rs3gw.storage import blobs, file_sums, garbage_collector, rows
+from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.errors import EntityTooLarge
 from rs3gw.storage.models import InlineBody, ObjectVersion
 
@@ -69,29 +69,29 @@ def test_a_body_over_the_limit_is_refused(settings):
 def test_a_body_that_is_needed_is_never_collected(put):
     put("kept", LARGE)
     for _ in range(3):
-        collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
+        garbage_collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     assert blobs.file_path(LARGE_SHA256).exists()
 
 
 def test_a_body_that_nothing_needs_goes_after_the_grace_period(put):
     put("gone", LARGE)
     ObjectVersion.objects.all().delete()
-    assert collector.collect(now=clock.now(), grace_seconds=HOUR_SECONDS) == 0
+    assert garbage_collector.collect(now=clock.now(), grace_seconds=HOUR_SECONDS) == 0
     assert blobs.file_path(LARGE_SHA256).exists()
-    collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
+    garbage_collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     with blobs.open_file(LARGE_SHA256) as file:
         assert file.read() == LARGE, "the trash still serves it"
-    assert collector.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1) == 1
+    assert garbage_collector.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1) == 1
     assert blobs.open_file(LARGE_SHA256) is None
 
 
 def test_a_body_that_is_needed_again_comes_back_from_the_trash(put):
     put("gone", LARGE)
     ObjectVersion.objects.all().delete()
-    collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
+    garbage_collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     assert blobs.trash_path(LARGE_SHA256).exists()
     put("back", LARGE)
-    collector.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1)
+    garbage_collector.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1)
     assert blobs.file_path(LARGE_SHA256).read_bytes() == LARGE
 
 
@@ -99,7 +99,7 @@ def test_small_bodies_are_collected_likewise(put):
     put("kept", b"kept")
     put("gone", b"gone")
     ObjectVersion.objects.filter(key="gone").delete()
-    collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
+    garbage_collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     assert rows.read_inline(hashlib.sha256(b"kept").hexdigest()) == b"kept"
     assert InlineBody.objects.count() == 1
 
@@ -116,7 +116,7 @@ def test_an_encrypted_body_may_be_as_large_as_any_other(settings):
     assert body.plain_sha256_hex == LARGE_SHA256
     assert body.md5_hex == hashlib.md5(LARGE).hexdigest()
     assert body.sha256_hex == hashlib.sha256(stored).hexdigest()
-    assert len(stored) == sealed.sealed_size(len(LARGE))
+    assert len(stored) == encrypted_bodies.sealed_size(len(LARGE))
     body.discard()
 
 
@@ -130,7 +130,7 @@ def test_a_byte_over_the_limit_is_refused(settings, key):
 
 def test_a_body_of_another_node_may_be_encrypted(settings):
     settings.RS3GW_OBJECT_SIZE_MAX_BYTES = len(LARGE)
-    stored = b"".join(sealed.seal(chunks(LARGE), KEY, b"saltsalt"))
+    stored = b"".join(encrypted_bodies.seal(chunks(LARGE), KEY, b"saltsalt"))
     body = blobs.stage_stored(chunks(stored))
     assert body.sha256_hex == hashlib.sha256(stored).hexdigest()
     assert body.size_bytes == len(stored)

@@ -7,7 +7,7 @@ from django.db import connection
 from replication.log import moved_bodies
 from replication.repair.healing import report, scrub
 from rs3gw.common import clock
-from rs3gw.storage import collector, rows
+from rs3gw.storage import garbage_collector, rows
 
 
 def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
@@ -20,7 +20,7 @@ def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
         return execute(sql, params, *rest)
 
     with connection.execute_wrapper(record):
-        assert collector.collect(now=clock.now() + 60, grace_seconds=1) == 1
+        assert garbage_collector.collect(now=clock.now() + 60, grace_seconds=1) == 1
         assert not moved_bodies.belongs_on_disks(sha256)
         assert scrub.named_size(sha256) is None
         assert report.shard_loads() == {}

@@ -5,7 +5,8 @@ import threading
 import pytest
 from django.db import IntegrityError, connection
 
-from rs3gw.common import clock, database, request_ids
+from rs3gw.common import clock, database
+from rs3gw.common.logs import request_ids
 from rs3gw.storage import clock_shards, commit, rows
 from rs3gw.storage.models import ClockShard
 

@@ -12,9 +12,9 @@ from django.db import transaction
 
 from rs3gw.common import clock, hlc
 from rs3gw.storage import (
-    collector,
     commit,
     conflicts,
+    garbage_collector,
     listing,
     resolution,
     rows,
@@ -197,14 +197,14 @@ def test_what_lost_survives_a_later_write_and_the_collector(bucket, put, setting
     assert (record.is_standing, record.state) == (False, ConflictState.AUTO)
     far = clock.now() + 10**6
     for _ in range(2):
-        collector.collect(now=far, grace_seconds=0)
-    assert collector.is_referenced(mine.sha256)
+        garbage_collector.collect(now=far, grace_seconds=0)
+    assert garbage_collector.is_referenced(mine.sha256)
     kept = {value.actor: conflicts.read_entry(value) for value in record.values.all()}
     assert (kept[mine.actor].sha256, kept[mine.actor].etag) == (mine.sha256, mine.etag)
     settings.RS3GW_CONFLICT_RETENTION_SECONDS = 0
     assert commit.run(conflicts.expire) == 1
     assert not KeptBody.objects.exists()
-    assert not collector.is_referenced(mine.sha256)
+    assert not garbage_collector.is_referenced(mine.sha256)
 
 
 def test_a_change_of_strategy_reaches_conflicts_that_stand(bucket, monkeypatch):
@@ -231,7 +231,7 @@ def test_a_value_that_comes_after_the_decision_is_kept_as_well(bucket):
     arrive(pair[1])
     kept = [conflicts.read_entry(value).sha256 for value in record.values.all()]
     assert kept == [entry.sha256 for entry in pair]
-    assert all(collector.is_referenced(sha256) for sha256 in kept)
+    assert all(garbage_collector.is_referenced(sha256) for sha256 in kept)
 
 
 def test_conflicts_are_counted_once(bucket):

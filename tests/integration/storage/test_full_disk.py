@@ -9,7 +9,7 @@ import pytest
 from django.db import connection
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, collector, disk_reserve
+from rs3gw.storage import blobs, disk_reserve, garbage_collector
 from rs3gw.storage.errors import StorageFull
 
 
@@ -22,7 +22,7 @@ def test_an_unused_body_goes_early_only_there(db, monkeypatch, free_bytes, age_s
     disk = SimpleNamespace(free=free_bytes, total=2**40)
     monkeypatch.setattr(shutil, "disk_usage", lambda _: disk)
     for _ in range(2):
-        collector.make_room(now=clock.now() + age_seconds)
+        garbage_collector.make_room(now=clock.now() + age_seconds)
     assert blobs.has_file(body.sha256_hex) == stays
 
 

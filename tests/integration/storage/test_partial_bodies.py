@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from rs3gw.storage import blobs, collector, file_sums
+from rs3gw.storage import blobs, file_sums, garbage_collector
 from rs3gw.storage.errors import BodyBusy, BodyMismatch
 
 BODY = bytes(range(256)) * 4096
@@ -82,9 +82,9 @@ def test_a_second_sender_of_the_same_body_is_sent_away():
 def test_a_body_of_which_nothing_more_comes_is_deleted():
     path = next(blobs.incoming_directory().iterdir())
     now = path.stat().st_mtime + 100
-    collector.collect(now=now, grace_seconds=200)
+    garbage_collector.collect(now=now, grace_seconds=200)
     assert blobs.received_bytes(SHA256) == HALF
-    collector.collect(now=now, grace_seconds=50)
+    garbage_collector.collect(now=now, grace_seconds=50)
     assert blobs.received_bytes(SHA256) == 0
 
 
@@ -94,5 +94,5 @@ def test_a_part_that_is_asked_about_again_is_not_collected():
     os.utime(blobs.file_path(SHA256), (0, 0))
     blobs.renew(SHA256)
     now = blobs.file_path(SHA256).stat().st_mtime
-    collector.collect(now=now + 10, grace_seconds=50)
+    garbage_collector.collect(now=now + 10, grace_seconds=50)
     assert blobs.file_path(SHA256).exists()

@@ -12,7 +12,7 @@ from replication.jobs import turns
 from replication.log import bodies, bucket_writes, object_writes
 from replication.log.doorbell import Doorbell
 from replication.log.errors import ControlError
-from replication.log.publishing import delete_register
+from replication.log.register_writes import delete_register
 from replication.models import HealingItem, ReplicationRegion, StorageClass
 from replication.regions.core.shared_settings import REGION_SCOPE
 from replication.regions.region_writes import S3Options, delete_region, save_s3_region

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import find, given, settings
 from hypothesis import strategies as st
 
-from rs3gw.storage.core.preferences import BadRule, Candidate, choose, parse_rule
+from rs3gw.storage.core.conflict_preferences import BadRule, Candidate, choose, parse_rule
 from rs3gw.storage.core.resolution import (
     BadStrategy,
     ConflictResolution,

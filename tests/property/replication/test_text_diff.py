@@ -13,7 +13,7 @@ from replication.regions.core.conflict_choices import (
     rule_like,
     shortened,
 )
-from rs3gw.storage.core.preferences import Candidate, choose, parse_rule
+from rs3gw.storage.core.conflict_preferences import Candidate, choose, parse_rule
 
 texts = st.lists(st.sampled_from(["a", "b", "c", ""]), max_size=12)
 

@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from rs3gw.storage.core import sealed
+from rs3gw.storage.core import encrypted_bodies
 
 KEY, OTHER, SALT = b"k" * 32, b"o" * 32, b"saltsalt"
-FRAME = sealed.FRAME_BYTES
-STORED = FRAME + sealed.TAG_BYTES
+FRAME = encrypted_bodies.FRAME_BYTES
+STORED = FRAME + encrypted_bodies.TAG_BYTES
 SIZES = st.sampled_from([0, 1, 100, FRAME - 1, FRAME, FRAME + 1, 2 * FRAME, 3 * FRAME + 77])
 
 
@@ -18,23 +18,25 @@ def plain_of(size_bytes):
 
 def stored_of(size_bytes):
     plain = plain_of(size_bytes)[:size_bytes]
-    return plain, b"".join(sealed.seal([plain[:10], b"", plain[10:]], KEY, SALT))
+    return plain, b"".join(encrypted_bodies.seal([plain[:10], b"", plain[10:]], KEY, SALT))
 
 
 def opened(stored, start, length, size_bytes, key=KEY):
-    span = sealed.frame_span(start, length, size_bytes)
-    salt = sealed.salt_of(stored[: sealed.HEAD_BYTES])
+    span = encrypted_bodies.frame_span(start, length, size_bytes)
+    salt = encrypted_bodies.salt_of(stored[: encrypted_bodies.HEAD_BYTES])
     pieces = stored[span.offset : span.offset + span.length]
     chunks = [pieces[i : i + 50_000] for i in range(0, len(pieces), 50_000)]
     return b"".join(
-        sealed.open_range(chunks, key, salt, start=start, length=length, size_bytes=size_bytes)
+        encrypted_bodies.open_range(
+            chunks, key, salt, start=start, length=length, size_bytes=size_bytes
+        )
     )
 
 
 @settings(deadline=None)
 @given(SIZES)
 def test_the_stored_size_is_known_beforehand(size_bytes):
-    assert len(stored_of(size_bytes)[1]) == sealed.sealed_size(size_bytes)
+    assert len(stored_of(size_bytes)[1]) == encrypted_bodies.sealed_size(size_bytes)
 
 
 @settings(deadline=None)
@@ -53,7 +55,7 @@ def test_a_changed_bit_is_refused(size_bytes, data):
     place = data.draw(st.integers(0, len(stored) - 1))
     broken = bytearray(stored)
     broken[place] ^= 1 << data.draw(st.integers(0, 7))
-    with pytest.raises(sealed.SealedBodyBroken):
+    with pytest.raises(encrypted_bodies.SealedBodyBroken):
         opened(bytes(broken), 0, size_bytes, size_bytes)
 
 
@@ -61,7 +63,7 @@ def test_a_changed_bit_is_refused(size_bytes, data):
 def test_frames_cannot_be_moved_left_out_or_added(what):
     size_bytes = 3 * FRAME + 5
     _, stored = stored_of(size_bytes)
-    head, frames = stored[: sealed.HEAD_BYTES], stored[sealed.HEAD_BYTES :]
+    head, frames = stored[: encrypted_bodies.HEAD_BYTES], stored[encrypted_bodies.HEAD_BYTES :]
     first, second, rest = frames[:STORED], frames[STORED : 2 * STORED], frames[2 * STORED :]
     changed, claimed, key = {
         "swapped": (head + second + first + rest, size_bytes, KEY),
@@ -70,7 +72,7 @@ def test_frames_cannot_be_moved_left_out_or_added(what):
         "longer": (stored + rest, size_bytes + len(rest), KEY),
         "another key": (stored, size_bytes, OTHER),
     }[what]
-    with pytest.raises(sealed.SealedBodyBroken):
+    with pytest.raises(encrypted_bodies.SealedBodyBroken):
         opened(changed, 0, claimed, claimed, key)
 
 
@@ -80,10 +82,10 @@ def test_a_body_that_was_cut_off_is_refused(size_bytes, data):
     _, stored = stored_of(size_bytes)
     start = data.draw(st.integers(0, size_bytes - 1))
     length = data.draw(st.integers(1, size_bytes - start))
-    span = sealed.frame_span(start, length, size_bytes)
+    span = encrypted_bodies.frame_span(start, length, size_bytes)
     edges = range(span.offset, span.offset + span.length, STORED)
     places = st.sampled_from(edges) | st.integers(span.offset, span.offset + span.length - 1)
-    with pytest.raises(sealed.SealedBodyBroken):
+    with pytest.raises(encrypted_bodies.SealedBodyBroken):
         opened(stored[: data.draw(places)], start, length, size_bytes)
 
 
@@ -95,8 +97,8 @@ def test_no_more_than_two_frames_are_held():
             pulled.append(FRAME)
             yield bytes(FRAME)
 
-    stored = sealed.seal(endless(), KEY, SALT)
-    assert len(next(stored)) == sealed.HEAD_BYTES
+    stored = encrypted_bodies.seal(endless(), KEY, SALT)
+    assert len(next(stored)) == encrypted_bodies.HEAD_BYTES
     for count in range(1, 20):
         assert len(next(stored)) == STORED
         assert len(pulled) <= count + 1
@@ -108,7 +110,9 @@ def test_no_more_than_two_frames_are_held():
             yield frame
 
     size_bytes = 1000 * FRAME
-    opening = sealed.open_frames(frames(), KEY, SALT, first_frame=19, size_bytes=size_bytes)
+    opening = encrypted_bodies.open_frames(
+        frames(), KEY, SALT, first_frame=19, size_bytes=size_bytes
+    )
     for count in range(1, 20):
         assert len(next(opening)) == FRAME
         assert len(read) <= count

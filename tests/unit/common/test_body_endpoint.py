@@ -2,7 +2,7 @@
 
 import pytest
 
-from rs3gw.common.body_endpoint import body_endpoint
+from rs3gw.common.environment.body_endpoint import body_endpoint
 from rs3gw.common.errors import SettingError
 
 GIVEN = {

@@ -4,7 +4,7 @@ from urllib.parse import quote
 
 import pytest
 
-from rs3gw.common.database_url import database_of
+from rs3gw.common.environment.database_url import database_of
 from rs3gw.common.errors import SettingError
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rs3gw.common import env
+from rs3gw.common.environment import env
 from rs3gw.common.errors import SettingError
 
 

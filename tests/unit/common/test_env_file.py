@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from rs3gw.backup import keys
-from rs3gw.common import env, env_file
-from rs3gw.common.report import secret_in
+from rs3gw.common.environment import env, env_file
+from rs3gw.common.management_command import secret_in
 
 ROOT = Path(__file__).resolve().parents[3]
 SECRET = "pa$$word #1 'x' and 32 bytes or more"

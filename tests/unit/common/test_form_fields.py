@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rs3gw.common import clock
-from rs3gw.common import form_fields as fields
+from rs3gw.common.web import form_fields as fields
 
 EVENING = datetime(2027, 3, 31, 18, 30, tzinfo=UTC)
 READ = [

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from rs3gw.common import grant
+from rs3gw.common.environment import join_grant
 from rs3gw.common.errors import SettingError
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -21,13 +21,13 @@ SHOW = (
 
 @pytest.fixture
 def given(tmp_path):
-    made = grant.Grant(
+    made = join_grant.Grant(
         region="eu-west-1",
         cluster_id="an-id",
-        sealed_secret=grant.seal(SECRET, KEY),
+        sealed_secret=join_grant.seal(SECRET, KEY),
         seed_nodes=("node-2:9001",),
     )
-    grant.keep(tmp_path, made)
+    join_grant.keep(tmp_path, made)
     return made
 
 
@@ -43,26 +43,26 @@ def _settings(data_dir, **more):
 
 
 def test_it_is_kept_for_the_owner_alone_and_opened_with_the_same_key(tmp_path, given):
-    assert grant.is_kept(tmp_path)
-    found = grant.load(tmp_path)
+    assert join_grant.is_kept(tmp_path)
+    found = join_grant.load(tmp_path)
 
     assert found == given
     assert found.secret(KEY) == SECRET
-    assert (tmp_path / grant.FILE_NAME).stat().st_mode & 0o077 == 0
+    assert (tmp_path / join_grant.FILE_NAME).stat().st_mode & 0o077 == 0
     with pytest.raises(SettingError, match="sealed with another key"):
         found.secret("other" * 10)
 
 
 def test_a_node_that_never_joined_by_a_token_has_none(tmp_path):
-    assert grant.load(tmp_path) is None
-    assert not grant.is_kept(tmp_path)
+    assert join_grant.load(tmp_path) is None
+    assert not join_grant.is_kept(tmp_path)
 
 
 def test_a_damaged_file_stops_the_start(tmp_path):
-    (tmp_path / grant.FILE_NAME).write_text("{}")
+    (tmp_path / join_grant.FILE_NAME).write_text("{}")
 
     with pytest.raises(SettingError, match="cannot be read"):
-        grant.load(tmp_path)
+        join_grant.load(tmp_path)
 
 
 def test_a_node_that_was_let_in_needs_no_further_settings(tmp_path, given):

@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from rs3gw.common import request_ids
-from rs3gw.common.log_lines import JsonFormatter, LineFormatter, fields
+from rs3gw.common.logs import request_ids
+from rs3gw.common.logs.log_lines import JsonFormatter, LineFormatter, fields
 
 HOSTILE = [
     'a\n{"level":"error","message":"forged"}',

@@ -5,7 +5,7 @@ from uuid import UUID
 
 import pytest
 
-from rs3gw.common import request_ids
+from rs3gw.common.logs import request_ids
 
 TRACE, SPAN = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 

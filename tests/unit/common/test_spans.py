@@ -6,7 +6,8 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
-from rs3gw.common import clock, identity, request_ids, spans
+from rs3gw.common import clock, identity
+from rs3gw.common.logs import request_ids, spans
 
 CLIENT = "00f067aa0ba902b7"
 PARENT = f"00-4bf92f3577b34da6a3ce929d0e0e4736-{CLIENT}-01"

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from rs3gw.common.visible_text import shown
+from rs3gw.console.visible_text import shown
 
 
 @pytest.mark.parametrize(

@@ -9,8 +9,8 @@ from rs3gw.alerts.core.decisions import Facts, Notification, Standing, decide
 from rs3gw.alerts.core.episodes import Span
 from rs3gw.alerts.core.measures import Unit
 from rs3gw.alerts.core.rules import DEFAULTS, check
+from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import SettingError
-from rs3gw.common.mail_server import mail_server
 from tests.monitoring import alerts
 
 # Only the web process counts these, or nobody who could tell.

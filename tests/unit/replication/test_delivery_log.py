@@ -5,9 +5,10 @@ import pytest
 from replication.core.events import ReplicationEvent
 from replication.log import deliveries
 from replication.log.core.lanes import ParkPlan, RetryPlan, Settlement
-from replication.log.outbox import LogEntry
+from replication.log.event_log import LogEntry
 from replication.models import Lane
-from rs3gw.common import clock, request_ids
+from rs3gw.common import clock
+from rs3gw.common.logs import request_ids
 from rs3gw.common.vector_clock import VectorClock
 
 LANE = Lane(destination_kind="region", destination="eu-west-1", shard=2)

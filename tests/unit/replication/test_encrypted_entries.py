@@ -8,8 +8,8 @@ import pytest
 
 from replication.core.events import ReplicationEvent
 from replication.log.entries import entry_event, event_bodies, event_entry
+from rs3gw.storage.core.encrypted_bodies import sealed_size
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
-from rs3gw.storage.core.sealed import sealed_size
 from rs3gw.storage.models import Bucket
 
 SSE_S3 = {"alg": "AES256", "key_id": "a", "key": "d3JhcHBlZA=="}

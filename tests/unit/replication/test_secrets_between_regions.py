@@ -4,7 +4,7 @@ import pytest
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.regions import secrets_between_regions
-from rs3gw.common import keyring
+from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import SealError
 
 DATA_KEY, PAIR = bytes(range(32)), "p" * 40

@@ -11,6 +11,7 @@ import pytest
 
 from cluster.core.gossip import GossipMessage, GossipReply, message_from_json, reply_from_json
 from cluster.core.membership import Membership
+from cluster.request_signing import PeerRequest, sign, verify
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core import frames
 from replication.log.core.envelope import (
@@ -22,8 +23,7 @@ from replication.log.core.envelope import (
     encode_results,
 )
 from replication.log.core.frames import LinkKey
-from rs3gw.common.secretbox import unseal_with
-from rs3gw.common.signing import PeerRequest, sign, verify
+from rs3gw.common.crypto.secretbox import unseal_with
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.siblings import Newer
 from tests.unit.cluster.nodes import record

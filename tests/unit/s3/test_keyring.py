@@ -4,7 +4,7 @@ import base64
 
 import pytest
 
-from rs3gw.common import keyring
+from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import SealError, SettingError
 
 DATA_KEY = bytes(range(32))

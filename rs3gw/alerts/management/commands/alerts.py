@@ -7,8 +7,8 @@ from django.core.management.base import CommandError
 
 from rs3gw.alerts import selectors, services
 from rs3gw.alerts.selectors import RuleState
-from rs3gw.common.env import parse_duration
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json, table
+from rs3gw.common.environment.env import parse_duration
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, table
 
 COLUMNS = ("RULE", "STATE", "NOW", "ABOUT", "FIRES", "LAST 7 DAYS")
 

@@ -9,7 +9,7 @@ from django.core.management.base import CommandError
 from rs3gw.audit import services
 from rs3gw.audit.api.views import AuditSerializer, FindingSerializer
 from rs3gw.audit.models import AuditEntry
-from rs3gw.common.report import ReportCommand, add_json, table
+from rs3gw.common.management_command import ReportCommand, add_json, table
 
 COLUMNS = ("NUMBER", "WHEN", "WHO", "OUTCOME", "ACTION")
 

@@ -10,7 +10,7 @@ from django.core.management.base import CommandError
 from rs3gw.backup import services
 from rs3gw.backup.keys import BackupKey, read_key
 from rs3gw.backup.services import Summary
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.common.units import format_bytes
 
 

@@ -7,8 +7,9 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from rs3gw.common import env, identity
-from rs3gw.common.report import ReportCommand, add_json, confirm
+from rs3gw.common import identity
+from rs3gw.common.environment import env
+from rs3gw.common.management_command import ReportCommand, add_json, confirm
 from rs3gw.config import services
 from rs3gw.config.api import PlanSerializer
 from rs3gw.config.core import plan_text

@@ -8,7 +8,7 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from rs3gw.common.report import AUTHOR, ReportCommand, add_json, secret_in
+from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, secret_in
 from rs3gw.common.units import parse_size
 from rs3gw.minio import services
 from rs3gw.minio.core.exports import UNPACKED_BYTES_MAX

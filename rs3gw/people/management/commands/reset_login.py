@@ -6,7 +6,7 @@ from typing import Any
 from django.contrib.auth import get_user_model
 from django.core.management.base import CommandError, CommandParser
 
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role
 

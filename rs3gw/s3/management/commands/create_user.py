@@ -7,7 +7,7 @@ from typing import Any
 from django.core.management.base import CommandError, CommandParser
 
 from rs3gw.common import identity
-from rs3gw.common.report import ReportCommand, add_json, secret_in
+from rs3gw.common.management_command import ReportCommand, add_json, secret_in
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.models import AccessKey, S3User
 

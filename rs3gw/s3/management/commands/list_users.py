@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
-from rs3gw.common.report import ReportCommand, table
+from rs3gw.common.management_command import ReportCommand, table
 from rs3gw.s3.models import AccessKey, S3User
 
 COLUMNS = ("USER", "ACCOUNT", "STATE", "KEYS", "NAME", "E-MAIL")

@@ -7,7 +7,7 @@ from django.core.management.commands.check import Command as DjangosCheck
 
 from replication.management.commands.region_test import check_lines
 from replication.regions.core.region_checks import Verdict, worst
-from rs3gw.common.report import ReportCommand, add_json
+from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.server import upgrade
 
 

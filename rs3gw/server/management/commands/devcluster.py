@@ -9,7 +9,7 @@ from typing import Any
 from django.core.management.base import CommandError, CommandParser
 
 from rs3gw.common import clock
-from rs3gw.common.report import ReportCommand, add_json, table
+from rs3gw.common.management_command import ReportCommand, add_json, table
 from rs3gw.common.stopping import POLL_SECONDS, StopSignals
 from rs3gw.server.devcluster import control
 from rs3gw.server.devcluster.plan import Options, parse_topology

@@ -3,7 +3,7 @@
 from dataclasses import asdict
 from typing import Any
 
-from rs3gw.common.report import ReportCommand
+from rs3gw.common.management_command import ReportCommand
 from rs3gw.server import first_start
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
-from rs3gw.common.report import ReportCommand
+from rs3gw.common.management_command import ReportCommand
 from rs3gw.server import resealing
 
 REPORTED_ROWS = 10_000

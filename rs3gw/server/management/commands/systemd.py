@@ -4,8 +4,8 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
+from rs3gw.common.environment.systemd_node import SETTINGS
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.systemd_node import SETTINGS
 from rs3gw.server import systemd
 
 

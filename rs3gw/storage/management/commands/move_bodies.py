@@ -7,9 +7,9 @@ from django.core.management.base import CommandError
 
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.report import ReportCommand
+from rs3gw.common.management_command import ReportCommand
 from rs3gw.common.units import format_bytes
-from rs3gw.storage import relocation
+from rs3gw.storage import move_bodies
 
 PROGRESS_SECONDS = 2.0
 
@@ -25,7 +25,7 @@ class Command(ReportCommand):
         bodies = size_bytes = 0
         shown_at = clock.monotonic()
         try:
-            for moved_bytes in relocation.move_all():
+            for moved_bytes in move_bodies.move_all():
                 bodies += moved_bytes > 0
                 size_bytes += moved_bytes
                 if clock.monotonic() - shown_at >= PROGRESS_SECONDS:

@@ -18,7 +18,7 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.form_fields import CountField
+from rs3gw.common.web.form_fields import CountField
 
 COUNT_MAX = 10_000
 TONES = frozenset({"ok", "warn", "bad", "info", "off"})

@@ -20,7 +20,7 @@ from django.conf import settings
 
 from replication.core.rules import PriorityClass, Rule
 from replication.core.schedule import BadLimit, Limit, parse_schedule
-from replication.log import rates
+from replication.log import lane_counters
 from replication.log.core import traffic_classes
 from replication.log.core.traffic_classes import Account, Bound, Level, Levels, Tickets, Traffic
 from replication.log.senders import Parcel
@@ -283,7 +283,7 @@ class Flow:
                 yield piece
                 with self._counting:
                     self._paced_bytes += len(piece)
-                rates.sent(self.lane.pk, len(piece), waited_seconds)
+                lane_counters.sent(self.lane.pk, len(piece), waited_seconds)
                 start += len(piece)
                 self._checkpoint()
 
@@ -295,7 +295,7 @@ class Flow:
         with self._counting:
             rest_bytes = max(0, sent_bytes - self._paced_bytes)
             self._paced_bytes = 0
-        rates.sent(self.lane.pk, rest_bytes)
+        lane_counters.sent(self.lane.pk, rest_bytes)
         if bounds := bounds_of(self.lane, self._rule):
             meter.take(bounds, self._traffic, rest_bytes)
         return sent_bytes, results
@@ -311,7 +311,7 @@ class Flow:
             if self.must_end():
                 raise Halted
             clock.sleep(min(seconds, WAIT_SECONDS_MAX))
-        rates.sent(self.lane.pk, 0, clock.monotonic() - began)
+        lane_counters.sent(self.lane.pk, 0, clock.monotonic() - began)
 
     def _wait(
         self, bounds: Sequence[Bound], size_bytes: int, must_end: Callable[[], bool]
@@ -333,10 +333,10 @@ class Flow:
 
     def _checkpoint(self) -> None:
         """Once a second, save the progress and stop if an operator has paused the transfer."""
-        if rates.is_due(self.lane.pk):
+        if lane_counters.is_due(self.lane.pk):
             # A large body may take hours, but the destination is answering.
             Lane.objects.filter(pk=self.lane.pk).update(
-                last_success_at=clock.utcnow(), **rates.unsaved(self.lane)
+                last_success_at=clock.utcnow(), **lane_counters.unsaved(self.lane)
             )
             if self._is_stopped():
                 raise Halted
@@ -374,7 +374,7 @@ def saved(size_bytes: int) -> None:
     """Count the bytes that compression saves."""
     flow = _current.get()
     if flow is not None:
-        rates.saved(flow.lane.pk, size_bytes)
+        lane_counters.saved(flow.lane.pk, size_bytes)
 
 
 def paced(chunks: Iterable[bytes], *, is_whole: bool = False) -> Iterable[bytes]:

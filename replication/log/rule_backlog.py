@@ -14,7 +14,7 @@ from django.conf import settings
 from django.db.models import Case, Count, Exists, Min, OuterRef, Q, Sum, Value, When
 
 from replication.core.rules import OnExit, Rule, by_rank, choose, choose_leaving
-from replication.log import other_regions, outbox
+from replication.log import event_log, region_hooks
 from replication.models import BucketReplicationConfig, Lane, ReplicationEventRecord, RulePause
 from rs3gw.common import clock
 
@@ -47,7 +47,7 @@ class Counter:
         self._ranked: dict[str, list[Rule]] = defaultdict(list)
         for rule in by_rank(row.to_rule() for row in rows):
             self._ranked[rule.region].append(rule)
-        self._sharing = () if bucket else other_regions.known().with_shared_settings()
+        self._sharing = () if bucket else region_hooks.known().with_shared_settings()
 
     def by_rule(self, lane: Lane, paused_at: Mapping[str, int] | None = None) -> dict[str, Unsent]:
         """Return what each rule selects after a lane's cursor, or after where it was paused."""
@@ -60,7 +60,7 @@ class Counter:
         ]
         is_shared = None
         if lane.destination in self._sharing:
-            is_shared = other_regions.known().shared_events(lane.destination)
+            is_shared = region_hooks.known().shared_events(lane.destination)
             cases.append(When(bucket="", position__gt=lane.cursor, then=Value(SHARED_SETTINGS)))
         if not cases:
             return {}
@@ -68,7 +68,7 @@ class Counter:
         likely = log.annotate(rule=Case(*cases)).filter(rule__isnull=False)
         dates = dict(likely.order_by("position").values_list("pk", "created_at")[:JUDGED_MAX])
         unsent: dict[str, Unsent] = defaultdict(Unsent)
-        for entry in outbox.read_rows(list(dates)):
+        for entry in event_log.read_rows(list(dates)):
             event, position = entry.event, max(position, entry.position)
             rules = [rule for rule in ranked if rule.bucket == event.bucket]
             rule = choose(rules, event, own_region=own_region)

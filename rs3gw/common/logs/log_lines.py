@@ -13,8 +13,9 @@ from functools import lru_cache
 from operator import itemgetter
 from typing import Any
 
-from rs3gw.common import clock, identity, request_ids
+from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import request_ids
 
 Fields = Mapping[str, Any]
 INDENT = "\n    "

@@ -15,11 +15,11 @@ from cluster import selectors as cluster_selectors
 from cluster.errors import PeerError, PeerRefused
 from cluster.peer.auth import signed
 from replication.core.rules import Rule
-from replication.log import polling
+from replication.log import ask_members
 from replication.log.errors import ControlError
 from replication.log.peer_views import refuse
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions.serving import questions
+from replication.regions.serving import region_requests
 from rs3gw.storage import commit
 from rs3gw.storage.core.names import check_bucket_name
 from rs3gw.storage.models import Bucket
@@ -40,7 +40,9 @@ def send(rule: Rule) -> None:
     """Offer a rule that is about to be saved; refuse it if a release is too old for it."""
     older = cluster_selectors.nodes_without("read-through")
     try:
-        questions.ask(rule.region, PATH, {"buckets": [*made_to(rule.region), rule.target_bucket]})
+        region_requests.ask(
+            rule.region, PATH, {"buckets": [*made_to(rule.region), rule.target_bucket]}
+        )
     except PeerError as error:
         if isinstance(error, PeerRefused) and error.status == HTTPStatus.NOT_FOUND:
             older.append(rule.region)
@@ -68,11 +70,11 @@ def save(region: str, buckets: Iterable[str]) -> None:
         commit.run(write)
 
 
-@questions.answering
-def from_region(region: str, question: questions.Question) -> bytes:
+@region_requests.answering
+def from_region(region: str, question: region_requests.Question) -> bytes:
     save(region, question["buckets"])
     body = json.dumps({"region": region, "buckets": question["buckets"]}).encode()
-    polling.notify(
+    ask_members.notify(
         cluster_selectors.registered_peers(),
         lambda client: client.request("POST", MEMBER_PATH, body=body).body,
     )

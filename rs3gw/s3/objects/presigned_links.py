@@ -6,7 +6,8 @@ from datetime import datetime, timedelta
 
 from django.conf import settings
 
-from rs3gw.common import clock, trail
+from rs3gw.common import clock
+from rs3gw.common.logs import audit_trail
 from rs3gw.s3.accounts.access_keys import secret_of, usable_keys
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.presigned_urls import Signer, presigned_url
@@ -56,7 +57,7 @@ def make_link(bucket: Bucket, wish: LinkRequest, *, endpoint: str) -> Link:
     # An upload has many links for parts; only the one that starts it is logged.
     if "uploadId" not in wish.query:
         allowed = {"method": wish.method, "expires_at": expires_at.isoformat(timespec="seconds")}
-        trail.note("link", f"{bucket.name}/{wish.key}", None, allowed)
+        audit_trail.note("link", f"{bucket.name}/{wish.key}", None, allowed)
     return Link(url, expires_at, key.access_key_id)
 
 

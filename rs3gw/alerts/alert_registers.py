@@ -5,11 +5,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from replication.log import registers
-from replication.log.publishing import put_register
+from replication.log.register_writes import put_register
 from rs3gw.alerts.core.decisions import Standing
 from rs3gw.alerts.core.rules import Rule
 from rs3gw.alerts.models import AlertChannel, AlertRule, AlertStanding
-from rs3gw.common import secretbox
+from rs3gw.common.crypto import secretbox
 
 RULE_SCOPE = "alert_rule"
 CHANNEL_SCOPE = "alert_channel"

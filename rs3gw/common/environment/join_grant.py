@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
-from rs3gw.common import secretbox
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.common.private_file import write_durably
 

@@ -21,7 +21,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from django.conf import settings
 
-from rs3gw.common import secretbox
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError, SettingError
 
 logger = logging.getLogger(__name__)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
 
-from rs3gw.common import secretbox
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
 
 PURPOSE = "join-handover"

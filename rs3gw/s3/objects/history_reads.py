@@ -5,7 +5,7 @@ They need the permissions for versions of the real bucket.
 
 from datetime import datetime
 
-from replication.repair import reads
+from replication.repair import read_repair
 from rs3gw.s3 import authorization
 from rs3gw.s3.authorization import Target
 from rs3gw.s3.core.errors import S3Error
@@ -62,7 +62,7 @@ def authorize(request: S3Request, operation: str) -> None:
 def version_at(request: S3Request, target: Target, moment: datetime) -> str:
     """Return the id of the version that a key had at a time."""
     bucket, key = target.bucket, target.key
-    reads.prepare_read(bucket, key, is_behind=request.is_behind)
+    read_repair.prepare_read(bucket, key, is_behind=request.is_behind)
     entry = history.entry_at(bucket, key, moment)
     if entry is None or target.version_id not in (None, entry.version_id):
         authorization.require(request, "s3:ListBucketVersions", Target(bucket, prefix=key))

@@ -14,7 +14,7 @@ from typing import Any, Literal, Protocol
 
 from django.utils.module_loading import import_string
 
-from rs3gw.common import request_ids
+from rs3gw.common.logs import request_ids
 
 logger = logging.getLogger(__name__)
 ENDPOINTS = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
@@ -56,7 +56,7 @@ def exporter() -> Exporter | None:
     if not any(os.environ.get(name) for name in ENDPOINTS):
         return None
     try:
-        made: Exporter = import_string("rs3gw.common.otlp.OtlpExporter")()
+        made: Exporter = import_string("rs3gw.common.logs.otlp.OtlpExporter")()
     except ImportError as error:
         logger.warning(
             "%s is set, but no spans are sent: %s. Install opentelemetry-sdk and "

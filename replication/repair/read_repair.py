@@ -15,7 +15,7 @@ from prometheus_client import Counter
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, NodeInfo
-from replication.log import backfill, consistency, polling, quorum_reads
+from replication.log import ask_members, backfill, consistency, quorum_reads
 from replication.log.core.consistency import ReadMode
 from replication.log.core.envelope import MalformedBatch, decode_batch
 from replication.log.errors import ReadRefused
@@ -125,7 +125,7 @@ def _take_bucket(data: bytes) -> bool:
 
 def _ask(peers: list[NodeInfo], method: str, path: str, body: bytes) -> list[bytes]:
     """Return the non-empty answers that arrive in time."""
-    answers = polling.ask(
+    answers = ask_members.ask(
         peers,
         lambda client: client.request(method, path, body=body, timeout_seconds=ASK_SECONDS).body,
         is_enough=lambda answers: len(answers) >= len(peers),

@@ -12,7 +12,7 @@ from opentelemetry.sdk.trace.export import BatchSpanProcessor
 from opentelemetry.sdk.trace.id_generator import IdGenerator
 
 from rs3gw.common import clock, identity
-from rs3gw.common.spans import Work
+from rs3gw.common.logs.spans import Work
 
 # A large batch links to only some of its requests.
 LINKS_MAX = 32

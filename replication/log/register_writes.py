@@ -6,9 +6,10 @@ from dataclasses import replace
 from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import engine, outbox, registers
+from replication.log import engine, event_log, registers
 from replication.log.doorbell import doorbell
-from rs3gw.common import clock, hlc, identity, request_ids
+from rs3gw.common import clock, hlc, identity
+from rs3gw.common.logs import request_ids
 from rs3gw.storage import commit, rows
 from rs3gw.storage.core.siblings import Stamp
 
@@ -29,7 +30,7 @@ def put_register(*, scope: str, name: str, value: registers.Value, author: str =
         registers.write(scope, name, value, stamp=stamp, author=author)
         payload = {"scope": scope, "name": name, "value": value, "author": author}
         event = replace(local_event(kind, stamp, payload), key=f"{scope}/{name}")
-        outbox.append(event, shard=CONTROL_SHARD, position=position)
+        event_log.append(event, shard=CONTROL_SHARD, position=position)
 
     commit.run(change)
     # Settings never wait for a quorum: an operator must be able to act while nodes are down.

@@ -5,7 +5,8 @@ from typing import Any
 
 from django.conf import settings
 
-from rs3gw.common import clock, log_lines
+from rs3gw.common import clock
+from rs3gw.common.logs import log_lines
 
 logger = logging.getLogger("rs3gw.access")
 READS = frozenset({"GET", "HEAD", "OPTIONS"})

@@ -11,8 +11,8 @@ import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
+from rs3gw.common.crypto.secretbox import derive_key
 from rs3gw.common.errors import SignatureError
-from rs3gw.common.secretbox import derive_key
 
 WINDOW_SECONDS = 300
 NONCES_MAX = 200_000

@@ -1,0 +1,1 @@
+"""Encryption of secrets, and of the keys of objects."""
