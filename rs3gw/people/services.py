@@ -11,6 +11,7 @@ from allauth.mfa.models import Authenticator
 from django.conf import settings
 from django.contrib.auth.models import Group, Permission, User
 from django.core.exceptions import ValidationError
+from django.db import connection
 from django.http import HttpRequest
 
 from rs3gw.common import clock
@@ -137,6 +138,9 @@ def set_role(user: User, role: Role | None) -> None:
 
 def write_roles(**_signal: object) -> None:
     """Update the permissions of the role groups; runs after each migration."""
+    # `migrate APP` on an empty database creates only the tables of that app.
+    if Permission._meta.db_table not in connection.introspection.table_names():
+        return
     permissions = {
         f"{row.content_type.app_label}.{row.codename}": row
         for row in Permission.objects.select_related("content_type")

@@ -66,3 +66,7 @@ def test_a_plan_creates_nothing(tmp_path):
 
     assert "storage.0001_initial" in migrate(url, "--plan")
     assert "Created the tables" in migrate(url)
+
+
+def test_one_app_can_be_migrated_before_the_others(tmp_path):
+    assert "Applying cluster.0001_initial" in migrate(f"sqlite://{tmp_path}/part", "cluster")
