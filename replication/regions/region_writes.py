@@ -226,7 +226,7 @@ def _start_jobs(former: Rule | None, wanted: Rule, removal: Order | None, author
 
 def _removes_copies(former: Rule, wanted: Rule, left: Left | None) -> bool:
     """Return whether an edit leaves copies to remove; raise `ObjectsLeave` if nobody decided."""
-    if left is Left.KEEP:
+    if left == Left.KEEP:
         return False
     unmatched = preview.leaving(wanted)
     if unmatched.is_any and left is None:

@@ -7,7 +7,7 @@ XOR, so a reverse rule finds the original bucket.
 
 import hashlib
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence, Sized
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from typing import Any
@@ -96,7 +96,7 @@ def check_rule(rule: Rule, others: Iterable[Rule]) -> None:
 
 def check_steps(steps: Sequence[Step], objects: ReplicationFilter) -> None:
     """Raise `BadTransform` if a step is unknown, incomplete, or would give two keys one name."""
-    if not isinstance(steps, Sequence):
+    if not isinstance(steps, Sized):
         raise BadTransform("transforms must be a list")
     if len(steps) > STEPS_MAX:
         raise BadTransform(f"a rule has at most {STEPS_MAX} transforms")

@@ -107,7 +107,7 @@ def _preview(form: RuleForm) -> dict[str, Any]:
         if set(form.errors) - {"title"}:
             return {"planned": None}
         rule = form.to_rule()
-    if rule is None:
+    if rule is None or rule.clears_at > rule.threshold:
         return {"planned": None}
     periods = selectors.would_have_fired(rule)
     return {

@@ -28,7 +28,7 @@ def sentence(rule: Rule, standing: Standing) -> str:
 
 
 def document(rule: Rule, step: Step, origin: Mapping[str, str]) -> dict[str, Any]:
-    """Return the message about a step; `origin` says when and where it was format_value."""
+    """Return the message about a step; `origin` says when and where it was written."""
     standing, notification = step.standing, step.notification or Notification.FIRES
     return {
         "kind": str(notification),

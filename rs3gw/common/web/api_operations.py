@@ -54,6 +54,8 @@ def operation(
                 result = method(view, request, **path)
             else:
                 form = request_serializer(data=request.data if body else request.query_params)
+                if body:
+                    _skip_omitted_booleans(form)
                 form.is_valid(raise_exception=True)
                 result = method(view, request, dict(form.validated_data), **path)
             if isinstance(result, Response):
@@ -63,6 +65,13 @@ def operation(
         return describe(respond)  # type: ignore[no-any-return,unused-ignore]
 
     return decorate
+
+
+def _skip_omitted_booleans(form: Serializer) -> None:
+    """REST framework reads a boolean that form data leaves out as an unticked check box."""
+    for field in form.fields.values():
+        if isinstance(field, serializers.BooleanField) and not field.required:
+            field.default_empty_html = serializers.empty
 
 
 def serializer_of(kind: type, name: str = "", /, **help_texts: str) -> type[Serializer]:

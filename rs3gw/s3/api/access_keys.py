@@ -8,7 +8,7 @@ from rest_framework.response import Response
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts.access_keys import OVERLAP_SECONDS_MAX
-from rs3gw.s3.api.serializers import OptionalBooleanField, author_of
+from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.models import AccessKey
 
 _POLICY_HELP = "JSON that limits the key to a part of what its user may do; blank for no limit."
@@ -59,7 +59,7 @@ class CreatedAccessKeySerializer(AccessKeySerializer):
 class ChangeAccessKeySerializer(Serializer):
     """The fields of a key that can be changed."""
 
-    is_enabled = OptionalBooleanField(required=False)
+    is_enabled = serializers.BooleanField(required=False)
     policy = serializers.CharField(required=False, allow_blank=True, help_text=_POLICY_HELP)
     ends_at = serializers.DateTimeField(
         required=False, allow_null=True, help_text="It is refused from then on; null for never."

@@ -9,7 +9,7 @@ from rest_framework.response import Response
 
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import policies, users
-from rs3gw.s3.api.serializers import OptionalBooleanField, author_of
+from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.api.users import PolicyTextSerializer, names_field
 from rs3gw.s3.models import S3Group, S3Policy, S3User
 
@@ -38,7 +38,7 @@ class ChangeS3GroupSerializer(Serializer):
 
     attached_policies = names_field("Names of its policies.")
     members = names_field("IDs of its users.")
-    is_enabled = OptionalBooleanField(required=False)
+    is_enabled = serializers.BooleanField(required=False)
 
 
 class S3GroupSerializer(Serializer):

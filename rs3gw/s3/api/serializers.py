@@ -12,12 +12,6 @@ from rs3gw.s3.core.signature_v4 import EXPIRES_SECONDS_MAX
 PAGE_MAX = 1000
 
 
-class OptionalBooleanField(serializers.BooleanField):
-    """A form that omits it changes nothing, unlike an unticked check box."""
-
-    default_empty_html: Any = serializers.empty
-
-
 def author_of(request: Request) -> str:
     """Return the name of the user, for the audit log."""
     return request.user.get_username()

@@ -8,7 +8,7 @@ from rest_framework.response import Response
 
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import users
-from rs3gw.s3.api.serializers import OptionalBooleanField, author_of
+from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.models import S3User
 from rs3gw.storage.quota_fields import QuotaSerializer, wanted_quota
 
@@ -63,7 +63,7 @@ class ChangeS3UserSerializer(QuotaSerializer):
 
     display_name = serializers.CharField(required=False, allow_blank=True)
     email = serializers.CharField(required=False, allow_blank=True)
-    is_enabled = OptionalBooleanField(required=False)
+    is_enabled = serializers.BooleanField(required=False)
     attached_policies = names_field("Names of its named policies.")
     groups = names_field("Names of its groups.")
 

@@ -229,6 +229,14 @@ def test_a_person_who_is_created_as_blocked_is_blocked(api):
     assert not User.objects.get(username="ben").is_active
 
 
+def test_form_data_changes_only_what_it_names(api):
+    form = "application/x-www-form-urlencoded"
+    made = api.post("/api/people/", "username=ben&role=viewer&needs_second_factor=true", form)
+    assert made.json()["is_active"]
+    changed = api.patch("/api/people/ben/", "email=ben@example.org", form).json()
+    assert changed["is_active"] and changed["needs_second_factor"]
+
+
 def test_people_are_managed_in_the_admin(console, operator):
     new = {"username": "ben", "password1": PASSWORD, "password2": PASSWORD, "role": "operator"}
     made = console.post("/admin/auth/user/add/", {**new, "usable_password": "true"})
