@@ -99,9 +99,9 @@ CATALOGUE: dict[Cause, Advice] = {
         "Free some space there. Waiting changes are kept and sent automatically.",
     ),
     Cause.UNTRUSTED: Advice(
-        "{it} has an untrusted certificate",
-        "This node does not trust its certificate, or another server answers at its address. "
-        "Test the connection to find out which.",
+        "{it} and this node do not trust each other",
+        "If it is a node, one of the two is no longer a member: see Nodes. If it is an S3 region, "
+        "this node does not trust its certificate: test the connection.",
     ),
     Cause.CLOCK_SKEW: Advice(
         "the writer's clock is further ahead than {it} accepts",

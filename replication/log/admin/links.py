@@ -23,7 +23,7 @@ CAUSES = {
     Outcome.FAILED: "It answers with errors",
     Outcome.CONFIG_ERROR: "It refuses this node: check secrets and pairing keys",
     Outcome.PEER_FULL: "It is out of disk space",
-    Outcome.UNTRUSTED: "It does not count this node as a member",
+    Outcome.UNTRUSTED: "One side is no longer a member, or its certificate is not trusted",
     Outcome.NEEDS_UPGRADE: "It runs an incompatible release",
 }
 

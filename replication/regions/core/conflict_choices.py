@@ -95,7 +95,7 @@ def shortened(lines: Sequence[Line]) -> list[Line]:
 
 
 def rule_like(chosen: int, values: Sequence[Candidate]) -> str:
-    """Return a rule of `storage.core.conflict_preferences` that picks `values[chosen]`; "" if none does."""
+    """Return a rule of `conflict_preferences` that picks `values[chosen]`; "" if none does."""
     kept = values[chosen]
     others = [value for index, value in enumerate(values) if index != chosen]
     if kept.is_delete or not others:
