@@ -25,7 +25,7 @@ from cluster.core.node import (
 )
 from cluster.core.removal import Removal, Removals
 from cluster.models import Node, NodeTransition, PeerView, RemovedNode, SeedContact
-from rs3gw.common import clock, database, identity, shared
+from rs3gw.common import clock, database, identity, shared_state
 from rs3gw.common.prepared_query import prepared
 
 SNAPSHOT_SECONDS = 0.5
@@ -109,7 +109,7 @@ class _Cache:
         self._last_read: tuple[object, Snapshot] | None = None
         self._lock = threading.Lock()
         # Changes when any web process has changed the table.
-        self._version = shared.numbers()
+        self._version = shared_state.numbers()
         self._read_version = 0
 
     def get(self) -> Snapshot:
@@ -147,7 +147,7 @@ class _Cache:
 
     def clear(self) -> None:
         self._snapshot = self._last_read = None
-        shared.renew(self._version)
+        shared_state.renew(self._version)
 
 
 _cache = _Cache()

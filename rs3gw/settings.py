@@ -36,8 +36,8 @@ from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import SettingError
 from rs3gw.common.installation import HOME, IS_INSTALLED
 from rs3gw.common.web.forwarded import THIS_MACHINE, networks
-from rs3gw.framework import *  # noqa: F403  (Django reads them here)
-from rs3gw.framework import logging_at, single_sign_on
+from rs3gw.django_settings import *  # noqa: F403  (Django reads them here)
+from rs3gw.django_settings import logging_at, single_sign_on
 from rs3gw.people.core.roles import Role
 from rs3gw.version import VERSION as RS3GW_VERSION  # noqa: F401  (others read it here)
 

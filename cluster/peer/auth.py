@@ -20,7 +20,7 @@ from cluster.core import certificate_names, protocol
 from cluster.core.node import Lifecycle
 from cluster.core.removal import Removal
 from cluster.request_signing import NonceCache, PeerRequest, body_sha256
-from rs3gw.common import clock, shared
+from rs3gw.common import clock, shared_state
 from rs3gw.common.errors import Rs3gwError, SignatureError
 from rs3gw.common.logs import request_ids
 
@@ -35,7 +35,7 @@ EMPTY_SHA256 = body_sha256(b"")
 
 PeerView = Callable[..., HttpResponseBase]
 _resolvers: dict[str, Callable[[str], Sequence[str]]] = {}
-_nonces = shared.in_supervisor(__name__, NonceCache())
+_nonces = shared_state.in_supervisor(__name__, NonceCache())
 _other_cluster_logged_at = float("-inf")
 
 

@@ -11,7 +11,7 @@ from cluster.core.membership import MalformedMessage
 from cluster.peer.auth import problem, signed
 from cluster.peer.views import answer_json
 from cluster.services import token_admission
-from rs3gw.common import clock, shared
+from rs3gw.common import clock, shared_state
 from rs3gw.common.errors import Rs3gwError
 
 SCOPE = "join"
@@ -43,7 +43,7 @@ class Allowance:
         return True
 
 
-_allowance = shared.in_supervisor(__name__, Allowance(REQUESTS_PER_MINUTE))
+_allowance = shared_state.in_supervisor(__name__, Allowance(REQUESTS_PER_MINUTE))
 _counting = threading.Lock()
 
 

@@ -22,7 +22,7 @@ from replication.log.core.link_reports import (
 )
 from replication.log.selectors import LaneStatus
 from replication.models import DestinationKind, LaneState, ReplicationRegion, ToldLinks
-from rs3gw.common import clock, shared
+from rs3gw.common import clock, shared_state
 from rs3gw.common.cache import Expiring
 
 logger = logging.getLogger(__name__)
@@ -50,7 +50,7 @@ class LinkReport:
     nodes: tuple[int, int] = (0, 0)
 
 
-_written: dict[str, tuple[float, list[ReportedLink]]] = shared.in_supervisor(__name__, {})
+_written: dict[str, tuple[float, list[ReportedLink]]] = shared_state.in_supervisor(__name__, {})
 
 
 def forget() -> None:

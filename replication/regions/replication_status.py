@@ -35,7 +35,7 @@ from replication.regions.core.replication_status import (
     report_from_json,
     report_to_json,
 )
-from rs3gw.common import clock, database, hlc, identity, shared
+from rs3gw.common import clock, database, hlc, identity, shared_state
 from rs3gw.common.cache import Expiring
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.objects import Entry
@@ -189,7 +189,7 @@ class _Reports:
         reports = self._all()
         if reports.get(disk) != report:
             _newest.update({disk: report})
-            shared.renew(_newest_version)
+            shared_state.renew(_newest_version)
         with self._lock:
             stored_at, stored = self._stored.get(disk, (float("-inf"), reports.get(disk, {})))
             now = clock.monotonic()
@@ -219,8 +219,8 @@ class _Reports:
 
 
 # Gossip reaches one web process, and clients ask any.
-_newest: dict[int, Report] = shared.in_supervisor(__name__, {})
-_newest_version = shared.numbers()
+_newest: dict[int, Report] = shared_state.in_supervisor(__name__, {})
+_newest_version = shared_state.numbers()
 _reports = _Reports()
 
 

@@ -24,7 +24,7 @@ from replication.log.core.applied import AppliedRanges
 from replication.log.errors import ReadRefused
 from replication.log.transport import FRONTIER_PATH
 from replication.repair.core.catch_up import Applied, CatchUp, count, lack_of, still_lacking
-from rs3gw.common import clock, identity, shared
+from rs3gw.common import clock, identity, shared_state
 from rs3gw.common.database import release_connections
 from rs3gw.storage.models import Bucket
 
@@ -55,7 +55,7 @@ class _Watch:
         self._due_at = float("inf")
         self._is_cut_off = False
         self._after_start: CatchUp | None = None
-        self._is_node_current = shared.numbers()
+        self._is_node_current = shared_state.numbers()
 
     def start(self) -> None:
         """Start the watcher thread, assuming that this process has missed changes."""

@@ -19,7 +19,7 @@ from replication.log.peer_views import sender_of
 from replication.log.quorum_reads import claims
 from replication.models import DropMark, HealingItem
 from replication.repair import catch_up, index_repair, returned_members
-from replication.repair.anti_entropy import answers
+from replication.repair.anti_entropy import index_queries
 from replication.repair.anti_entropy.compare import DOTS_AT_ONCE
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
@@ -124,8 +124,8 @@ def _require_current(request: HttpRequest) -> None:
 def digest(request: HttpRequest) -> HttpResponse:
     """Answer a question of a node that compares its index with this one."""
     with _parsing():
-        question = answers.Question.from_json(json.loads(_body(request)))
-    return JsonResponse(answers.answer(question))
+        question = index_queries.Question.from_json(json.loads(_body(request)))
+    return JsonResponse(index_queries.answer(question))
 
 
 @_for_members

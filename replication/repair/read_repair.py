@@ -22,7 +22,7 @@ from replication.log.errors import ReadRefused
 from replication.log.selectors import frontiers
 from replication.repair import catch_up
 from replication.repair.core.missing_changes import Shortfall
-from rs3gw.common import clock, shared
+from rs3gw.common import clock, shared_state
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
@@ -37,7 +37,7 @@ _asked = Counter(
 
 
 # The changes that this node lacks; threads of both ports use it.
-_shortfall = shared.in_supervisor(__name__, Shortfall(clock.monotonic()))
+_shortfall = shared_state.in_supervisor(__name__, Shortfall(clock.monotonic()))
 _lock = threading.Lock()
 
 

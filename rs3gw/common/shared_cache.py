@@ -5,9 +5,11 @@ from typing import Any
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
 from django.core.cache.backends.locmem import LocMemCache
 
-from rs3gw.common import shared
+from rs3gw.common import shared_state
 
-_cache = shared.in_supervisor(__name__, LocMemCache("shared", {"OPTIONS": {"MAX_ENTRIES": 10_000}}))
+_cache = shared_state.in_supervisor(
+    __name__, LocMemCache("shared", {"OPTIONS": {"MAX_ENTRIES": 10_000}})
+)
 
 
 class SharedCache(BaseCache):

@@ -37,7 +37,7 @@ from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.console.core.buttons import Button, open_list
-from rs3gw.console.core.facts import NodeFacts
+from rs3gw.console.core.overview_states import NodeFacts
 from rs3gw.console.states import node_facts
 from rs3gw.console.tiles import Tile
 from rs3gw.storage.selectors import whole_usage

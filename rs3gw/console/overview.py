@@ -38,7 +38,6 @@ from rs3gw.common.web.pages import respond
 from rs3gw.console import replication_map, work
 from rs3gw.console.core.buttons import Button, retry_parked
 from rs3gw.console.core.charts import Chart, Spark, lag_chart, spark
-from rs3gw.console.core.facts import LinkFacts
 from rs3gw.console.core.findings import (
     TONES_WORST_FIRST,
     Finding,
@@ -48,6 +47,7 @@ from rs3gw.console.core.findings import (
     verdict,
     waits,
 )
+from rs3gw.console.core.overview_states import LinkFacts
 from rs3gw.console.first_steps import first_steps
 from rs3gw.console.risks import risks
 from rs3gw.console.states import link_facts, node_facts, reported_links

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from prometheus_client import REGISTRY, Metric
 from prometheus_client.samples import Sample
 
-from rs3gw.common import clock, shared
+from rs3gw.common import clock, shared_state
 
 logger = logging.getLogger(__name__)
 WAIT_SECONDS_MAX = 2.0
@@ -56,7 +56,7 @@ class Reports:
         return [f for _, _, families in self._latest.values() for f in families] + self._of_dead
 
 
-_reports = shared.in_supervisor(__name__, Reports())
+_reports = shared_state.in_supervisor(__name__, Reports())
 _wakers: list[int] = []
 
 
@@ -70,7 +70,7 @@ def start_reporting(number: int) -> None:
         while os.eventfd_read(_wakers[number]):
             try:
                 _reports.add(number, os.getpid(), clock.monotonic(), list(REGISTRY.collect()))
-            except (shared.SupervisorSilent, OSError):
+            except (shared_state.SupervisorSilent, OSError):
                 logger.exception("web process %d cannot report its metrics", number)
 
     threading.Thread(target=report, name="metrics", daemon=True).start()

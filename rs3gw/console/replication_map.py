@@ -9,9 +9,9 @@ from django.conf import settings
 from replication.log.link_reports import LinkReport
 from replication.models import RegionKind, ReplicationRegion
 from rs3gw.common.units import format_bytes, format_duration, format_rate
-from rs3gw.console.core.facts import LinkFacts, LinkState, NodeFacts
 from rs3gw.console.core.findings import TONES_WORST_FIRST, changes
 from rs3gw.console.core.map_drawing import RING_MAX, Matrix, Place, Ring, Route, matrix, ring
+from rs3gw.console.core.overview_states import LinkFacts, LinkState, NodeFacts
 from rs3gw.console.states import facts_of
 
 NODE_PAGE = "admin:nodes"

@@ -17,8 +17,8 @@ from rs3gw.common import clock
 from rs3gw.common.units import format_bytes
 from rs3gw.console import nodes
 from rs3gw.console.core.buttons import OPEN_NODES, Button, open_list, resume_regions
-from rs3gw.console.core.facts import LinkFacts
 from rs3gw.console.core.findings import Finding, changes
+from rs3gw.console.core.overview_states import LinkFacts
 from rs3gw.console.work import Work
 from rs3gw.storage import quota_usage
 

@@ -12,7 +12,7 @@ from replication.log.core.link_reports import LinkStatus, ReportedLink
 from replication.log.link_reports import LinkReport
 from replication.regions import pauses
 from rs3gw.common.build_info import release
-from rs3gw.console.core.facts import LinkFacts, NodeFacts
+from rs3gw.console.core.overview_states import LinkFacts, NodeFacts
 
 NODE_TONES = {
     NodeState.STARTING: "info",

@@ -10,8 +10,8 @@ from replication.log.link_history import History
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.console.core.charts import Spark, spark
-from rs3gw.console.core.facts import LinkFacts
 from rs3gw.console.core.findings import Signals
+from rs3gw.console.core.overview_states import LinkFacts
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -16,7 +16,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import RateField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.minio import services
-from rs3gw.minio.order import FIELDS, Order
+from rs3gw.minio.import_request import FIELDS, Order
 from rs3gw.people.core.roles import ADMIN_ONLY
 
 PURPOSE = "minio-order"

@@ -6,7 +6,7 @@ from rest_framework.views import APIView
 from rs3gw.common.web.api_operations import Data, operation, serializer_of
 from rs3gw.common.web.api_paths import api_path
 from rs3gw.minio import services
-from rs3gw.minio.order import MinioOrderSerializer, Order
+from rs3gw.minio.import_request import MinioOrderSerializer, Order
 from rs3gw.minio.report import Item, Report
 
 serializer_of(Item, "MinioItem")

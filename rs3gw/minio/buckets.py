@@ -7,7 +7,7 @@ from replication.models import CopyJob, CopyKind, JobState, StorageClass
 from replication.regions.core.imports import Options
 from replication.regions.importing import imports
 from rs3gw.minio.core.bucket_settings import SETTINGS, UNUSED_FILE, Converter
-from rs3gw.minio.order import Order
+from rs3gw.minio.import_request import Order
 from rs3gw.minio.report import Report, Result, Skipped
 from rs3gw.notifications import targets
 from rs3gw.s3 import setting_documents

@@ -13,7 +13,7 @@ from replication.log import registers
 from rs3gw.common import clock
 from rs3gw.minio.core.exports import Iam, Key, Principal
 from rs3gw.minio.core.policies import convert
-from rs3gw.minio.order import Order
+from rs3gw.minio.import_request import Order
 from rs3gw.minio.report import Item, Report, Result, Skipped
 from rs3gw.s3.accounts import access_keys, policies, users
 from rs3gw.s3.accounts.core import checks

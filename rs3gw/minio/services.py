@@ -11,7 +11,7 @@ from replication.regions.importing.imports import exact_sources
 from rs3gw.minio.buckets import import_buckets
 from rs3gw.minio.core import exports
 from rs3gw.minio.identities import IdentityImport
-from rs3gw.minio.order import Order
+from rs3gw.minio.import_request import Order
 from rs3gw.minio.report import Report, Result
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core.checks import ROOT

@@ -6,7 +6,7 @@ from typing import Any
 from celery.signals import worker_init, worker_shutting_down
 from django.conf import settings
 
-from rs3gw.common import identity, shared, stopping
+from rs3gw.common import identity, shared_state, stopping
 from rs3gw.server import migrating, token_startup
 from rs3gw.server.broker import EmbeddedBroker
 
@@ -21,7 +21,7 @@ def prepare() -> EmbeddedBroker | None:
     if token_startup.must_join():
         token_startup.wait_for_join()
     # A supervisor has checked the tables already; that loads all migrations.
-    if not shared.has_supervisor():
+    if not shared_state.has_supervisor():
         migrating.wait_for_tables()
     identity.load()
     if settings.RS3GW_BROKER_URL:

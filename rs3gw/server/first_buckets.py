@@ -7,7 +7,7 @@ from django.conf import settings
 
 from replication.log import bucket_writes
 from replication.log.errors import WriteIndeterminate, WriteRefused
-from rs3gw.common import clock, shared, stopping
+from rs3gw.common import clock, shared_state, stopping
 from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError, SettingError
 from rs3gw.storage.core.names import check_new_bucket_name
@@ -18,7 +18,7 @@ RETRY_SECONDS = 0.5
 # A node that joins a large region copies its index first.
 WAIT_SECONDS_MAX = 3600.0
 # A web process that replaces another one must not bring back a bucket that was deleted since.
-_is_done = shared.numbers()
+_is_done = shared_state.numbers()
 
 
 def check() -> None:

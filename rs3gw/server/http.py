@@ -14,7 +14,7 @@ import threading
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from rs3gw.common import clock, shared
+from rs3gw.common import clock, shared_state
 from rs3gw.server.admission import Admission
 from rs3gw.server.channel import Channel
 from rs3gw.server.connection import Connection, ListenerState, NextStep
@@ -74,10 +74,10 @@ class Listener(ListenerState):
         self._socket = socket.create_server(address, family=family, backlog=BACKLOG)
         self._socket.setblocking(False)
         self.port: int = self._socket.getsockname()[1]
-        self._open_counts = shared.numbers(config.processes)
+        self._open_counts = shared_state.numbers(config.processes)
         # While this process leaves a connection to others: until when, and `_accepted` then.
         self._yielded: tuple[float, int] | None = None
-        self._accepted = shared.numbers()
+        self._accepted = shared_state.numbers()
         self.ready = queue.SimpleQueue()
         self._served: queue.SimpleQueue[tuple[Connection, NextStep]] = queue.SimpleQueue()
         self._parked: set[Connection] = set()

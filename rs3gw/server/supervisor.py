@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from multiprocessing.connection import Connection, Pipe, wait
 
-from rs3gw.common import clock, shared
+from rs3gw.common import clock, shared_state
 
 logger = logging.getLogger(__name__)
 RESTART_SECONDS_MIN = 2.0
@@ -25,7 +25,7 @@ FORCE_STOP = signal.SIGUSR1
 _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, FORCE_STOP)
 _PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
 _libc = ctypes.CDLL(None)
-_is_stopping = shared.numbers()
+_is_stopping = shared_state.numbers()
 
 
 def die_with_parent() -> None:
@@ -110,7 +110,7 @@ class Supervisor:
                 for number in _SIGNALS:
                     signal.signal(number, signal.SIG_DFL)
                 _libc.prctl(_PR_SET_NAME, f"rs3gw {child.name}".encode())
-                shared.connect(theirs)
+                shared_state.connect(theirs)
                 child.run()
                 sys.exit()
             child.pipe = ours
@@ -123,7 +123,7 @@ class Supervisor:
         for child in self._children:
             if child.pipe is not None and child.pipe in ready:
                 try:
-                    shared.answer_call(child.pipe)
+                    shared_state.answer_call(child.pipe)
                 except (EOFError, OSError):
                     child.pipe = None
         for number in os.read(self._signals, 256) if self._signals in ready else b"":

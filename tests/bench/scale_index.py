@@ -72,7 +72,7 @@ def measure(count):
     from django.test import Client
 
     from replication.models import IndexChange, IndexSum, IndexSumState
-    from replication.repair.anti_entropy import answers, index_sums
+    from replication.repair.anti_entropy import index_queries, index_sums
     from rs3gw.common import clock, hlc
 
     client = Client()
@@ -88,7 +88,7 @@ def measure(count):
         while not index_sums.update():
             pass
 
-    questions = [answers.Question(through, wants_sections=True)] * REPEATS
+    questions = [index_queries.Question(through, wants_sections=True)] * REPEATS
     prefix = f"new/{count}/"
     return {
         "PUT of 4 KiB": _busy_ms(_ask, _requests("PUT", prefix, body=BODY)),
@@ -96,7 +96,7 @@ def measure(count):
         f"LIST of {PAGE_KEYS} keys": _busy_ms(_ask, _requests("GET", query=some)),
         "the overview": _busy_ms(client.get, ["/admin/"] * REPEATS),
         "computing the sums of an old index, once": _busy_ms(compute_sums, [None]),
-        "comparing the index with a peer's": _busy_ms(answers.answer, questions),
+        "comparing the index with a peer's": _busy_ms(index_queries.answer, questions),
     }
 
 

@@ -5,7 +5,7 @@ import re
 import pytest
 from django.contrib.auth.models import User
 
-from rs3gw.framework import single_sign_on
+from rs3gw.django_settings import single_sign_on
 from rs3gw.people.core.roles import Role
 from rs3gw.people.services import role_of
 from tests.servers import SignOnServer

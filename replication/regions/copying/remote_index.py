@@ -17,8 +17,8 @@ from replication.core.digest import Item
 from replication.log import bucket_state
 from replication.log.senders import Original, Sender
 from replication.log.transport import PeerSender
-from replication.regions.copying import originals
-from replication.regions.copying.originals import Page
+from replication.regions.copying import local_versions
+from replication.regions.copying.local_versions import Page
 from replication.regions.core.copies import ATTRIBUTE, Answer, Span, is_older_change, sum_of
 from replication.regions.delete_guard import GuardedSender
 from rs3gw.storage import attributes, rows, selectors
@@ -122,7 +122,7 @@ def answer(region: str, question: Mapping[str, Any]) -> dict[str, object]:
     bucket = _bucket(str(question["bucket"]), incarnation)
     page = Page((), "", {})
     if bucket is not None and question["has_same_keys"] is True:
-        page = originals.read_page(bucket.pk, span.after, ROWS_MAX, until=span.until)
+        page = local_versions.read_page(bucket.pk, span.after, ROWS_MAX, until=span.until)
     their_writes = _written_by(region, page, span)
     if "items" not in question:
         return {"is_equal": not page.until and sum_of(their_writes) == (total, count)}
@@ -152,23 +152,23 @@ def _bucket(name: str, incarnation: str) -> Bucket | None:
 
 def _written_by(region: str, page: Page, span: Span) -> list[Item]:
     """Return a region's writes in a key range, up to the span's cut-off time."""
-    writers = {actor for actor, name in originals.remote_writers().items() if name == region}
+    writers = {actor for actor, name in local_versions.remote_writers().items() if name == region}
     items: list[Item] = []
     for entry in page.entries:
         if not span.since_hlc <= entry.hlc <= span.through_hlc or is_away(entry.placing):
             continue
         if entry.actor in writers:
-            items.append(originals.entry_item(entry))
+            items.append(local_versions.entry_item(entry))
         for change in page.changes.get((entry.actor, entry.seq), ()):
             if change.stamp.actor in writers and change.stamp.hlc <= span.through_hlc:
-                items.append(originals.change_item(entry, change))
+                items.append(local_versions.change_item(entry, change))
     return items
 
 
 def _lacking(bucket: Bucket | None, items: Sequence[Item]) -> set[Item]:
-    stored = originals.stored_dots([(item.actor, item.seq) for item in items])
+    stored = local_versions.stored_dots([(item.actor, item.seq) for item in items])
     lacking: set[Item] = set()
-    versions: set[originals.Dot] = set()
+    versions: set[local_versions.Dot] = set()
     for item in items:
         dot = (item.actor, item.seq)
         if item.kind != ATTRIBUTE:
@@ -193,4 +193,4 @@ def _is_new(bucket: Bucket | None, item: Item) -> bool:
 
 def _has_change(item: Item) -> bool:
     changes = attributes.read(VersionDot(item.actor, item.seq))
-    return is_older_change(item.detail, [originals.detail_of(change) for change in changes])
+    return is_older_change(item.detail, [local_versions.detail_of(change) for change in changes])

@@ -34,8 +34,8 @@ from replication.models import (
     RegionKind,
     ReplicationRegion,
 )
-from replication.regions.copying import originals
-from replication.regions.copying.originals import Page, Selection, parcel_of, tagged_hlc
+from replication.regions.copying import local_versions
+from replication.regions.copying.local_versions import Page, Selection, parcel_of, tagged_hlc
 from replication.regions.copying.sending import send
 from replication.regions.core.rewriting import choose_former, place_of, withdrawal
 from replication.regions.delete_guard import REASON
@@ -150,7 +150,7 @@ def remove_copies(turn: Turn[CopyJob], sender: Sender) -> None:
         if _has_held_deletes(job):
             turn.set_error(HELD.format(region=job.region))
             return
-        page = originals.read_page(bucket.pk, job.cursor_key, PAGE_ROWS)
+        page = local_versions.read_page(bucket.pk, job.cursor_key, PAGE_ROWS)
         parcels = list(_withdrawals(copies, page))
         failed = send(turn, sender, parcels)
         if any(REASON in answer for answer in failed.values()):
@@ -198,7 +198,7 @@ def _copies(job: CopyJob, bucket: Bucket) -> _Copies:
         former=[replace(rule, is_enabled=True) for rule in former_rules(job)],
         ranked=by_rank(rule.to_rule() for rule in rules.select_related("region")),
         shows_newest=region.kind == RegionKind.S3,
-        remote=originals.remote_writers(),
+        remote=local_versions.remote_writers(),
     )
 
 

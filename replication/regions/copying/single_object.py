@@ -22,7 +22,7 @@ from replication.models import (
     RegionKind,
     ReplicationRegion,
 )
-from replication.regions.copying import originals
+from replication.regions.copying import local_versions
 from replication.regions.copying.sending import send
 from rs3gw.storage import attributes, selectors
 from rs3gw.storage.attributes import VersionDot
@@ -80,7 +80,7 @@ def _parcel(bucket: Bucket, entry: Entry, region: str) -> Parcel:
         origin_region=_region_of(entry),
         changes=attributes.read(VersionDot(entry.actor, entry.seq)),
     )
-    return originals.parcel_of(entries.as_copy(event), _rule(bucket, region))
+    return local_versions.parcel_of(entries.as_copy(event), _rule(bucket, region))
 
 
 def _rule(bucket: Bucket, region: str) -> Rule:
@@ -92,7 +92,7 @@ def _rule(bucket: Bucket, region: str) -> Rule:
 
 
 def _region_of(entry: Entry) -> str:
-    return originals.remote_writers().get(entry.actor, settings.RS3GW_REGION)
+    return local_versions.remote_writers().get(entry.actor, settings.RS3GW_REGION)
 
 
 def _forget_old(author: str) -> None:

@@ -18,8 +18,8 @@ from replication.log import bucket_state
 from replication.log.selectors import frontiers
 from replication.log.senders import Original, Sender
 from replication.models import BucketReplicationConfig, CopyJob, CopyKind
-from replication.regions.copying import originals, remote_index, removal
-from replication.regions.copying.originals import Selection
+from replication.regions.copying import local_versions, remote_index, removal
+from replication.regions.copying.local_versions import Selection
 from replication.regions.copying.sending import send
 from replication.regions.core.copies import Answer, Span, judge
 from replication.regions.core.rewriting import route_of
@@ -38,7 +38,7 @@ NOTHING_LEFT = (
 
 @dataclass(frozen=True, slots=True)
 class _PageComparison:
-    page: originals.Page
+    page: local_versions.Page
     expected: Sequence[Original]
     answer: Answer
     differences: Sequence[Difference]
@@ -63,7 +63,7 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
         if job.cursor_bucket != selection.bucket.name:
             job.cursor_bucket, job.cursor_key = selection.bucket.name, ""
         if not job.cursor_key and not job.is_dry_run:
-            send(turn, sender, originals.settings_of(selection))
+            send(turn, sender, local_versions.settings_of(selection))
         while turn.should_continue():
             job.cursor_key = _compare_next(turn, sender, selection)
             turn.save()
@@ -79,7 +79,7 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
 def _selections(job: CopyJob) -> Iterator[Selection]:
     rows = BucketReplicationConfig.objects.filter(region__name=job.region, is_enabled=True)
     ranked = by_rank(rule.to_rule() for rule in rows.select_related("region"))
-    remote = originals.remote_writers()
+    remote = local_versions.remote_writers()
     for name in sorted({rule.bucket for rule in ranked}):
         bucket = selectors.find_bucket(name)
         if bucket is None or job.bucket not in {"", name}:
@@ -119,11 +119,11 @@ def _compare_next(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> 
 def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageComparison:
     # Read this before the page: what was applied by then and is not in the page was deleted.
     written = {a: seq for a, seq in frontiers().items() if a not in selection.remote}
-    page = originals.read_page(selection.bucket.pk, job.cursor_key, PAGE_ROWS)
+    page = local_versions.read_page(selection.bucket.pk, job.cursor_key, PAGE_ROWS)
     through = NEWEST
     if job.kind == CopyKind.VERIFY:
         through = hlc.pack(clock.now_ms() - int(settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000))
-    expected = originals.of_page(selection, page, through)
+    expected = local_versions.of_page(selection, page, through)
     span = Span(
         after=job.cursor_key,
         until=page.until,
@@ -135,7 +135,7 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
     incarnation = passage.incarnation(str(selection.bucket.incarnation))
     answer = remote_index.compare(sender, passage.other_bucket, incarnation, span, expected)
     # Two buckets may be copied to one: leave out the versions of the other one.
-    stored = originals.stored_dots([(item.actor, item.seq) for item in answer.others])
+    stored = local_versions.stored_dots([(item.actor, item.seq) for item in answer.others])
     others = tuple(item for item in answer.others if (item.actor, item.seq) not in stored)
     answer = replace(answer, others=others)
     known = {(entry.key, entry.version_id) for entry in page.entries}

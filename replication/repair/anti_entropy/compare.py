@@ -22,8 +22,8 @@ from replication.log.selectors import frontiers
 from replication.log.transport import read_frontiers
 from replication.models import Comparison
 from replication.repair import index_repair
-from replication.repair.anti_entropy import answers
-from replication.repair.anti_entropy.answers import CONTROL, KEYS_MAX, RANGES_MAX, Question
+from replication.repair.anti_entropy import index_queries
+from replication.repair.anti_entropy.index_queries import CONTROL, KEYS_MAX, RANGES_MAX, Question
 from replication.repair.core.index_sums import SPAN_ENTRIES, Range, differing
 from replication.repair.index_repair import ENTRIES_PATH
 from rs3gw.common import clock, hlc
@@ -70,7 +70,7 @@ class _Comparer:
         job = self._job
         if not job.bucket:
             job.is_control_equal = self._compare_control()
-        job.done, job.total = 0, len(answers.compared_buckets(job.bucket))
+        job.done, job.total = 0, len(index_queries.compared_buckets(job.bucket))
         sections = self._differing_sections()
         if sections is None:
             self._compare_leaves()
@@ -86,7 +86,7 @@ class _Comparer:
         self._progress()
         fields["through"] = self._through
         there = json.loads(self._request("POST", DIGEST_PATH, json.dumps(fields).encode()))
-        return answers.answer(Question(**fields)), there
+        return index_queries.answer(Question(**fields)), there
 
     def _compare_control(self) -> bool:
         """Return whether registers and buckets are the same, after a repair if one is allowed."""

@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.console.core.buttons import OPEN_NODES, Button, change_link, open_list, retry_parked
-from rs3gw.console.core.facts import LinkFacts, LinkState, NodeFacts
+from rs3gw.console.core.overview_states import LinkFacts, LinkState, NodeFacts
 
 TONES_WORST_FIRST = ("bad", "warn", "info", "ok")
 SLOW_STATES = (

@@ -14,7 +14,7 @@ from django.db.models import Count, Max, Q
 from cluster import selectors as cluster
 from replication.log import register_writes, registers
 from replication.models import Register
-from rs3gw.common import cache, clock, ids, shared
+from rs3gw.common import cache, clock, ids, shared_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import targets
 from rs3gw.s3.accounts.core import checks
@@ -70,7 +70,7 @@ def first_names(names: Sequence[str]) -> str:
 
 def change_lock() -> AbstractContextManager[None]:
     """Changes read a register and write it back, so only one may run at a time."""
-    return shared.locked(settings.RS3GW_DATA_DIR / "users.lock")
+    return shared_state.locked(settings.RS3GW_DATA_DIR / "users.lock")
 
 
 class UserError(Rs3gwError):

@@ -11,7 +11,7 @@ from replication.log.register_writes import delete_register, put_register
 from replication.models import RegionKind, ReplicationRegion, StorageClass
 from rs3gw.common import cache, clock, identity
 from rs3gw.common.logs import audit_trail
-from rs3gw.s3.tiers import marks, members
+from rs3gw.s3.tiers import members, moved_versions
 from rs3gw.s3.tiers.errors import EndpointFailed, NoSuchStorageClass
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ def apply_register(name: str, value: registers.Value) -> None:
     uid = name.rpartition("/")[2]
     if value is None:
         StorageClass.objects.filter(uid=uid).delete()
-        marks.forget_class(uid)
+        moved_versions.forget_class(uid)
     else:
         fields = {field: value[field] for field in FIELDS}
         of_new_row = {**fields, "actor": identity.load().actor}
@@ -82,7 +82,7 @@ def confirm_restore(tier: StorageClass) -> None:
 def remove(tier: StorageClass, *, author: str) -> None:
     """Remove a class that holds nothing, after every node has stopped moving objects there."""
     try:
-        is_used = marks.has_objects(tier) or any(open_store(tier).page())
+        is_used = moved_versions.has_objects(tier) or any(open_store(tier).page())
     except EndpointFailed as error:
         raise ControlError(f"{tier} may still hold objects: {error.reason}") from None
     if is_used:

@@ -26,7 +26,7 @@ from rs3gw.s3.lifecycle.core.documents import is_warmer
 from rs3gw.s3.lifecycle.core.rules import moving_to
 from rs3gw.s3.lifecycle.run import is_acting
 from rs3gw.s3.lifecycle.versions import classes_of, rules_of, versions_for
-from rs3gw.s3.tiers import marks, members
+from rs3gw.s3.tiers import members, moved_versions
 from rs3gw.s3.tiers.classes import ENDPOINTS, open_store
 from rs3gw.s3.tiers.core.blocks import Damaged
 from rs3gw.s3.tiers.core.copies import Copy, Use, may_delete
@@ -136,29 +136,31 @@ class _Run:
     def _move(self, entry: Entry, tier: StorageClass) -> None:
         former = moved_bodies.mark_of(entry.actor, entry.seq)
         # Another node may have moved it since its page was read.
-        current = marks.version(entry.actor, entry.seq)
+        current = moved_versions.version(entry.actor, entry.seq)
         if tier.uid in self.failed or current is None or not _is_due(current, tier):
             return
         store, mark = open_store(tier), Mark(former.move + 1, tier.uid, tier.name)
-        for copy, size in marks.copies_of(entry, mark.move).items():
+        for copy, size in moved_versions.copies_of(entry, mark.move).items():
             # An interrupted move has left some parts there.
             if not (entry.parts and store.is_intact(copy, size, self.paced)):
                 store.put(copy, size, bodies.open_one(copy.sha256, size, 0, size), self.paced)
                 self.job.moved_bodies += 1
                 self.job.moved_bytes += size
-        if marks.write(entry, mark):
+        if moved_versions.write(entry, mark):
             self._free(entry, mark, clock.now())
 
     def free_all(self) -> bool:
         """Delete the files of moved versions, and fetch those of versions that come back."""
         self.failed.clear()
-        for position, entry, mark, moved_at in marks.marked(self.position or 0):
+        for position, entry, mark, moved_at in moved_versions.marked(self.position or 0):
             tier = self.tiers.get(mark.uid)
             if tier is not None and not tier.brings_back:
                 with self._report_errors(tier, entry.key):
                     self._free(entry, mark, moved_at)
             elif not mark.uid or (
-                tier is not None and self.is_acting and marks.write(entry, Mark(mark.move + 1))
+                tier is not None
+                and self.is_acting
+                and moved_versions.write(entry, Mark(mark.move + 1))
             ):
                 lacking = [one for one in entry.bodies() if walk.verdict_of(*one) == Verdict.FETCH]
                 transfers.note_missing(lacking, is_urgent=False)
@@ -169,7 +171,7 @@ class _Run:
 
     def _free(self, entry: Entry, mark: Mark, moved_at: float) -> None:
         tier, cutoff = self.tiers[mark.uid], clock.now() - settings.RS3GW_BLOB_GRACE_SECONDS
-        for copy, size in marks.copies_of(entry, mark.move).items():
+        for copy, size in moved_versions.copies_of(entry, mark.move).items():
             sha256, arrived_at = copy.sha256, 0.0
             if tier.uid in self.failed or bodies.is_inline(size) or not blobs.is_installed(sha256):
                 continue
@@ -224,7 +226,7 @@ class _Run:
         dot = moved_bodies.moved_version(old.sha256)
         if dot is None:
             return True
-        entry, mark = marks.version(*dot), moved_bodies.mark_of(*dot)
+        entry, mark = moved_versions.version(*dot), moved_bodies.mark_of(*dot)
         copy, tier = Copy(old.sha256, *dot, mark.move), self.tiers.get(mark.uid)
         if (
             entry is None
@@ -262,7 +264,7 @@ class _Run:
             # After a job without problems, no rule asks for the moves that are still unfinished.
             for copy in page if tier.brings_back or tier.uid not in self.problems else ():
                 if all(uses.get(str(copy)) == Use.UNFINISHED for uses in reported):
-                    marks.give_up(copy)
+                    moved_versions.give_up(copy)
             names = [n for n in names if may_delete([uses.get(n, Use.NEEDED) for uses in reported])]
         now, rows = clock.utcnow(), UnusedCopy.objects.filter(storage_class=tier)
         rows.filter(name__in=set(map(str, page)).difference(names)).delete()

@@ -16,7 +16,7 @@ from replication.log.peer_views import refuse
 from replication.log.placement import holder_ids
 from replication.models import AppliedActor, StorageClass
 from rs3gw.common import database, identity
-from rs3gw.s3.tiers import marks
+from rs3gw.s3.tiers import moved_versions
 from rs3gw.s3.tiers.core import copies
 from rs3gw.s3.tiers.core.copies import Copy, Use
 from rs3gw.storage import blobs, rows
@@ -89,7 +89,7 @@ def _answer(question: Mapping[str, Any]) -> dict[str, Any]:
         **{name: getattr(tier, name) for name in (*COUNTERS, "stored_bytes", "counted_ms")},
         "problem": tier.problem,
         "is_original": tier.actor == identity.load().actor,
-        "is_empty": is_leaving and tier.brings_back and not marks.has_objects(tier),
+        "is_empty": is_leaving and tier.brings_back and not moved_versions.has_objects(tier),
         "uses": {str(copy): use for copy, use in uses(tier, asked).items()} if asked else {},
     }
 
@@ -109,7 +109,7 @@ def uses(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, Use]:
 
 
 def _use(tier: StorageClass, copy: Copy) -> Use:
-    if marks.is_live(copy.actor, copy.seq):
+    if moved_versions.is_live(copy.actor, copy.seq):
         mark = moved_bodies.mark_of(copy.actor, copy.seq)
         if mark.move < copy.move:
             return Use.UNFINISHED

@@ -11,7 +11,7 @@ from replication.log.placement import holder_ids
 from replication.models import HealingItem, HealingJob, ItemKind, StorageClass
 from replication.repair.healing.scrub import MOVED
 from rs3gw.common import identity
-from rs3gw.s3.tiers import marks
+from rs3gw.s3.tiers import moved_versions
 from rs3gw.s3.tiers.classes import open_store
 from rs3gw.s3.tiers.core.blocks import Damaged
 from rs3gw.s3.tiers.core.copies import Copy
@@ -66,11 +66,11 @@ def _copies(store: "Store", sha256: str, known: list[Copy]) -> Iterator[Copy]:
 def scrub(turn: Turn[HealingJob]) -> bool:
     """Check that this node's share of the copies exists; return whether all were checked."""
     tiers, this_node = StorageClass.objects.in_bulk(), identity.load().node_id
-    for position, entry, mark, _ in marks.marked(int(turn.job.cursor.removeprefix(MOVED))):
+    for position, entry, mark, _ in moved_versions.marked(int(turn.job.cursor.removeprefix(MOVED))):
         if not turn.should_continue():
             return False
         try:
-            for copy, size_bytes in marks.copies_of(entry, mark.move).items():
+            for copy, size_bytes in moved_versions.copies_of(entry, mark.move).items():
                 if mark.uid not in tiers:
                     break
                 is_ours = holder_ids(copy.sha256)[:1] == [this_node]
@@ -90,7 +90,7 @@ def scrub(turn: Turn[HealingJob]) -> bool:
 def for_backup() -> Iterator[tuple[str, Iterator[bytes]]]:
     """Yield the moved bodies that this node would have on its disk, with their bytes."""
     node_id, seen = identity.load().node_id, set()
-    for _, entry, _, _ in marks.marked():
+    for _, entry, _, _ in moved_versions.marked():
         for sha256, size_bytes in entry.bodies():
             if sha256 not in seen and node_id in holder_ids(sha256) and not bodies.has_body(sha256):
                 seen.add(sha256)

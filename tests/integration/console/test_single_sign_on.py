@@ -8,7 +8,7 @@ import requests
 from django.contrib.auth.models import User
 from django.test import Client
 
-from rs3gw.framework import single_sign_on
+from rs3gw.django_settings import single_sign_on
 from rs3gw.people.core.roles import Role
 from rs3gw.people.services import role_of
 from tests.servers import SignOnServer

@@ -6,7 +6,7 @@ import pytest
 
 from replication.regions.importing import imports, read_through
 from rs3gw.minio import services
-from rs3gw.minio.order import Order
+from rs3gw.minio.import_request import Order
 from tests.crash.client import SECRET_KEY
 from tests.integration.foreign.conftest import node  # noqa: F401
 from tests.integration.foreign.test_import import go_on

@@ -33,7 +33,7 @@ from replication.models import (
 )
 from replication.regions.core.rewriting import withdrawal
 from replication.repair import peer_views
-from replication.repair.anti_entropy import answers, compare, comparisons, gaps, index_sums
+from replication.repair.anti_entropy import compare, comparisons, gaps, index_queries, index_sums
 from replication.repair.healing import scrub
 from replication.repair.healing.worker import start_scrub
 from rs3gw.common import clock, identity
@@ -329,7 +329,7 @@ def test_a_comparison_that_is_paused_ends_before_its_next_step_and_begins_again(
     bucket, peer, monkeypatch
 ):
     [run] = comparisons.start(author="olga")
-    answer = answers.answer
+    answer = index_queries.answer
 
     def pause_meanwhile(*args):
         controls.pause(Comparison.objects.get(), author="olga")
@@ -337,7 +337,7 @@ def test_a_comparison_that_is_paused_ends_before_its_next_step_and_begins_again(
         return answer(*args)
 
     with monkeypatch.context() as patched:
-        patched.setattr(answers, "answer", pause_meanwhile)
+        patched.setattr(index_queries, "answer", pause_meanwhile)
         comparisons.work()
     run.refresh_from_db()
     assert (run.state, run.done, comparisons.why_tombstones_stay()) == ("paused", 0, "")

@@ -27,7 +27,7 @@ from rs3gw.people.core.roles import Role, is_allowed, right_for
 from rs3gw.s3 import setting_documents
 from rs3gw.s3.admin.setting_forms import LifecycleForm
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.tiers import classes, job, marks
+from rs3gw.s3.tiers import classes, job, moved_versions
 from rs3gw.storage import blobs, clock_shards, commit, rows, selectors, versions
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyLost
@@ -165,18 +165,18 @@ def test_a_job_goes_on_where_its_turn_ended(tier):
 def test_two_movers_make_one_copy_and_one_mark(tier, monkeypatch):
     entries = [put("old/a"), put("old/b")]
     put("old/deleted")
-    write, written = marks.write, []
+    write, written = moved_versions.write, []
 
     def overtaken(entry, mark):
         delete("old/deleted")
         for one in entries:
-            [copy] = marks.copies_of(one, mark.move)
+            [copy] = moved_versions.copies_of(one, mark.move)
             classes.open_store(tier).put(copy, len(DATA), [DATA])
             write(one, mark)
         written.append(write(entry, mark))
         return written[-1]
 
-    monkeypatch.setattr(marks, "write", overtaken)
+    monkeypatch.setattr(moved_versions, "write", overtaken)
     run(3)
     assert (written, len(there(tier)), read("old/a")) == ([False], 2, DATA)
 
@@ -185,7 +185,7 @@ def test_two_movers_make_one_copy_and_one_mark(tier, monkeypatch):
 def test_an_unfinished_move_frees_nothing_and_is_cleaned_up(tier, monkeypatch, brings_back):
     name = put("old/a").sha256
     with monkeypatch.context() as killed:
-        killed.setattr(marks, "write", lambda *_: False)
+        killed.setattr(moved_versions, "write", lambda *_: False)
         run(3)
     assert blobs.has_file(name)
     assert there(tier)
@@ -200,7 +200,7 @@ def test_an_unfinished_move_frees_nothing_and_is_cleaned_up(tier, monkeypatch, b
 @pytest.mark.parametrize("is_missing", [True, False])
 def test_the_last_good_copy_of_equal_objects_is_not_lost_with_its_object(tier, minio, is_missing):
     put("old/a")
-    [copy] = marks.copies_of(put("old/b"), 1)
+    [copy] = moved_versions.copies_of(put("old/b"), 1)
     run()
     named = {"Bucket": "cold", "Key": f"{tier.folder}{copy}"}
     minio.s3.put_object(**named, Body=bytes(minio.s3.head_object(**named)["ContentLength"]))

@@ -12,7 +12,7 @@ from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, sec
 from rs3gw.common.units import parse_size
 from rs3gw.minio import services
 from rs3gw.minio.core.exports import UNPACKED_BYTES_MAX
-from rs3gw.minio.order import FIELDS, Order
+from rs3gw.minio.import_request import FIELDS, Order
 from rs3gw.minio.report import Report
 
 AS_GIVEN = ("endpoint", "access_key", "name", "prefix", "signing_region", "with_root_key")
