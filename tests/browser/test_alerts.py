@@ -106,5 +106,5 @@ def test_an_alert_is_muted_at_once_and_that_is_undone(alarmed, open_page):
 
 def test_a_node_in_good_health_says_so(node, open_page):
     page = open_page("/admin/alerts/")
-    assert page.locator(".verdict", has_text="No alert fires").is_visible()
+    assert page.locator(".verdict", has_text="No alerts are firing").is_visible()
     shoot(page, "alerts-quiet")

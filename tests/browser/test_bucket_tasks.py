@@ -117,7 +117,7 @@ def test_files_are_uploaded_previewed_renamed_downloaded_deleted_and_restored(pa
     press(page, "Restore many objects…")
     page.get_by_label("Date and time").fill("24.12.2020 18:00")
     page.keyboard.press("Enter")
-    see(page, "6 objects would come back.")
+    see(page, "6 objects would be restored.")
     press(page, "Restore")
     see(page, "6 objects restored")
     assert s3.get_object(Bucket="files", Key="Büro/letter.txt")["Body"].read().startswith(b"Gr")

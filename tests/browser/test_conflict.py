@@ -65,7 +65,7 @@ def test_a_decision_is_made_for_several_and_undone(conflicts, open_page):
     page = open_page("/admin/storage/conflictrecord/")
     page.get_by_role("link", name="important/q3/figures.txt").click()
     page.get_by_role("radio", name="us-east-1").check()
-    page.get_by_label("Decide others in the same way").check()
+    page.get_by_label("Decide other conflicts in the same way").check()
     page.get_by_role("button", name="Keep it everywhere").click()
     page.locator(".messagelist", has_text="1 more decided alike").wait_for()
     assert ConflictRecord.objects.filter(is_standing=True).count() == 1

@@ -13,7 +13,7 @@ def test_the_outcome_follows_what_is_thought_away(busy_node, open_page, scheme, 
     page.locator(".gone label", has_text="node-2").click()
     page.locator("#outcome .verdict").wait_for()
     page.locator(".gone label", has_text="eu-west-1").click()
-    page.locator("#outcome", has_text="What regions would lack").wait_for()
+    page.locator("#outcome", has_text="What other regions would be missing").wait_for()
     shoot(page, f"outage-{scheme}")
     assert "node=node-2" in page.url
     assert overflow(page) <= 0

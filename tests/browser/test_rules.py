@@ -75,7 +75,7 @@ def test_a_rule_is_written_with_its_preview_beside_it(rule, open_page):
     said.filter(has_text="starts with “tmp/”").wait_for()
     page.locator(".filter-form > .switch label", has_text="Conditions").click()
     assert page.locator(".lines input").first.input_value() == "tmp/"
-    page.locator("#rule-preview .notice", has_text="10 objects that it copies now").wait_for()
+    page.locator("#rule-preview .notice", has_text="10 objects that the rule copies now").wait_for()
     page.select_option("#id_left", "keep")
     page.click("input[name=_save]")
     page.wait_for_url("**/bucketreplicationconfig/")

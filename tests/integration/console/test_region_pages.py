@@ -88,7 +88,7 @@ def test_all_links_to_a_region_are_paused_on_every_node(console, region):
 def test_a_region_goes_with_the_rules_that_its_reader_saw(console, region, bucket):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     url = reverse("admin:replication_replicationregion_delete", args=[region.pk])
-    assert "ends 1 rule" in console.get(url).content.decode()
+    assert "deletes 1 rule" in console.get(url).content.decode()
     agreed = {"post": "yes", "rules": ["out"]}
     assert "Nothing was removed" in console.post(url, agreed, follow=True).content.decode()
     region_writes.save_rule(name="later", bucket="photos", region=region)

@@ -147,7 +147,7 @@ def test_going_back_asks_what_becomes_of_copies(console, rule, region, put_objec
     region_writes.save_rule(name="out", bucket="photos", region=region, author="vera")
     url = url_of("restore", rule.pk)
     asked = console.post(url, {"revision": first.name})
-    assert "What happens to the copies" in asked.content.decode()
+    assert "What should happen to the copies" in asked.content.decode()
     assert BucketReplicationConfig.objects.get().filter == {}
     console.post(url, {"revision": first.name, "left": "keep"})
     assert BucketReplicationConfig.objects.get().filter == {"prefix": "logs/"}
