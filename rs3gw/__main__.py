@@ -41,10 +41,10 @@ def main() -> None:
         with logged(sys.argv[1:]):
             execute_from_command_line(sys.argv)
     except Rs3gwError as error:
-        hint = "\nTo ask a node elsewhere, give --url." if sys.argv[1] in ALSO_LOCAL else ""
+        hint = "\nTo manage a remote node, use --url." if sys.argv[1] in ALSO_LOCAL else ""
         sys.exit(f"rs3gw: {error.message}{hint}")
     if sys.argv[1:] in ([], ["help"], ["--help"]):
-        sys.stdout.write("\nFor a node elsewhere: rs3gw --url https://node:9000 --help\n")
+        sys.stdout.write("\nFor a remote node: rs3gw --url https://node:9000 --help\n")
 
 
 if __name__ == "__main__":

@@ -288,7 +288,7 @@ if RS3GW_HEARTBEAT_TIMEOUT_SECONDS < 2 * RS3GW_HEARTBEAT_INTERVAL_SECONDS:
         "RS3GW_HEARTBEAT_TIMEOUT",
         f"{RS3GW_HEARTBEAT_TIMEOUT_SECONDS:g}s",
         "it must be at least twice RS3GW_HEARTBEAT_INTERVAL "
-        f"({RS3GW_HEARTBEAT_INTERVAL_SECONDS:g}s), else one lost heartbeat fails a node",
+        f"({RS3GW_HEARTBEAT_INTERVAL_SECONDS:g}s), or one lost heartbeat marks a node as failed",
     )
 
 # --- mail -----------------------------------------------------------------------------------
@@ -367,9 +367,10 @@ if not SECRET_KEY:
         raise SettingError(
             "RS3GW_SECRET_KEY",
             "",
-            "it must be set to at least 32 random bytes (or RS3GW_SECRET_KEY_FILE to a file of "
-            "them); make one with: openssl rand -hex 32. A node that made its own keeps it in its "
-            "data directory: run this command in the folder where you start that node",
+            "it must be set to at least 32 random bytes (or RS3GW_SECRET_KEY_FILE to a file that "
+            "contains them); generate a key with: openssl rand -hex 32. A node that generated "
+            "its own key keeps it in its data directory: run this command in the folder where "
+            "you start that node",
         )
     SECRET_KEY = _secrets.token_hex(32)
 elif _grant is not None and not RS3GW_CLUSTER_SECRET:
@@ -386,9 +387,9 @@ if RS3GW_CLUSTER_ENABLED and not RS3GW_CLUSTER_SECRET and _is_needed:
     raise SettingError(
         "RS3GW_CLUSTER_SECRET",
         "",
-        "it must be set to the same 32 or more random bytes on every node of the region "
-        "when RS3GW_CLUSTER_ENABLED is true; or let the region give it to this node: make a join "
-        "token on a member's admin, and run `rs3gw join` here",
+        "it must be set to the same 32 or more random bytes on every node of the region when "
+        "RS3GW_CLUSTER_ENABLED is true; or get it from the region: create a join token in a "
+        "member's admin, and run `rs3gw join` here",
     )
 
 # --- database -------------------------------------------------------------------------------

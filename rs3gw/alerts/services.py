@@ -48,7 +48,7 @@ def delete_rule(name: str, *, author: str) -> None:
 def mute(name: str, *, seconds: float, author: str) -> Rule:
     """Notify nobody of a rule for up to 90 days; 0 seconds unmutes it."""
     if not 0 <= seconds <= MUTE_SECONDS_MAX:
-        raise AlertError("A rule can be muted for up to 90 days; 0 seconds unmute it.")
+        raise AlertError("A rule can be muted for up to 90 days; 0 seconds unmutes it.")
     until = clock.now() + seconds if seconds else 0.0
     return save_rule(replace(selectors.rule_of(name), muted_until=until), author=author)
 
@@ -60,7 +60,9 @@ def save_channel(name: str, kind: str, fields: Mapping[str, Any], *, author: str
         save_mail(name, recipients=fields.get("recipients", ()), **options)
         return ""
     if kind != ChannelKind.WEBHOOK:
-        raise AlertError(f"A channel is one of {', '.join(ChannelKind.values)}.", "kind")
+        raise AlertError(
+            f"The channel type must be one of {', '.join(ChannelKind.values)}.", "kind"
+        )
     url, secret = fields.get("url", ""), fields.get("secret", "")
     return save_webhook(name, url=url, secret=secret, **options)
 

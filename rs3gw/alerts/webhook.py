@@ -78,7 +78,7 @@ def connect(host: str, port: int, *, is_secure: bool) -> Iterator[http.client.HT
 
 
 def connect_to_any(ip_addresses: Sequence[str], port: int) -> socket.socket:
-    failure = OSError("it has no address")
+    failure = OSError("its name does not resolve to an address")
     for address in ip_addresses[:ADDRESSES_MAX]:
         try:
             return socket.create_connection((address, port), CONNECT_SECONDS)

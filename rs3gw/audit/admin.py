@@ -16,7 +16,7 @@ class AuditEntryAdmin(ReadOnlyModelAdmin):
     list_display = ["what", "person", "at", "result", "via", "address"]
     list_filter = ["outcome", "via", "who", "at"]
     search_fields = ["who", "action", "address", "changes"]
-    search_help_text = "Search by person, name of what changed, or address"
+    search_help_text = "Search by person, changed item, or address"
     fields = ["at", "person", "result", "difference", "via", "address", "action", "number", "code"]
 
     @admin.display(description="Who", ordering="who")

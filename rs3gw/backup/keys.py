@@ -44,8 +44,9 @@ def read_key(key_file: str, passphrase_file: str) -> BackupKey:
     """Return the key in one of two files; raises `BackupError` if it is too short."""
     if bool(key_file) == bool(passphrase_file):
         raise BackupError(
-            "Give --key-file or --passphrase-file. `openssl rand -hex 32 > backup.key` makes a "
-            "key; keep it separate from the backups. They cannot be restored without it."
+            "Give --key-file or --passphrase-file. `openssl rand -hex 32 > backup.key` generates "
+            "a key; keep it separate from the backups. Backups cannot be restored without the "
+            "key."
         )
     name = key_file or passphrase_file
     try:

@@ -89,7 +89,8 @@ def _moved_bodies(writer: Writer) -> Iterator[bytes]:
             yield from writer.body(sha256, chunks)
     except EndpointFailed as error:
         raise BackupError(
-            f"Moved objects cannot be read; --without-moved leaves them out. {error.reason}"
+            "Objects in storage classes cannot be read; --without-moved leaves them out. "
+            f"{error.reason}"
         ) from None
 
 
@@ -240,8 +241,8 @@ def _require_compatible(manifest: Mapping[str, Any]) -> None:
     name = settings.RS3GW_CLUSTER_NODE_ID
     if name and name != manifest.get("node_id"):
         raise BackupError(
-            f"The backup is of the node {manifest.get('node_id')!r}, and RS3GW_CLUSTER_NODE_ID is "
-            f"{name!r}. Give the node its old name."
+            f"The backup belongs to the node {manifest.get('node_id')!r}, and "
+            f"RS3GW_CLUSTER_NODE_ID is {name!r}. Give the node its old name."
         )
     # The backup's secret key may be one of the fallback keys by now.
     known = set().union(*(_lines(getattr(settings, setting)) for setting in _SECRETS.values()))

@@ -150,7 +150,7 @@ def _plain(value: object) -> str:
         return base64.b64encode(value).decode()
     if isinstance(value, uuid.UUID):
         return str(value)
-    raise TypeError(f"no backup can hold a {type(value).__name__}")
+    raise TypeError(f"a backup cannot store a {type(value).__name__}")
 
 
 class Loader:

@@ -35,7 +35,7 @@ def refusal_of(address: str, allowed: Collection[str]) -> str:
     if ip.is_loopback and LOOPBACK not in allowed:
         return f"{ip} is this machine itself"
     if (ip.is_link_local or ip in _METADATA) and LINK_LOCAL not in allowed:
-        return f"{ip} is link-local, where clouds keep a machine's own credentials"
+        return f"{ip} is link-local, where cloud providers serve a machine's credentials"
     return ""
 
 

@@ -34,8 +34,8 @@ class SealError(Rs3gwError):
 
     code = "SealBroken"
     default_message = (
-        "A stored secret cannot be opened with this node's RS3GW_SECRET_KEY. "
-        "Add the key that sealed it to RS3GW_SECRET_KEY_FALLBACKS."
+        "A stored secret cannot be decrypted with this node's RS3GW_SECRET_KEY. "
+        "Add the key that encrypted it to RS3GW_SECRET_KEY_FALLBACKS."
     )
 
 

@@ -38,7 +38,7 @@ class WantedSerializer(Serializer):
     """A configuration to compare with the current one."""
 
     configuration = serializers.JSONField(
-        help_text="An object as GET returns it, or a text of YAML. Sections may be left out."
+        help_text="An object as GET returns it, or YAML text. Sections may be left out."
     )
     prune = serializers.BooleanField(
         default=False, help_text="Delete objects that the given sections do not list."
@@ -48,7 +48,7 @@ class WantedSerializer(Serializer):
         default=dict,
         write_only=True,
         help_text="Secrets of new objects, by the names in their secret_from_env. "
-        "A plan needs none.",
+        "A plan needs no secrets.",
     )
 
 

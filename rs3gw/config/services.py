@@ -30,7 +30,9 @@ class ApplyStopped(Rs3gwError):
 
     def __init__(self, change: Change, reason: Rs3gwError, *, done: int, total: int) -> None:
         why = reason.message.rstrip(".")
-        super().__init__(f"{change}: {why}. {done} of {total} changes were made and stay.")
+        super().__init__(
+            f"{change}: {why}. {done} of {total} changes were applied and are not rolled back."
+        )
         self.retryable = reason.retryable
 
 
@@ -89,7 +91,7 @@ def apply(
     missing = [name for name, secret in secrets.items() if not secret]
     if missing:
         raise BadConfiguration(
-            f"The secret {name} is not given; nothing was changed." for name in missing
+            f"The secret {name} is missing; nothing was changed." for name in missing
         )
     for done, change in enumerate(wanted.changes):
         try:
@@ -107,7 +109,7 @@ def _apply_change(change: Change, author: str) -> None:
         else:
             section.save(change, author)
     except ObjectDoesNotExist:
-        raise ControlError("Somebody removed it meanwhile.") from None
+        raise ControlError("Somebody removed it in the meantime.") from None
 
 
 def _current() -> dict[str, Mapping[str, Fields]]:

@@ -16,7 +16,7 @@ def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
     if not request.path.startswith("/admin/"):
         message = "There is nothing at this address. /api/docs/ lists the REST API."
         return JsonResponse({"code": "NotFound", "message": message}, status=404)
-    advice = "The address is wrong, or what it showed was deleted. Search finds things by name."
+    advice = "The address is wrong, or the item was deleted. Use the search to find it by name."
     return _page(request, 404, "This page does not exist", advice)
 
 

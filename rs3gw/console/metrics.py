@@ -306,7 +306,9 @@ def _healing() -> Iterator[Metric]:
     )
     yield _gauge("rs3gw_healing_lost_bodies", "Bodies that no reachable node has.", state.lost)
     yield _gauge(
-        "rs3gw_healing_suspect_bodies", "Bodies that wait for a checksum test.", state.suspects
+        "rs3gw_healing_suspect_bodies",
+        "Bodies that wait for a checksum test.",
+        state.suspects,
     )
     yield _gauge("rs3gw_damaged_bodies", "Damaged bodies without a good copy here.", state.damaged)
     yield _gauge(
@@ -326,7 +328,7 @@ def _healing() -> Iterator[Metric]:
     )
     yield _gauge(
         "rs3gw_scrub_finished_timestamp_seconds",
-        "When the last whole scrub ended, 0 before the first.",
+        "When the last full scrub ended, 0 before the first.",
         report.last_scrub_at(),
     )
     jobs = _gauges("rs3gw_healing_jobs", "Open jobs.", "kind", "state")

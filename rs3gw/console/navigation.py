@@ -72,7 +72,7 @@ INNER_LISTS = {
         InnerList(
             "Lanes",
             "replication_lane",
-            "One for each destination, with its progress. You can pause and resume them.",
+            "One lane for each destination, with its progress. You can pause and resume them.",
         ),
         InnerList(
             "Links",
@@ -99,7 +99,7 @@ INNER_LISTS = {
         InnerList(
             "Comparisons",
             "replication_comparison",
-            "Differences between this node's index and another one's, and what was repaired.",
+            "Differences between this node's index and another node's, and what was repaired.",
         ),
         InnerList(
             "Evictions",
@@ -122,7 +122,7 @@ INNER_LISTS = {
         InnerList(
             "Objects to fetch or check",
             "replication_healingitem",
-            "What the next repair run does, and objects without a readable copy so far.",
+            "Work for the next repair run, and objects that have no readable copy yet.",
         ),
         InnerList(
             "Damaged copies",

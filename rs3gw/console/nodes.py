@@ -242,7 +242,8 @@ def _note(node: NodeInfo) -> str:
     if left_seconds <= 0 or others < (settings.RS3GW_REPLICATION_FACTOR or others + 1):
         return ""
     return (
-        f"Unless it is back in {format_duration(left_seconds)}, the other nodes rebuild its copies."
+        f"If it is not back within {format_duration(left_seconds)}, the other nodes rebuild its "
+        "copies."
     )
 
 
@@ -279,7 +280,7 @@ def majority_tile() -> Tile:
     if spare < 0:
         detail, tone = f"only {answering} answer: quorum writes are refused", "bad"
     elif members == 1:
-        detail, tone = "this node works alone", "off"
+        detail, tone = "standalone node", "off"
     elif spare == 0:
         detail, tone = "no further node may fail", "warn"
     else:
@@ -296,7 +297,7 @@ def _copies_tile(plan: Plan) -> Tile:
     if storing < wanted:
         detail = f"{wanted} are configured: add a node"
         return Tile(label=label, value=str(storing), detail=detail, tone="warn")
-    return Tile(label=label, value=str(wanted), detail="each on another node")
+    return Tile(label=label, value=str(wanted), detail="each on a different node")
 
 
 def _disk_tile(rows: Sequence[Row]) -> Tile:

@@ -188,7 +188,7 @@ def _lag_by_link(history: History) -> tuple[Chart | None, str]:
     if not any(history.whole):
         return None, "No figures yet. The worker records them once a minute."
     if not history.links:
-        return None, "No link had anything to send in this time."
+        return None, "No link had anything to send in this period."
     lags = {
         name: list(map(_lag, steps))
         for (_, name), steps in islice(history.links.items(), link_history.LINKS_MAX)

@@ -84,7 +84,9 @@ def _copies() -> Iterator[Finding]:
     if lost := summary.lost + summary.damaged + summary.damaged_entries:
         model = "replication_healingitem" if summary.lost else "replication_damagedbody"
         button = open_list("Show them", model)
-        detail = "Start the nodes that are down. If none is, restore the objects from a backup."
+        detail = (
+            "Start the nodes that are down. If no node is down, restore the objects from a backup."
+        )
         yield Finding("bad", f"Objects without a readable copy: {lost:,}", detail, [button])
     if summary.violations:
         detail = f"{' '.join(summary.violations)} Add a node."
@@ -92,7 +94,10 @@ def _copies() -> Iterator[Finding]:
     if summary.withheld:
         yield Finding("warn", "Lost copies are not being rebuilt", summary.withheld, [OPEN_NODES])
     if (missing := summary.missing.bodies - summary.lost) > 0:
-        detail = "It fetches them from other nodes. Until then they have one copy less."
+        detail = (
+            "This node is fetching the objects from other nodes. Until then they have one copy "
+            "fewer."
+        )
         headline = f"Objects that this node still lacks: {missing:,}"
         yield Finding("warn", headline, detail, [OPEN_WORK])
 
@@ -121,7 +126,7 @@ def _space() -> Iterator[Finding]:
             yield Finding(
                 "bad" if usage.used_ratio >= QUOTA_FULL else "warn",
                 f"The {usage.kind} {usage.name} uses {int(100 * usage.used_ratio)} % of its quota",
-                "Writes over the quota are refused. Raise it, or delete objects.",
+                "Writes over the quota are refused. Raise the quota, or delete objects.",
                 [Button(f"Open {usage.kind}s", f"admin:{page}")],
             )
 
@@ -130,5 +135,8 @@ def _certificate() -> Iterator[Finding]:
     ends_at = measuring.https_certificate_end()
     if 0 < ends_at < clock.now() + measuring.CERTIFICATE_SECONDS:
         day = clock.from_ms(int(ends_at * 1000))
-        detail = f"Clients refuse it after {day:%d %B %Y}. Replace {settings.RS3GW_TLS_CERT}."
+        detail = (
+            f"Clients will reject the certificate after {day:%d %B %Y}. Replace "
+            f"{settings.RS3GW_TLS_CERT}."
+        )
         yield Finding("bad", "This node's HTTPS certificate must be renewed", detail)

@@ -100,7 +100,7 @@ def facts_of(reported: ReportedLink) -> LinkFacts:
         parked=reported.parked,
         lanes_paused=int(reported.way is LinkStatus.PAUSED),
         lanes_held=int(reported.way is LinkStatus.HELD),
-        error=(reported.problem or "The link fails. The admin of its region shows why.")
+        error=(reported.problem or "The link is failing. The admin of its region shows why.")
         if is_stuck
         else "",
     )

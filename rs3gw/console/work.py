@@ -35,7 +35,7 @@ RESULTS = {
     "pause": ("Paused: {}.", "resume"),
     "resume": ("Resumed: {}.", "pause"),
     "finish": ("Copying the last differences: {}.", ""),
-    "cancel": ("Cancelled: {}. Work that is done stays.", ""),
+    "cancel": ("Cancelled: {}. Completed work is kept.", ""),
 }
 
 

@@ -62,7 +62,7 @@ def _check(order: Order, name: str, bucket: Bucket | None, job: CopyJob | None) 
         if job is not None and job.state != JobState.CANCELLED:
             raise Skipped("It was imported before, and deleted here.")
     elif bucket.owner != order.name or (job is None and not selectors.is_bucket_empty(bucket)):
-        raise Skipped(f"A bucket of {bucket.owner} has this name here. {rename}")
+        raise Skipped(f"{bucket.owner} already has a bucket with this name here. {rename}")
 
 
 def _import_setting(order: Order, report: Report, name: str, setting: str, data: bytes) -> None:

@@ -71,7 +71,9 @@ class IdentityImport:
         stored = {**stored, "account_id": users.account_in(stored)}
         if any((stored.get(name) or None) != (value or None) for name, value in wanted.items()):
             advice = " Choose a prefix to import both." if item.kind in ("policy", "group") else ""
-            raise Skipped(f"The {item.kind} of this name here is different, and stays.{advice}")
+            raise Skipped(
+                f"A different {item.kind} with this name exists here and is kept.{advice}"
+            )
         item.result = Result.EXISTS
         return False
 
@@ -90,7 +92,7 @@ class IdentityImport:
         name, account, author = item.name, self.order.name, self.order.author
         users.raise_if_problem(checks.user_id_problem(name))
         if name in (account, checks.ROOT):
-            raise Skipped("An account has this name here.")
+            raise Skipped("An account with this name already exists here.")
         disabled = [group for group in user.groups if not self.iam.groups[group].is_enabled]
         if disabled and user.is_enabled:
             item.notes.append(
@@ -124,7 +126,9 @@ class IdentityImport:
         if stored := access_keys.find_key(item.name):
             is_same = hmac.compare_digest(access_keys.secret_of(stored), key.secret)
             if not is_same or stored.owner != owner:
-                raise Skipped("The key of this name here has another user or secret, and stays.")
+                raise Skipped(
+                    "A key with this name exists here with another user or secret, and is kept."
+                )
         ends_at_ms = key.ends_at and clock.to_ms(key.ends_at)
         values: dict[str, Any] = {"policy": policy, "is_enabled": key.is_enabled}
         if self._must_create(item, users.KEY_SCOPE, **values, ends_at_ms=ends_at_ms):

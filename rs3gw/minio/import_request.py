@@ -33,7 +33,7 @@ class MinioOrderSerializer(Serializer):
 
     endpoint = serializers.CharField(
         max_length=255,
-        help_text="An address that keeps leading to MinIO after the clients have moved.",
+        help_text="An address that still points to MinIO after the clients have moved.",
     )
     access_key = serializers.CharField(max_length=128, help_text="MinIO's root user.")
     secret_key = serializers.CharField(max_length=256, write_only=True)
@@ -44,12 +44,13 @@ class MinioOrderSerializer(Serializer):
     name = serializers.CharField(
         max_length=63,
         default="minio",
-        help_text="Of the connection to MinIO, and of the account that gets its buckets and users.",
+        help_text="Name of the connection to MinIO, and of the account that gets its buckets "
+        "and users.",
     )
     prefix = serializers.CharField(
         max_length=63,
         required=False,
-        help_text="Put before the names of policies and groups, if some are taken here.",
+        help_text="Prefix for the names of policies and groups, in case some names are taken here.",
     )
     signing_region = serializers.CharField(max_length=63, default="us-east-1")
     with_root_key = serializers.BooleanField(

@@ -30,7 +30,7 @@ def run(order: Order, *, is_dry_run: bool) -> Report:
     buckets = exports.read_buckets(order.bucket_export)
     iam = exports.read_iam(order.iam_export) if order.iam_export else exports.Iam()
     if order.access_key in iam.keys:
-        raise ControlError("Give MinIO's root user: MinIO may hide locks and tags from other keys.")
+        raise ControlError("Use MinIO's root user: MinIO may hide locks and tags from other keys.")
     if iam.policies and settings.RS3GW_STS_ACCOUNT not in ("", order.name) and not order.prefix:
         raise ControlError(
             "Choose a prefix. Without one, people who sign on with the names of MinIO's groups or "
@@ -84,7 +84,9 @@ def _list_buckets(order: Order, endpoint: str) -> set[str]:
     except (PeerError, EventRefused) as error:
         raise ControlError(f"MinIO's buckets cannot be listed. {error.message}") from None
     if "Buckets" not in answer:
-        raise ControlError(f"{endpoint} is no S3 endpoint. Give MinIO's API port, not its console.")
+        raise ControlError(
+            f"{endpoint} is not an S3 endpoint. Use MinIO's API port, not its console."
+        )
     return {str(bucket.get("Name")) for bucket in answer["Buckets"]}
 
 

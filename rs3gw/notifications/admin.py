@@ -27,7 +27,9 @@ STATES = {
 
 
 class TargetForm(forms.Form):
-    name = forms.CharField(help_text="Buckets name it in their rules. It cannot be changed.")
+    name = forms.CharField(
+        help_text="Bucket rules refer to the target by this name. It cannot be changed."
+    )
     endpoint = forms.CharField()
     topic = forms.CharField(required=False)
     exchange = forms.CharField(required=False)

@@ -86,7 +86,7 @@ def hand_over(progress: LeaveProgress) -> None:
             progress.report("handing over waiting notifications", min(count, total), total)
             nodes = [node for node in cluster.routable() if not node.is_self]
             if not _ask(nodes, target.name, [Item(*row[1:]) for row in page]):
-                raise ControlError("No other node takes the waiting notifications. Try again.")
+                raise ControlError("No other node accepts the waiting notifications. Try again.")
             last, count = page[-1][0], count + len(page)
 
 

@@ -58,7 +58,7 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
     if not secret and kind == "webhook":
         secret = generated = secrets.token_urlsafe(32)
     if not secret and core.needs_secret(fields):
-        raise BadTarget("Give the password of the user as the secret.", "secret")
+        raise BadTarget("Enter the user's password as the secret.", "secret")
     if kind == "webhook" and len(secret) < WEBHOOK_SECRET_CHARS_MIN:
         raise BadTarget(
             f"The secret needs {WEBHOOK_SECRET_CHARS_MIN} characters or more.", "secret"
@@ -73,7 +73,7 @@ def delete(name: str, *, author: str) -> None:
     if buckets := status.of(get(name)).buckets:
         raise BadTarget(
             f"These buckets send events to {name}: {', '.join(buckets[:5])}. "
-            "Remove their rules, or take their accounts off the target."
+            "Remove their rules, or remove their accounts from the target."
         )
     register_writes.delete_register(scope=SCOPE, name=name, author=author)
 
@@ -111,6 +111,6 @@ def skip(target: NotificationTarget) -> None:
     """Give up the oldest event of a failing target, so that the later ones can go."""
     head = peers.exchange(target.name).head
     if not head or not get(target.name).error:
-        raise BadTarget(f"No event fails at {target.name} now. Nothing was skipped.")
+        raise BadTarget(f"No event is failing at {target.name} now. Nothing was skipped.")
     queue.finish(target.name, head[:1])
     peers.exchange(target.name)

@@ -119,7 +119,9 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
         for user in queryset:
             services.drop_second_factor(user)
         self.message_user(
-            request, "Removed. They log in with their password alone, and can set up a new one."
+            request,
+            "Removed the second factor. These people now log in with only their password, "
+            "and can set up a new second factor.",
         )
 
     @admin.display(description="Logs in on")
@@ -127,13 +129,15 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
         return "all nodes" if services.person_of(user).shared_name else "this node only"
 
     @admin.action(
-        description="Use on all nodes, in place of people of the same name", permissions=["change"]
+        description="Use on all nodes, replacing people with the same name", permissions=["change"]
     )
     def share(self, request: HttpRequest, queryset: QuerySet[User]) -> None:
         for user in queryset:
             try:
                 services.use_on_all_nodes(user)
-                self.message_user(request, f"{user} logs in on every node as on this one.")
+                self.message_user(
+                    request, f"{user} can now log in on every node with the same credentials."
+                )
             except services.NotSharedError as error:
                 self.message_user(request, error.message, "error")
 

@@ -104,9 +104,11 @@ def can_be_shared(user: Any) -> bool:
 def use_on_all_nodes(user: User) -> None:
     """Let a person replace those of the same name on the other nodes of the region."""
     if not settings.RS3GW_CLUSTER_ENABLED:
-        raise NotSharedError("This node works alone. Add a node first.")
+        raise NotSharedError("This is a standalone node. Add a node first.")
     if not can_be_shared(user):
-        raise NotSharedError(f"{user} must be active, and have a role and a password, first.")
+        raise NotSharedError(
+            f"First make sure that {user} is active and has a role and a password."
+        )
     audit_trail.note(
         "person", user.username, {"logs in on": "this node"}, {"logs in on": "all nodes"}
     )

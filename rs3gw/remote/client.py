@@ -14,7 +14,7 @@ from rs3gw.common.errors import Rs3gwError
 
 ANSWER_BYTES_MAX = 2**28
 CHUNK_BYTES = 2**16
-HINT = "Is this the address of its S3 port?"
+HINT = "Is this the address of the node's S3 port?"
 
 
 class RemoteError(Rs3gwError):
@@ -45,7 +45,7 @@ class Client:
                 f"{url!r} is not the address of a node. Use one like https://node:9000"
             )
         if not token.isascii() or not token.isprintable() or " " in token:
-            raise RemoteError("This is not a token. `rs3gw login` gets one.")
+            raise RemoteError("This is not a token. Get one with `rs3gw login`.")
         self.url = url.rstrip("/")
         self._token = token
         self._timeout_seconds = timeout_seconds
@@ -86,7 +86,7 @@ class Client:
         except TimeoutError:
             raise RemoteError(
                 f"{self.url} did not answer within {self._timeout_seconds:g} seconds. "
-                "--timeout waits longer."
+                "Use --timeout to wait longer."
             ) from None
         except (URLError, HTTPException, OSError) as error:
             reason = getattr(error, "reason", error)

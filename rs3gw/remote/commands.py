@@ -105,7 +105,7 @@ def _client(*, needs_token: bool = True, seconds: float = 60) -> Client:
     options, token = _options(), ""
     url = options.get("url") or env.raw(URL)
     if not url:
-        raise click.UsageError(f"Say which node: --url https://node:9000, or set {URL}.")
+        raise click.UsageError(f"Specify the node: --url https://node:9000, or set {URL}.")
     if needs_token:
         token = options.get("token") or _token_in_file() or env.raw("RS3GW_TOKEN") or ""
         if not token:
@@ -218,7 +218,7 @@ for _operation in OPERATIONS:
 config = click.Group("config", help="Keep the region's configuration in a file.")
 remote.add_command(config)
 _FILE = click.Argument(["file"], type=click.File(encoding="utf-8"))
-_PRUNE = click.Option(["--prune"], is_flag=True, help="Remove what the file does not name.")
+_PRUNE = click.Option(["--prune"], is_flag=True, help="Remove what the file does not list.")
 
 
 @_add_to(config, click.Option(["-o", "--output"], type=click.Path(dir_okay=False, writable=True)))
@@ -242,7 +242,12 @@ def _plan(file: TextIO, *, prune: bool) -> None:
         click.get_current_context().exit(DIFFERS_STATUS)
 
 
-@_add_to(config, _FILE, _PRUNE, click.Option(["--yes"], is_flag=True, help="Do not ask."))
+@_add_to(
+    config,
+    _FILE,
+    _PRUNE,
+    click.Option(["--yes"], is_flag=True, help="Do not ask for confirmation."),
+)
 def _apply(file: TextIO, *, prune: bool, yes: bool) -> None:
     """Show what a file would change, ask, and apply it."""
     client = _client()
@@ -260,7 +265,7 @@ def _apply(file: TextIO, *, prune: bool, yes: bool) -> None:
     secrets = {name: secret for name in names if (secret := env.raw(name))}
     answer = client.ask("POST", "/api/config/apply/", body={**wanted, "secrets": secrets})
     if not _is_json() and answer["changes"] != plan["changes"]:
-        click.echo("The region changed meanwhile. This was done:")
+        click.echo("The region changed in the meantime. These changes were applied:")
         _print(answer, printing.plan)
     else:
         _print(answer, lambda done: [f"Done: {len(done['changes'])} changed."])
@@ -271,7 +276,9 @@ def _login(user: str) -> None:
     """Get a token for a name and password, and store it in the token file."""
     file = _options().get("token_file") or os.environ.get("RS3GW_TOKEN_FILE")
     if not file:
-        raise click.UsageError("Say where to keep the token: --token-file, or RS3GW_TOKEN_FILE.")
+        raise click.UsageError(
+            "Specify where to store the token: --token-file, or RS3GW_TOKEN_FILE."
+        )
     client = _client(needs_token=False)
     label = f"rs3gw on {platform.node()}"[:LABEL_CHARS_MAX]
     body = {"username": user, "password": _read_secret("Password"), "name": label}

@@ -167,7 +167,7 @@ OPERATIONS: Sequence[Operation] = (
         takes="brings_back",
     ),
     Operation("storage-classes delete", "DELETE", _CLASS, "Remove an empty storage class."),
-    *_steps("storage-classes", _CLASS, {"confirm-restore": "Say that the original node is gone."}),
+    *_steps("storage-classes", _CLASS, {"confirm-restore": "Confirm the original node is gone."}),
     Operation("jobs", "GET", "/api/jobs/", "List copying and comparing jobs.", columns=_JOB),
     Operation("jobs show", "GET", "/api/jobs/{name}/", "Show a job."),
     Operation(
@@ -183,7 +183,7 @@ OPERATIONS: Sequence[Operation] = (
         "imports", "GET", "/api/imports/", "List imports of buckets from other S3 servers.",
         columns="bucket region state phase percent differing last_error advice",
     ),
-    *_steps("imports", "/api/imports/{bucket}/", {"finish": "Copy the last changes, and end."}),
+    *_steps("imports", "/api/imports/{bucket}/", {"finish": "Copy the last changes and finish."}),
     *(
         Operation(
             f"imports {command}", "POST", f"/api/minio/{path}/", help,
@@ -193,8 +193,8 @@ OPERATIONS: Sequence[Operation] = (
             seconds=600,
         )
         for command, path, help in (
-            ("plan-minio", "plan", "Show what of a MinIO would not fit; change nothing."),
-            ("start-minio", "import", "Import the buckets, users and policies of a MinIO."),
+            ("plan-minio", "plan", "Show what cannot be imported from MinIO; change nothing."),
+            ("start-minio", "import", "Import the buckets, users and policies of a MinIO server."),
         )
     ),
     Operation(
@@ -223,7 +223,7 @@ OPERATIONS: Sequence[Operation] = (
     Operation("targets delete", "DELETE", _TARGET, "Delete a target and its waiting events."),
     *_steps(
         "targets", _TARGET,
-        {"test": "Send a test message.", "skip": "Give up the oldest event of a failing target."},
+        {"test": "Send a test message.", "skip": "Skip the oldest event of a failing target."},
     ),
     Operation(
         "alerts", "GET", "/api/alerts/", "List alert rules and their state.",
@@ -243,7 +243,7 @@ OPERATIONS: Sequence[Operation] = (
         columns="access_key_id owner name is_enabled last_used_at",
     ),
     Operation(
-        "keys create", "POST", "/api/access-keys/", "Make an access key; shows its secret once.",
+        "keys create", "POST", "/api/access-keys/", "Create an access key; shows its secret once.",
         needs="owner",
         takes="name policy",
     ),
@@ -264,7 +264,7 @@ OPERATIONS: Sequence[Operation] = (
     Operation("groups remove", "POST", f"{_GROUP}remove/", "Remove a member.", needs="user"),
     Operation("sessions", "GET", "/api/s3-sessions/", "List temporary credentials.", takes="find"),
     Operation(
-        "sessions end", "POST", "/api/s3-sessions/end/", "End one session, or all of a user.",
+        "sessions end", "POST", "/api/s3-sessions/end/", "End one or all of a user's sessions.",
         takes="access_key_id user",
     ),
     Operation(

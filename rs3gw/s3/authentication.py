@@ -165,7 +165,7 @@ def _check_coverage_v2(request: S3Request) -> None:
     if declared not in _PAYLOAD_KINDS and not _SHA256.fullmatch(declared):
         raise _unknown_payload(declared)
     if declared.startswith(SIGNED_PREFIX):
-        raise S3Error("InvalidRequest", f"Signature version 2 signs no chunks. {USE_V4}")
+        raise S3Error("InvalidRequest", f"Signature version 2 cannot sign chunks. {USE_V4}")
 
 
 def _what_was_signed(claim: signature_v4.Claim, canonical: str, text: str) -> Mapping[str, str]:

@@ -98,7 +98,7 @@ def _decoder(request: S3Request) -> chunked_bodies.ChunkedBody | None:
     if is_chunked and not is_number:
         raise S3Error("MissingContentLength", "x-amz-decoded-content-length is required.")
     if is_number and int(size) > settings.RS3GW_OBJECT_SIZE_MAX_BYTES:
-        raise S3Error("EntityTooLarge", "The body exceeds the largest size of one upload.")
+        raise S3Error("EntityTooLarge", "The body exceeds the maximum size of one upload.")
     if not is_chunked:
         return None
     signer = None

@@ -140,7 +140,9 @@ def _policy(text: str, bucket_name: str) -> Policy:
         return parse_bucket_policy(text, bucket=bucket_name)
     except S3Error as error:
         logger.warning(
-            "policy of %s unreadable, so only its owner may change it: %s", bucket_name, error
+            "the policy of %s is unreadable, so only its owner may change it: %s",
+            bucket_name,
+            error,
         )
         return parse_bucket_policy(DENY_ALL, bucket=bucket_name)
 
@@ -150,7 +152,11 @@ def _backpressure(text: str, bucket_name: str) -> BackpressureLimits:
     try:
         return limits_from_json(json.loads(text), backlog.default_limits())
     except ValueError as error:
-        logger.warning("backpressure of %s unreadable, so defaults apply: %s", bucket_name, error)
+        logger.warning(
+            "the backpressure setting of %s is unreadable, so defaults apply: %s",
+            bucket_name,
+            error,
+        )
         return backlog.default_limits()
 
 

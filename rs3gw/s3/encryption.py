@@ -108,9 +108,10 @@ def check_transport(headers: Mapping[str, str], environ: Mapping[str, Any]) -> N
         return
     raise S3Error(
         "InvalidRequest",
-        "Requests specifying Server Side Encryption with Customer provided keys must be made over "
-        "a secure connection. Use https://. If a proxy ends TLS before this node, let it send "
-        "'X-Forwarded-Proto: https'. RS3GW_SSE_C_OVER_HTTP=true takes keys in clear text.",
+        "Requests specifying Server Side Encryption with Customer provided keys must be made "
+        "over a secure connection. Use https://. If a proxy in front of this node terminates "
+        "TLS, let it send 'X-Forwarded-Proto: https'. RS3GW_SSE_C_OVER_HTTP=true accepts keys in "
+        "clear text.",
     )
 
 
@@ -206,8 +207,8 @@ def part_key(encryption: Mapping[str, str], headers: Mapping[str, str]) -> bytes
     data_key = _customer_data_key(
         encryption,
         _customer_key(headers, CUSTOMER),
-        superfluous="The multipart upload initiate did not request encryption with a key of the "
-        "client. Part requests must not bring one.",
+        superfluous="The multipart upload initiate did not request encryption with a "
+        "client-provided key. Part requests must not include one.",
         missing="The multipart upload initiate requested encryption. Subsequent part requests must "
         "include the appropriate encryption parameters.",
     )
@@ -279,7 +280,7 @@ def put_encryption(request: S3Request) -> HttpResponse:
     xml.expect(root, _ROOT)
     rules = root.findall("Rule")
     if len(rules) != 1:
-        raise S3Error("MalformedXML", "Give one Rule.")
+        raise S3Error("MalformedXML", "Specify exactly one Rule.")
     algorithm = rules[0].findtext("ApplyServerSideEncryptionByDefault/SSEAlgorithm")
     if algorithm is None:
         raise S3Error("MalformedXML", "The Rule needs an SSEAlgorithm.")

@@ -40,12 +40,12 @@ def advice_for(headers: Mapping[str, str], is_signed_for: Callable[[str], bool])
     for other in sorted(_hosts_before_proxy(headers) - {host}):
         if is_signed_for(other):
             return (
-                f"It was made for the host {other}, and a proxy before this node changed that to "
-                f"{host}: {_PROXY_FIX}."
+                f"The request was signed for the host {other}, and a proxy in front of this node "
+                f"changed that to {host}: {_PROXY_FIX}."
             )
     return (
-        f"{CHECK_KEY} If you asked for another host than {host}, a proxy before this node changed "
-        f"it: {_PROXY_FIX}."
+        f"{CHECK_KEY} If you asked for a host other than {host}, a proxy in front of this node "
+        f"changed it: {_PROXY_FIX}."
     )
 
 

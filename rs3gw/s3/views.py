@@ -140,7 +140,7 @@ def _check_query(request: S3Request) -> None:
     """Refuse parameters that no database can store."""
     for name, value in request.query.items():
         if _NO_TEXT.search(value):
-            message = f"The parameter {name[:40]!a} is not UTF-8, or holds a NUL character."
+            message = f"The parameter {name[:40]!a} is not UTF-8, or contains a NUL character."
             raise S3Error("InvalidArgument", message)
 
 
@@ -158,7 +158,8 @@ def _catch_up(request: S3Request) -> None:
         return
     if not request.target.key:
         raise S3Error(
-            "SlowDown", "This node does not have yet what you have seen elsewhere. Retry."
+            "SlowDown",
+            "This node has not yet received changes that you have seen on another node. Retry.",
         )
     request.is_behind = True
 

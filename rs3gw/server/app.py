@@ -122,7 +122,7 @@ def _is_durable(database: Any, environ: dict[str, Any]) -> bool:
 
 
 def _disk_fails(start_response: Any, *, is_s3: bool = True) -> Iterable[bytes]:
-    error = NotSynced("The disk of this node fails. Retry at another node.")
+    error = NotSynced("The disk of this node is failing. Retry on another node.")
     logger.error("the disk fails to sync the database")
     kind = "application/xml" if is_s3 else "application/json"
     headers = [("Content-Type", kind), ("Retry-After", "1"), *error.headers.items()]

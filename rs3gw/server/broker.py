@@ -120,7 +120,7 @@ class EmbeddedBroker:
             self._wait_for(self._launch())
             if self._stopping.is_set():
                 return
-            logger.warning("the embedded broker ended; it is started again")
+            logger.warning("the embedded broker exited; restarting it")
             if clock.monotonic() - started > 10:
                 backoff_seconds = 0.0
             backoff_seconds = min(BACKOFF_SECONDS_MAX, max(WATCH_SECONDS, backoff_seconds * 2))

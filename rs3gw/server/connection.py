@@ -214,7 +214,7 @@ class Connection:
         except BlockingIOError:
             raise BodyCutOffError("the body stopped arriving") from None
         except OSError as error:
-            raise BodyCutOffError("the client left before its body was complete") from error
+            raise BodyCutOffError("the client disconnected before its body was complete") from error
         finally:
             request.waited_seconds += clock.monotonic() - started
         if data:
@@ -253,7 +253,7 @@ class Connection:
         try:
             self._channel.send_now(data)
         except OSError:
-            logger.debug("a refusal did not arrive", exc_info=True)
+            logger.debug("an error response could not be sent", exc_info=True)
             return NextStep.CLOSE
         return NextStep.LINGERING_CLOSE
 

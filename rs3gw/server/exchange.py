@@ -302,7 +302,7 @@ class Exchange:
         try:
             self._write(FAILURE, len(FAILURE))
         except ClientGoneError:
-            logger.debug("the client left", exc_info=True)
+            logger.debug("the client disconnected", exc_info=True)
 
 
 def base_environ(scheme: str, host: str, port: int, *, is_forked: bool) -> dict[str, Any]:

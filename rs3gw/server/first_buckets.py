@@ -40,11 +40,11 @@ def make() -> None:
         try:
             while not _is_made(name):
                 if clock.monotonic() > deadline or stopping.is_stopping():
-                    logger.warning("bucket %s was not made; the next start tries again", name)
+                    logger.warning("bucket %s was not created; the next start tries again", name)
                     break
                 clock.sleep(RETRY_SECONDS)
         except Rs3gwError as error:
-            logger.error("bucket %s was not made: %s", name, error)  # noqa: TRY400
+            logger.error("bucket %s was not created: %s", name, error)  # noqa: TRY400
         finally:
             release_connections()
     _is_done[0] = True
@@ -59,7 +59,7 @@ def _is_made(name: str) -> bool:
     except (BucketAlreadyOwnedByYou, BucketAlreadyExists):
         return True
     except WriteIndeterminate:
-        logger.info("made bucket %s; other nodes confirm it later", name)
+        logger.info("created bucket %s; other nodes confirm it later", name)
     else:
         logger.info("made bucket %s", name)
     return True

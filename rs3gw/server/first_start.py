@@ -95,7 +95,7 @@ def _refuse_accidental_standalone() -> None:
             "",
             f"it must be set when {named[0]} is, because the data directory is empty. Set true for "
             "a node of a region; if it joined by a token and lost its disk, then run `rs3gw join` "
-            "with a new token. Set false for a new server by itself",
+            "with a new token. Set false for a new standalone node",
         )
 
 
@@ -116,7 +116,7 @@ def _ensure_admin() -> tuple[str, str]:
     if existing := users.filter(username=name).first():
         if not existing.check_password(password):
             logger.info(
-                "%s has another password than RS3GW_INIT_ADMIN_PASSWORD, which only counts for a "
+                "%s has a password other than RS3GW_INIT_ADMIN_PASSWORD, which only applies to a "
                 "new user; `rs3gw changepassword %s` sets one",
                 name,
                 name,
@@ -145,8 +145,8 @@ def _warn_of_changed_secret() -> None:
     with contextlib.suppress(SealError):
         if access_keys.secret_of(key) != secret:
             logger.warning(
-                "the access key %s keeps the secret that it was made with: RS3GW_INIT_SECRET_KEY "
-                "only counts for a new key. Replace the key under Access keys in the admin",
+                "the access key %s keeps its original secret: RS3GW_INIT_SECRET_KEY only applies "
+                "to a new key. Replace the key under Access keys in the admin",
                 name,
             )
 
@@ -176,7 +176,7 @@ def _keys_of_region() -> str:
     first = min([config.advertise_addr, *seeds])
     if settings.RS3GW_INIT_ACCESS_KEY or first == config.advertise_addr:
         return ""
-    return f"The first access key of the region {region} is made by its node at {first}."
+    return f"The first access key of the region {region} is created by its node at {first}."
 
 
 def check(*, has_tables: bool = False) -> None:

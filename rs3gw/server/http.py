@@ -215,7 +215,7 @@ class Listener(ListenerState):
                 self._start_thread(self._work)
             except RuntimeError:
                 self._threads.pop()
-                logger.exception("the system allows no further thread")
+                logger.exception("the system cannot start another thread")
         self.ready.put(connection)
 
     def _forget(self, selector: selectors.BaseSelector, connection: Connection) -> None:

@@ -20,8 +20,8 @@ POLL_SECONDS = 0.5
 class TablesMissing(Rs3gwError):
     code = "TablesMissing"
     default_message = (
-        "The tables of this node are missing or of an older release, or its database does not "
-        "answer. `rs3gw serve --init` or `rs3gw init_node` makes them."
+        "The tables of this node are missing or from an older release, or its database does not "
+        "answer. `rs3gw serve --init` or `rs3gw init_node` creates the tables."
     )
 
 

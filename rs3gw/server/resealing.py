@@ -126,9 +126,9 @@ def check(databases: Iterable[str] | None = None, **_: Any) -> list[CheckMessage
         return []
     return [
         Warning(
-            f"No secret key of this node opens {', '.join(lost[:5])}"
+            f"No secret key of this node decrypts {', '.join(lost[:5])}"
             f"{f' and {len(lost) - 5} more' if len(lost) > 5 else ''}.",
-            hint="Add the key that sealed them to RS3GW_SECRET_KEY_FALLBACKS.",
+            hint="Add the key that encrypted them to RS3GW_SECRET_KEY_FALLBACKS.",
             id="server.W001",
         )
     ]

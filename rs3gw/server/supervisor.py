@@ -145,7 +145,7 @@ class Supervisor:
                     if not is_node_stopping():
                         status = os.waitstatus_to_exitcode(ended[1])
                         logger.warning(
-                            "process %r ended with status %d and is started again",
+                            "process %r exited with status %d; restarting it",
                             child.name,
                             status,
                         )

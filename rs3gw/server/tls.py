@@ -147,7 +147,7 @@ class TlsChannel(Channel):
             self._flush()
             raise IncompleteRecordError from None
         except ssl.SSLError as error:
-            logger.debug("a client broke the protocol: %s", error)
+            logger.debug("a client violated the protocol: %s", error)
             self._may_notify_close = False
             self._send_alert()
             raise HandshakeError(str(error)) from None

@@ -39,7 +39,7 @@ BACKLOG_MIN = 1000
 def checks() -> list[Check]:
     """Return the checks to read before starting this release on this node's data."""
     if _is_new():
-        text = "there is no data yet, the first start makes the tables"
+        text = "there is no data yet; the first start creates the tables"
         return [*_settings(), _release(f"{release(VERSION, commit())}; {text}")]
     return [*_settings(), *_data(), *_region()]
 
@@ -88,9 +88,9 @@ def _release(found: str, verdict: Verdict = Verdict.OK, advice: str = "") -> Che
 def _releases(pending: list[Migration]) -> str:
     """Describe which release wrote the data; only cluster members record it."""
     changed = MigrationRecorder.Migration.objects.latest("applied").applied
-    before = f"the tables are of {changed:%Y-%m-%d}"
+    before = f"the tables were last migrated on {changed:%Y-%m-%d}"
     for version, labels in Node.objects.filter(is_self=True).values_list("version", "metadata"):
-        before = f"the data is of {release(version, labels.get(LABEL_COMMIT, ''))}"
+        before = f"the data is from {release(version, labels.get(LABEL_COMMIT, ''))}"
     change = f"{len(pending)} migrations will run" if pending else "no migration is needed"
     return f"{release(VERSION, commit())}; {before}, {change}"
 
@@ -164,7 +164,7 @@ def _absence(verdict: Verdict, found: str, **texts: str) -> Check:
 
 
 def _unknown(why: str) -> Check:
-    advice = "Ask a node that runs: rs3gw cluster_status, and rs3gw outage."
+    advice = "Ask a running node: rs3gw cluster_status, and rs3gw outage."
     return _absence(Verdict.WARNING, f"not known: {why}", advice=advice)
 
 
@@ -198,7 +198,9 @@ def _downtime(peers: list[NodeInfo]) -> Check:
         effects.append(f"{outage.unreadable.bodies} large objects cannot be read")
     backlog = sum(outage.only_there.values())
     if backlog >= BACKLOG_MIN:
-        effects.append(f"the {backlog} newest changes are missing, which only this node has")
+        effects.append(
+            f"the {backlog} newest changes are unavailable because only this node has them"
+        )
     if effects:
         meaning = "That ends when this node is back."
         return _absence(Verdict.WARNING, "; ".join(effects), meaning=meaning)

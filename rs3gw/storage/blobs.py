@@ -145,7 +145,7 @@ def _stage_file(
     try:
         fd, name = tempfile.mkstemp(dir=directory)
     except OSError as error:
-        raise StorageFull.because("A temporary file cannot be made", error) from error
+        raise StorageFull.because("A temporary file cannot be created", error) from error
     temporary = Path(name)
     try:
         with os.fdopen(fd, "wb", buffering=0) as file:
@@ -365,7 +365,9 @@ def receive_rest(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
             _lock(file, path)
             found_bytes = os.fstat(file.fileno()).st_size
             if found_bytes < start:
-                raise BodyMismatch(f"Only {found_bytes} bytes of the body are here. Begin there.")
+                raise BodyMismatch(
+                    f"Only {found_bytes} bytes of the body are here. Resume from that offset."
+                )
             file.truncate(start)
             if not disk_reserve.has_room():
                 raise disk_reserve.no_room()

@@ -109,7 +109,7 @@ def _verify(chunks: Iterable[bytes], sha256: str, inode: int) -> CheckResult:
             size_bytes, f"it cannot be read: {error.strerror}", inode, is_certain=False
         )
     is_intact = digest.hexdigest() == sha256
-    return CheckResult(size_bytes, "" if is_intact else "its bytes have another hash", inode)
+    return CheckResult(size_bytes, "" if is_intact else "its bytes do not match its hash", inode)
 
 
 def _inode(sha256: str) -> int:

@@ -121,7 +121,7 @@ def _commit_forever() -> None:
                 try:
                     then()
                 except Exception:
-                    logger.exception("a commit was not announced")
+                    logger.exception("a callback failed after a commit")
 
 
 def _commit_group(group: list[_Job]) -> None:

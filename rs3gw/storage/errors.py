@@ -72,7 +72,7 @@ class EntityTooLarge(StorageError):
 class StorageBusy(StorageError):
     code = "SlowDown"
     retryable = True
-    default_message = "This node cannot take the change now. Reduce your request rate and retry."
+    default_message = "This node cannot accept the change now. Reduce your request rate and retry."
 
 
 class NotSynced(StorageBusy):
@@ -81,15 +81,15 @@ class NotSynced(StorageBusy):
     code = "ServiceUnavailable"
     headers = MappingProxyType({"x-rs3gw-write-outcome": "indeterminate"})
     default_message = (
-        "The disk of this node has not confirmed the change, which may or may not stay. Sending "
-        "it again is safe, also to another node."
+        "The disk of this node has not confirmed the change, so the change may or may not be "
+        "stored. Sending it again is safe, also to another node."
     )
 
 
 class StorageFull(StorageError):
     code = "ServiceUnavailable"
     retryable = True
-    default_message = "This node's disk cannot take the body now. Free space there, then retry."
+    default_message = "This node's disk cannot store the body now. Free space there, then retry."
 
     @classmethod
     def because(cls, problem: str, error: OSError) -> "StorageFull":
@@ -144,8 +144,8 @@ class BodyLost(BodyMissing):
     code = "InternalError"
     retryable = False
     default_message = (
-        "No node holds the bytes of this object undamaged. The page of damaged bodies in the "
-        "admin of the node says more."
+        "No node has an undamaged copy of this object. See the page of damaged bodies in the "
+        "node's admin."
     )
 
 
@@ -161,7 +161,7 @@ class BodyBroken(StorageError):
     """An encrypted body cannot be decrypted."""
 
     code = "InternalError"
-    default_message = "The stored bytes of this object are damaged. The log of the node says more."
+    default_message = "The stored bytes of this object are damaged. See the node's log for details."
 
 
 class EntryDamaged(StorageError):
@@ -169,8 +169,8 @@ class EntryDamaged(StorageError):
 
     code = "InternalError"
     default_message = (
-        "The index entry of this object is damaged on this node. The page of damaged bodies in the "
-        "admin of the node says more."
+        "The index entry of this object is damaged on this node. See the page of damaged bodies "
+        "in the node's admin."
     )
 
     def __init__(self, row_id: int) -> None:

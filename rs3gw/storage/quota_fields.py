@@ -18,7 +18,7 @@ class QuotaForm(forms.ModelForm):  # type: ignore[type-arg]
     quota_size = SizeField(
         label="Quota: size at most",
         required=False,
-        help_text="Such as 500 GiB, with older versions. Empty for no limit.",
+        help_text="Such as 500 GiB, including older versions. Empty for no limit.",
     )
     quota_objects = CountField(
         label="Quota: objects at most",
@@ -45,14 +45,14 @@ class QuotaSerializer(serializers.Serializer[Any]):
         max_value=QUOTA_MAX,
         allow_null=True,
         required=False,
-        help_text="Most bytes of all versions; null for no limit.",
+        help_text="Maximum bytes of all versions; null for no limit.",
     )
     quota_objects = serializers.IntegerField(
         min_value=0,
         max_value=QUOTA_MAX,
         allow_null=True,
         required=False,
-        help_text="Most objects; null for no limit.",
+        help_text="Maximum number of objects; null for no limit.",
     )
 
 

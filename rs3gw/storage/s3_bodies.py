@@ -59,9 +59,9 @@ def _opened(config: BodyEndpoint) -> "S3Endpoint":
     owner = store.owner()
     if owner not in {"", own_id, *former_ids}:
         reason = (
-            f"{store} holds the bodies of another node that is called {node_id}, or that this one "
-            "was before its RS3GW_SECRET_KEY or RS3GW_REGION changed. Name another prefix in "
-            f"RS3GW_BODY_STORE_URL; or, if no other node uses it, delete the object "
+            f"{store} holds the bodies of another node that is called {node_id}, or of this node "
+            "from before its RS3GW_SECRET_KEY or RS3GW_REGION changed. Set another prefix in "
+            "RS3GW_BODY_STORE_URL; or, if no other node uses it, delete the object "
             f"{store.owner_key} and start again."
         )
         logger.error(reason)

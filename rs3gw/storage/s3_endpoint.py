@@ -116,7 +116,7 @@ class S3Endpoint:
     def _check_hash(self, actual: str, sha256: str) -> None:
         """Refuse to send a file that does not match its hash."""
         if actual != sha256:
-            raise self._failure(f"the file of {sha256} holds other bytes", is_refused=True)
+            raise self._failure(f"the file of {sha256} does not match its hash", is_refused=True)
 
     def _put_parts(
         self, location: Mapping[str, str], file: IO[bytes], size_bytes: int, sha256: str
@@ -184,7 +184,9 @@ class S3Endpoint:
         self._capabilities = capabilities.note_opaque_tags(self._address, self._config.bucket)
 
     def _differs(self, sent: Content, problem: str) -> BodyDiffers:
-        logger.error("%s took the body %s and has other bytes: %s", self, sent.sha256, problem)
+        logger.error(
+            "%s accepted the body %s but stored different bytes: %s", self, sent.sha256, problem
+        )
         return BodyDiffers(problem)
 
     def _reported(self, answer: Mapping[str, Any]) -> Content:

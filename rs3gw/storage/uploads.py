@@ -133,7 +133,7 @@ def choose_parts(
     """
     numbers = [number for number, _ in listed]
     if not numbers or numbers != sorted(set(numbers)):
-        raise InvalidPartOrder if numbers else InvalidPart("Name at least one part.")
+        raise InvalidPartOrder if numbers else InvalidPart("Specify at least one part.")
     chosen: list[PartInfo] = []
     for number, tag in listed:
         part = stored.get(number)

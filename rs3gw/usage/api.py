@@ -31,7 +31,7 @@ class UsageQuerySerializer(serializers.Serializer[Any]):
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         until = attrs.setdefault("until", clock.utcnow().date())
         if attrs.setdefault("since", date.fromordinal(max(1, until.toordinal() - 29))) > until:
-            raise serializers.ValidationError({"since": "It must not be after until."})
+            raise serializers.ValidationError({"since": "since must not be after until."})
         return attrs
 
 
@@ -42,11 +42,13 @@ class UsageRowSerializer(serializers.Serializer[Any]):
     bucket = serializers.CharField(required=False)
     user = serializers.CharField(required=False, allow_blank=True)
     object_count = serializers.IntegerField(help_text="At the end of the period.")
-    size_bytes = serializers.IntegerField(help_text="Of all versions, at the end of the period.")
+    size_bytes = serializers.IntegerField(
+        help_text="Size of all versions at the end of the period."
+    )
     growth_bytes = serializers.IntegerField()
     requests = serializers.IntegerField()
-    bytes_in = serializers.IntegerField(help_text="Uploaded by S3 clients.")
-    bytes_out = serializers.IntegerField(help_text="Downloaded by S3 clients.")
+    bytes_in = serializers.IntegerField(help_text="Bytes uploaded by S3 clients.")
+    bytes_out = serializers.IntegerField(help_text="Bytes downloaded by S3 clients.")
 
 
 def _report_and_step(request: Request) -> tuple[Report, str]:

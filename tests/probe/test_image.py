@@ -76,7 +76,7 @@ def test_a_container_is_a_whole_node_with_what_its_environment_names(container, 
     s3.close()
     process, _, log, url = container(**settings, RS3GW_INIT_SECRET_KEY="another secret of mine")
     assert client(url, SECRET, "eu-central-1").get_object(Bucket="photos", Key="a")["Body"].read()
-    assert f"the access key {KEY} keeps the secret that it was made with" in log.read_text()
+    assert f"the access key {KEY} keeps its original secret" in log.read_text()
 
 
 def test_a_container_that_still_starts_stops_at_once(tmp_path):

@@ -68,8 +68,8 @@ def _form(data: Any, kind: str, channel: AlertChannel | None) -> forms.Form:
     if kind == ChannelKind.WEBHOOK:
         url, secret = form.fields["url"], form.fields["secret"]
         url.required = False
-        url.help_text = f"Leave it empty to keep the stored one at {channel.place}."
-        secret.help_text = "Signs every message. Leave it empty to keep the stored one."
+        url.help_text = f"Leave it empty to keep the stored address at {channel.place}."
+        secret.help_text = "Signs every message. Leave it empty to keep the stored secret."
     return form
 
 
@@ -127,6 +127,6 @@ def mail_server(request: HttpRequest) -> HttpResponse:
         form.add_error(getattr(error, "field", None), error.message)
     intro = "Every node of this region sends its alerts through this server."
     if not saved and mail.is_set_up():
-        intro += " Until you save one, they use the server in RS3GW_SMTP_URL."
+        intro += " Until you save a server, the nodes use the server in RS3GW_SMTP_URL."
     context = {"title": "Mail server", "intro": intro, "form": form, "is_removable": bool(saved)}
     return respond(request, "console/form.html", context)

@@ -36,10 +36,12 @@ class RuleForm(forms.Form):
     clears_at = AmountField(
         label="Ends at",
         required=False,
-        help_text="The alert ends after a minute at or below this value. Empty: the same value.",
+        help_text="The alert ends after a minute at or below this value. Empty: the value at "
+        "which it fires.",
     )
     for_seconds = DurationField(
-        label="Fires after", help_text="Duration above that value, such as 5 min; 0 for at once."
+        label="Fires after",
+        help_text="How long the value must be too high, such as 5 min; 0 fires at once.",
     )
     severity = forms.ChoiceField(
         choices=[
@@ -136,7 +138,7 @@ class MailServerForm(forms.Form):
         max_length=500,
         # Only what was just typed is in the form, never the stored password.
         widget=forms.PasswordInput({"autocomplete": "new-password"}, render_value=True),
-        help_text="Leave it empty to keep the stored one.",
+        help_text="Leave it empty to keep the stored password.",
     )
     sender = forms.EmailField(label="Sender address")
     admin_url = forms.RegexField(
@@ -145,7 +147,8 @@ class MailServerForm(forms.Form):
         required=False,
         max_length=500,
         strip=True,
-        help_text="An address of this admin that readers can open. Empty: the sending node's.",
+        help_text="An address of this admin that readers can open. Empty: the address of the "
+        "sending node.",
         error_messages={"invalid": "Write an address such as https://s3.example.com/admin/."},
     )
     test_to = forms.EmailField(

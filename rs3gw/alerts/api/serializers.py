@@ -25,10 +25,10 @@ class AlertRuleSerializer(serializers.Serializer[Any]):
     clears_at = serializers.FloatField(
         default=None,
         allow_null=True,
-        help_text="It ends when the value is at or below this; by default the threshold.",
+        help_text="The alert ends when the value is at or below this. Default: the threshold.",
     )
     for_seconds = serializers.FloatField(
-        default=300.0, help_text="How long the value must be too high first."
+        default=300.0, help_text="How long the value must be too high before the rule fires."
     )
     severity = serializers.CharField(
         default=str(Severity.WARNING), help_text=f"One of {', '.join(Severity)}."
@@ -59,7 +59,7 @@ class AlertRuleStateSerializer(AlertRuleSerializer):
     value = serializers.FloatField(help_text="Highest value now.")
     about = serializers.CharField(help_text="Node, region or rule with that value.")
     fired = serializers.IntegerField(
-        help_text="How often it fired on this node in seven days, or would have."
+        help_text="How often the rule fired, or would have fired, on this node in seven days."
     )
     is_own = serializers.BooleanField(help_text="Whether it is a custom rule.")
 
@@ -117,13 +117,13 @@ class AlertChannelSerializer(serializers.Serializer[Any]):
     url = serializers.CharField(
         required=False,
         write_only=True,
-        help_text="Address of a webhook. Without it, the stored one stays.",
+        help_text="Address of a webhook. If omitted, the stored address is kept.",
     )
     secret = serializers.CharField(
         required=False,
         write_only=True,
         trim_whitespace=False,
-        help_text="Signs messages. Without it, the stored one stays, or one is generated.",
+        help_text="Signs messages. If omitted, the stored secret is kept, or one is generated.",
     )
     recipients = serializers.ListField(
         child=serializers.CharField(), required=False, write_only=True, help_text="Mail addresses."

@@ -42,7 +42,7 @@ _ALL = (
     ),
     Measure(
         name="no_quorum",
-        title="Majority of the nodes is out of reach",
+        title="A majority of the nodes is unreachable",
         unit=Unit.STATE,
         sentence="{node} cannot reach a majority of the nodes",
     ),
@@ -91,7 +91,7 @@ _ALL = (
     ),
     Measure(
         name="left_alone",
-        title="Sending to a destination has stopped because it fails",
+        title="Sending to a failing destination has stopped",
         unit=Unit.STATE,
         sentence="{node} has stopped sending to {about}",
     ),

@@ -95,7 +95,9 @@ def check(rule: Rule) -> None:
     if not 0 <= rule.threshold <= THRESHOLD_MAX:
         raise AlertError("A threshold must be 0 or more.", "threshold")
     if not 0 <= rule.clears_at <= rule.threshold:
-        raise AlertError("The value to end at must be between 0 and the threshold.", "clears_at")
+        raise AlertError(
+            "The value at which the alert ends must be between 0 and the threshold.", "clears_at"
+        )
     if not 0 <= rule.for_seconds <= FOR_SECONDS_MAX:
         raise AlertError("The duration must be between 0 and 3 days.", "for_seconds")
     if rule.repeat_seconds and not REPEAT_SECONDS_MIN <= rule.repeat_seconds <= REPEAT_SECONDS_MAX:
@@ -140,7 +142,9 @@ DEFAULTS = (
     _critical(
         "Rs3gwBodiesLost", "Objects without a readable copy", "bodies_lost", for_seconds=_HOUR
     ),
-    Rule("Rs3gwStorageClassFails", "A storage class fails", "class_fails", for_seconds=2 * _HOUR),
+    Rule(
+        "Rs3gwStorageClassFails", "A storage class is failing", "class_fails", for_seconds=2 * _HOUR
+    ),
     Rule(
         "Rs3gwPlacementBroken",
         "Too few copies of objects",
@@ -183,7 +187,7 @@ DEFAULTS = (
         clears_at=93.0,
         severity=Severity.CRITICAL,
     ),
-    Rule("Rs3gwNotificationsFail", "A notification target fails", "notification_fails"),
+    Rule("Rs3gwNotificationsFail", "A notification target is failing", "notification_fails"),
     Rule(
         "Rs3gwNotificationsLate",
         "Notifications arrive late",

@@ -126,10 +126,10 @@ def _parse(text: str) -> Mapping[str, bytes]:
             continue
         match = _LINE.fullmatch(line.strip())
         if not match or match[1] in keys:
-            raise _unusable(f"line {number} is not `name = base64`, or names a key again")
+            raise _unusable(f"line {number} is not `name = base64`, or repeats a key name")
         keys[match[1]] = _key(number, match[2])
     if not keys:
-        raise _unusable("it holds no key")
+        raise _unusable("it contains no key")
     return keys
 
 

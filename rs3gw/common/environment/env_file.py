@@ -73,14 +73,15 @@ def _value(number: int, name: str, text: str) -> str:
         return typed[1:-1]
     if quote in _QUOTES and not is_quoted:
         raise ValueError(
-            f"line {number}: the value of {name} begins with a quote that does not end it. If the "
-            f"quote belongs to the value, put all of it in single quotes; a value of several lines "
-            f"goes into a file of its own, {name}_FILE, and a comment on a line of its own"
+            f"line {number}: the value of {name} begins with a quote but does not end with the "
+            "matching quote. If the quote belongs to the value, put all of it in single quotes; "
+            f"a value of several lines goes into a file of its own, {name}_FILE, and a comment on "
+            "a line of its own"
         )
     if found := _SHELL_SYNTAX.search(text):
         raise ValueError(
-            f"line {number}: {found[0].strip()} in the value of {name} means something to a shell, "
-            f"but no shell reads this file. If it belongs to the value, put all of the value in "
-            f"single quotes; a comment goes on a line of its own"
+            f"line {number}: {found[0].strip()} in the value of {name} is shell syntax, but no "
+            "shell reads this file. If it belongs to the value, put all of the value in single "
+            "quotes; a comment goes on a line of its own"
         )
     return typed[1:-1] if is_quoted else typed

@@ -60,8 +60,8 @@ class Grant:
             raise SettingError(
                 "RS3GW_SECRET_KEY",
                 "(hidden)",
-                f"{FILE_NAME} in the data directory was sealed with another key; give that one, or "
-                "set RS3GW_CLUSTER_SECRET",
+                f"{FILE_NAME} in the data directory was encrypted with another key; use that key, "
+                "or set RS3GW_CLUSTER_SECRET",
             ) from None
         return opened.decode()
 

@@ -84,7 +84,7 @@ def read_document(given: object, kinds: Iterable[Kind]) -> dict[str, dict[str, F
         if section not in known:
             problems.append(f"{section}: there is no such section, only {', '.join(known)}.")
         elif not isinstance(objects, dict | None):
-            problems.append(f"{section}: give names, each with its fields.")
+            problems.append(f"{section}: expected names, each with its fields.")
         else:
             document[section] = _read_section(known[section], objects or {}, problems)
     if problems:

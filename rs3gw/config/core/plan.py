@@ -155,7 +155,7 @@ def _changes_of_shared(saves: Iterable[Change], homes: Homes) -> Iterable[str]:
     for change in saves:
         home = homes.get(change.kind.section, {}).get(change.name)
         if home is not None:
-            yield f"{change}: it was made in {home}; change it in that region's configuration."
+            yield f"{change}: it was created in {home}; change it in that region's configuration."
 
 
 def _changes_of_fixed(saves: Iterable[Change]) -> Iterable[str]:
@@ -164,7 +164,7 @@ def _changes_of_fixed(saves: Iterable[Change]) -> Iterable[str]:
             if change.action == Action.CHANGE and key in change.kind.fixed:
                 yield (
                     f"{change}: {key} is {change.before[key]} and cannot become "
-                    f"{change.after[key]}; remove it and make a new one."
+                    f"{change.after[key]}; remove it and create a new one."
                 )
 
 

@@ -116,7 +116,7 @@ def _set(bucket: Bucket, name: str, value: Any, author: str) -> None:
     elif name == "versioning":
         if not value:
             raise ControlError(
-                f"{bucket} keeps its versions: versioning can only become Suspended."
+                f"{bucket} is versioned: versioning can be Suspended, but not turned off."
             )
         bucket_settings.check_versioning(bucket, value)
         bucket_writes.put_bucket_setting(bucket=bucket, name=name, value=value, author=author)

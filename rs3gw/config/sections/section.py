@@ -74,7 +74,7 @@ def sorted_names(fields: Fields, *lists: str) -> dict[str, list[str]]:
     """Return fields that are lists of names, sorted and without duplicates."""
     for name in lists:
         if not all(isinstance(each, str) for each in fields[name]):
-            raise ValueError(f"{name} is a list of names; put numbers into quotes")
+            raise ValueError(f"{name} is a list of names; put numbers in quotes")
     return {name: sorted(set(fields[name])) for name in lists}
 
 

@@ -34,7 +34,7 @@ def _check(name: str, fields: Fields) -> Fields:
     if problem:
         raise ValueError(problem)
     if quota_of(fields).to_text() and fields["account_id"] != name:
-        raise ValueError(f"only accounts have a quota; give it to {fields['account_id']}")
+        raise ValueError(f"only accounts have a quota; set it on {fields['account_id']}")
     for policy_name, policy in fields["policies"].items():
         _check_policy(policy_name, policy)
     if len(fields["policies"]) > checks.POLICIES_MAX:

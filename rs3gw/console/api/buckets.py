@@ -25,8 +25,10 @@ class UsageSerializer(Serializer):
     """The size of a bucket when it was last counted."""
 
     object_count = serializers.IntegerField()
-    version_count = serializers.IntegerField(help_text="With older versions and delete markers.")
-    size_bytes = serializers.IntegerField(help_text="Of all versions.")
+    version_count = serializers.IntegerField(
+        help_text="Includes older versions and delete markers."
+    )
+    size_bytes = serializers.IntegerField(help_text="Total size of all versions.")
     measured_at = serializers.DateTimeField()
 
 
@@ -35,7 +37,7 @@ class BucketSerializer(QuotaSerializer, serializers.ModelSerializer[Any]):
 
     name = serializers.CharField(max_length=63)
     owner = serializers.CharField(max_length=64, default="root")
-    usage = serializers.SerializerMethodField(help_text="null until it was counted once.")
+    usage = serializers.SerializerMethodField(help_text="null until the first count.")
 
     class Meta:
         model = Bucket
@@ -149,7 +151,7 @@ class BucketViewSet(
     @extend_schema(
         parameters=[
             OpenApiParameter("prefix", str, description="Only keys with this prefix."),
-            OpenApiParameter("delimiter", str, description="Groups keys, often /."),
+            OpenApiParameter("delimiter", str, description="Character that groups keys, often /."),
             OpenApiParameter("start_after", str, description="Only keys after this one."),
             OpenApiParameter("limit", int, description=f"1 to {OBJECTS_MAX}."),
         ],

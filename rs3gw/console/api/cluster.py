@@ -29,7 +29,7 @@ class StatusSerializer(Serializer):
     region = serializers.CharField()
     version = serializers.CharField()
     commit = serializers.CharField(help_text="Source revision of the build; empty if unknown.")
-    state = serializers.CharField(help_text="Of this node.")
+    state = serializers.CharField(help_text="State of this node.")
     enabled = serializers.BooleanField(help_text="Whether clustering is on.")
     mode = serializers.ChoiceField(choices=["sync", "async", "quorum"])
     replication_factor = serializers.IntegerField()

@@ -78,7 +78,7 @@ def _children(value: Any) -> list[Any]:
 
 def _problem_of_one(value: Any) -> str:
     if isinstance(value, str) and _UNSTORABLE.search(value):
-        return "A text contains a NUL or an incomplete character."
+        return "A string contains a NUL or an incomplete character."
     is_number = isinstance(value, int | float)
     if is_number and (abs(value) > NUMBER_MAX or math.isnan(value)):
         return f"A number is larger than {NUMBER_MAX}."

@@ -14,15 +14,17 @@ from rs3gw.console.work import WorkState
 class WorkSerializer(Serializer):
     """A long-running job."""
 
-    work_id = serializers.CharField(help_text="Its id on this node, such as copy-12 or healing-3.")
+    work_id = serializers.CharField(
+        help_text="The job's id on this node, such as copy-12 or healing-3."
+    )
     title = serializers.CharField()
     state = serializers.CharField(help_text=f"One of {', '.join(WorkState)}.")
     done = serializers.IntegerField()
-    total = serializers.IntegerField(help_text="0 while that is not known.")
+    total = serializers.IntegerField(help_text="0 while the total is not known.")
     unit = serializers.CharField(help_text="Unit of done and total.")
     rate_per_second = serializers.FloatField()
     seconds_left = serializers.FloatField(allow_null=True)
-    started_by = serializers.CharField(help_text="Empty if it started automatically.")
+    started_by = serializers.CharField(help_text="Empty if the job started automatically.")
     started_at = serializers.DateTimeField(allow_null=True)
     ended_at = serializers.DateTimeField(allow_null=True)
     failures = serializers.IntegerField()

@@ -188,8 +188,8 @@ def _of_open_questions(signals: Signals, now: datetime) -> Iterator[Finding]:
         yield Finding(
             "warn",
             f"{waits(signals.quarantined, 'object')} in quarantine for your decision",
-            "This node still had them after it was down for a long time, and no other node "
-            "knows them.",
+            "This node still had them after it was down for a long time, and no other node has a "
+            "record of them.",
             [open_list("Decide", "replication_quarantinedversion")],
         )
     if signals.conflicts:
@@ -259,9 +259,11 @@ def _slow_link(link: LinkFacts) -> Finding:
     size = f" ({format_bytes(link.waiting_bytes)})" if link.waiting_bytes else ""
     show = open_list("Show link", "replication_lane", f"?q={quote(name)}")
     if link.state in (LinkState.PAUSED, LinkState.PARTLY_PAUSED):
-        backlog = f"{waiting}{size} waiting" if link.waiting else "no change waits yet"
+        backlog = f"{waiting}{size} waiting" if link.waiting else "no changes are waiting yet"
         headline = f"The link to {name} is {str(link.state).lower()}: {backlog}"
-        detail = f"{link.pause or ''} No change is lost: resume the link to send what waits."
+        detail = (
+            f"{link.pause or ''} No change is lost: resume the link to send the waiting changes."
+        )
         return Finding("info", headline, detail.lstrip(), [link.resume_button, show])
     if link.state is LinkState.HELD:
         headline = f"The link to {name} waits for your decision: {waiting} behind it"
@@ -294,7 +296,7 @@ def _time_left(link: LinkFacts) -> str:
 def _no_problem(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Finding:
     if not links:
         detail = "Objects are stored on this node only. Add nodes or a region to keep copies."
-        return Finding("ok", "This node works alone", detail)
+        return Finding("ok", "This is a standalone node", detail)
     if waiting := max(link.waiting for link in links):
         return Finding("ok", f"{changes(waiting)} on the way, none late")
     where = "every node"

@@ -17,15 +17,15 @@ HINTS = {
     ),
     "cluster.peerview": "Nodes report here which other nodes they reach.",
     "cluster.removednode": (
-        "Nodes that were removed for good are listed here, with the person who removed them."
+        "Nodes that were removed permanently are listed here, with the person who removed them."
     ),
-    "people.apitoken": "Programs log in with tokens. Make one with POST /api/tokens/.",
+    "people.apitoken": "Programs log in with tokens. Create one with POST /api/tokens/.",
     "replication.bandwidthlimit": "Without a limit, replication uses the whole link.",
     "replication.storageclass": "Lifecycle rules move old objects to a class at an S3 endpoint.",
     "replication.bucketreplicationconfig": (
         "A rule sends what is written to a bucket to another region."
     ),
-    "replication.comparison": "Once an hour this node compares its index with another one.",
+    "replication.comparison": "Once an hour this node compares its index with another node's.",
     "replication.copyjob": "A new rule starts a copy job when its bucket already has objects.",
     "replication.damagedbody": "All stored data that was checked so far is intact.",
     "replication.deletehold": (
@@ -41,7 +41,7 @@ HINTS = {
     ),
     "replication.peerlink": "Links that failed, or that you forced on or off, are listed here.",
     "replication.quarantinedversion": (
-        "Objects that only a returning node has wait here for your decision."
+        "Objects found only on a returning node wait here for your decision."
     ),
     "replication.register": "Settings that all nodes share appear here after the first change.",
     "replication.registerrevision": "Every change of rules, regions and settings is recorded here.",

@@ -24,7 +24,7 @@ class BadExport(Rs3gwError):
 
     def __init__(self, kind: str, reason: str) -> None:
         super().__init__(
-            f"The {kind} export {reason}. Give the ZIP file that "
+            f"The {kind} export {reason}. Use the ZIP file that "
             f"`mc admin cluster {kind.lower()} export ALIAS` writes."
         )
 
@@ -65,7 +65,7 @@ def read_buckets(archive: bytes) -> dict[str, dict[str, bytes]]:
     """Return the files of each bucket by name."""
     folders = _unpack(archive, "bucket")
     if "" in folders or "users.json" in folders.get(IAM_FOLDER, {}):
-        raise BadExport("bucket", "has other files than settings of buckets")
+        raise BadExport("bucket", "contains files that are not bucket settings")
     return folders
 
 
@@ -87,7 +87,7 @@ def _unpack(archive: bytes, kind: str) -> dict[str, dict[str, bytes]]:
         with zipfile.ZipFile(io.BytesIO(archive)) as opened:
             files = [one for one in opened.infolist() if not one.is_dir()]
             if sum(one.file_size for one in files) > UNPACKED_BYTES_MAX:
-                raise BadExport(kind, "has more than 64 MiB")
+                raise BadExport(kind, "is larger than 64 MiB")
             # Other methods unpack without a limit.
             if {one.compress_type for one in files} - {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED}:
                 raise BadExport(kind, "has an unknown compression")

@@ -145,7 +145,10 @@ def _convert(old: Statement, notes: list[str]) -> Iterator[Statement]:
                 unknown.append(key)
     if unknown:
         result = "A Deny applies regardless of" if is_deny else "An Allow is left out because of"
-        notes.append(f"{result} {', '.join(unknown)}, which has another meaning or none here.")
+        notes.append(
+            f"{result} {', '.join(unknown)}, which rs3gw does not support or interprets "
+            "differently."
+        )
     if is_deny or not unknown:
         yield new
         if not is_deny and "s3:PutObject" in actions:

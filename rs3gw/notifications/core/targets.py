@@ -20,13 +20,13 @@ DEFAULTS: Mapping[str, Any] = {
 HELP = {
     "endpoint": "Such as https://host/path, nats://host, amqp://user@host/vhost or redis://host/0. "
     "With TLS: tls:// for NATS, amqps://, rediss://. "
-    "Everybody who can log in sees it.",
+    "Everybody who can log in sees this address.",
     "topic": "The NATS subject, AMQP routing key or Redis stream. Not for webhooks.",
     "exchange": "AMQP only. Without one, the routing key is the name of a queue.",
-    "secret": "The broker's password, or the key that signs a webhook's messages. Without it, "
-    "the stored one stays; a new webhook gets a generated one.",
-    "accounts": "The accounts whose buckets may send here, with commas; * for all.",
-    "is_enabled": "While it is off, events wait.",
+    "secret": "The broker's password, or the key that signs a webhook's messages. If omitted, the "
+    "stored secret is kept; a new webhook gets a generated one.",
+    "accounts": "The accounts whose buckets may use this target, separated by commas; * for all.",
+    "is_enabled": "While the target is disabled, events are queued.",
     "retention_days": "Events that have waited longer are dropped.",
     "queue_limit": "When more events wait, the oldest are dropped. Each takes about 400 bytes.",
 }
@@ -91,7 +91,7 @@ def checked(name: str, fields: Mapping[str, Any]) -> dict[str, Any]:
     if not re.fullmatch(r"[\w.:-]{0,249}" if kind == "amqp" else "", fields["exchange"], re.ASCII):
         raise BadTarget("Only AMQP has an exchange, with a name such as amq.topic.", "exchange")
     if not all(isinstance(one, str) and one.isprintable() for one in fields["accounts"]):
-        raise BadTarget("Accounts are a list of names.", "accounts")
+        raise BadTarget("Accounts must be a list of names.", "accounts")
     for field, most in _MAXIMA.items():
         if not 1 <= fields[field] <= most:
             raise BadTarget(f"Set {field.replace('_', ' ')} to between 1 and {most:,}.", field)

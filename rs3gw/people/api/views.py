@@ -36,13 +36,13 @@ class TokenWishSerializer(serializers.Serializer[Any]):
     role = serializers.ChoiceField(
         list(Role),
         default=Role.ADMIN,
-        help_text="Limits what the token may do; never more than its person may.",
+        help_text="Limits what the token may do; a token never has more rights than its owner.",
     )
     lifetime_days = serializers.IntegerField(
         min_value=1,
         max_value=LIFETIME_DAYS_MAX,
         required=False,
-        help_text="Without it, the token does not expire.",
+        help_text="If omitted, the token does not expire.",
     )
 
 

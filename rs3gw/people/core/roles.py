@@ -36,7 +36,7 @@ class Role(StrEnum):
 
 MEANINGS = {
     Role.VIEWER: "sees everything but the content of objects",
-    Role.OPERATOR: "also runs buckets, rules, links, jobs and nodes",
+    Role.OPERATOR: "also operates buckets, rules, links, jobs and nodes",
     Role.ADMIN: "also manages people, access keys, regions and join tokens",
 }
 

@@ -75,7 +75,7 @@ def rotate_access_key(
     """
     now = clock.utcnow()
     if not key.is_enabled or key.has_ended(now):
-        raise AccessKeyError(f"The access key {key.access_key_id} is not in use. Make a new one.")
+        raise AccessKeyError(f"The access key {key.access_key_id} is not in use. Create a new one.")
     if not 0 <= overlap_seconds <= OVERLAP_SECONDS_MAX:
         raise AccessKeyError("Both keys can be accepted for at most 366 days.")
     new_key = create_access_key(name=key.name, owner=key.owner, policy=key.policy, author=author)

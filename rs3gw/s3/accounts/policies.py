@@ -35,7 +35,7 @@ def delete_policy(name: str, *, author: str = "") -> None:
     with users.change_lock():
         if holders := holders_of(name):
             first = users.first_names(holders)
-            raise users.UserConflict(f"Detach the policy {name} first from {first}.")
+            raise users.UserConflict(f"Detach the policy {name} from {first} first.")
         register_writes.delete_register(scope=POLICY_SCOPE, name=name, author=author)
 
 

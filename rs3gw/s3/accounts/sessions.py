@@ -214,7 +214,7 @@ def _revocation_count(register: str) -> int:
 def end(*, access_key_id: str = "", user: str = "", author: str = "") -> None:
     """End one session, or all current sessions of a user, on every node."""
     if bool(access_key_id) == bool(user):
-        raise users.UserError("Name either the access key ID of a session or a user.")
+        raise users.UserError("Specify either the access key ID of a session or a user.")
     if access_key_id and not KEY_ID.fullmatch(access_key_id):
         raise users.UserError("The access key ID of a session is ASIA and 16 more characters.")
     if user and not WEB_USER_ID.fullmatch(user) and not cache.is_known(user):

@@ -327,7 +327,7 @@ def _email(email: str, user_id: str) -> str:
     lower_case = email.lower()
     other = S3User.objects.filter(email=lower_case).exclude(user_id=user_id).first()
     if lower_case and other is not None:
-        raise UserConflict(f"The e-mail address {lower_case} is {other.user_id}'s.")
+        raise UserConflict(f"The e-mail address {lower_case} belongs to {other.user_id}.")
     return lower_case
 
 

@@ -50,7 +50,7 @@ def back_with_error(request: HttpRequest, chosen: Selection, problem: str = "") 
 
 
 def redirect_to_job(request: HttpRequest, job: CopyJob) -> HttpResponse:
-    messages.success(request, "The job has started. It goes on when you leave this page.")
+    messages.success(request, "The job has started. It keeps running if you leave this page.")
     return HttpResponseRedirect(address("bucket-job", name=job.name))
 
 

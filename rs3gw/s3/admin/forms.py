@@ -64,7 +64,7 @@ def _user_id_field() -> forms.CharField:
         required=False,
         max_length=checks.USER_ID_CHARS_MAX,
         validators=[_validator(checks.user_id_problem)],
-        help_text="Policies use it. Random when left out; it cannot be changed later.",
+        help_text="Policies refer to this ID. Random if left empty; it cannot be changed later.",
     )
 
 
@@ -121,7 +121,7 @@ class ChangeUserForm(_UserForm, QuotaForm):
         cleaned: dict[str, Any] = super().clean() or self.cleaned_data
         name, text = cleaned.get(NEW_NAME, ""), cleaned.get(NEW_TEXT, "")
         if name in self.instance.policies:
-            self.add_error(NEW_NAME, "There is a policy of this name; change it above.")
+            self.add_error(NEW_NAME, "A policy with this name already exists; change it above.")
         elif name:
             try:
                 check_policy(text)

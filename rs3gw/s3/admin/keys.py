@@ -32,7 +32,7 @@ class AccessKeyForm(forms.ModelForm):  # type: ignore[type-arg]
         to_field_name="user_id",
         initial="root",
         empty_label=None,
-        help_text="The account or user that acts with it.",
+        help_text="The account or user that the key belongs to.",
     )
     policy = PolicyField(
         required=False, help_text="Optional JSON. Limits the key to a part of what its user may do."

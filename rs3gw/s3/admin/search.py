@@ -36,7 +36,9 @@ def objects(text: str) -> Iterator[Hit]:
         )
     if prefix not in keys:
         url = trace_url(name, prefix)
-        yield Hit(title=f"{name}/{prefix}", url=url, note="Why it is not here: trace it")
+        yield Hit(
+            title=f"{name}/{prefix}", url=url, note="Trace the object to see why it is not here"
+        )
 
 
 @finder("Users and access keys", icon="key", right="s3.view_s3user", rank=60)

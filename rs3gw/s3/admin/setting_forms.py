@@ -96,7 +96,11 @@ class SettingForm(forms.Form):
 
 
 class DocumentForm(SettingForm):
-    text = _text("Document", "As S3 clients send it. Empty removes the setting.", rows=18)
+    text = _text(
+        "Document",
+        "In the format that S3 clients send. Leave it empty to remove the setting.",
+        rows=18,
+    )
 
     def current_values(self) -> Values:
         return {"text": summaries.indented(setting_documents.read(self.bucket, self.name))}
@@ -137,7 +141,7 @@ class LockForm(SettingForm):
     )
     days = _days("For how many days")
     is_understood = forms.BooleanField(
-        label="I understand that Object Lock and versioning stay on for good"
+        label="I understand that Object Lock and versioning stay on permanently"
     )
 
     def current_values(self) -> Values:
@@ -163,7 +167,7 @@ class LockForm(SettingForm):
 
 class HistoryForm(SettingForm):
     days = _days("Keep history for how many days", "Empty turns history off.")
-    delete_older = _flag("Delete older versions for good, also those that are there already")
+    delete_older = _flag("Permanently delete older versions, including existing ones")
 
     def current_values(self) -> Values:
         kept = History.from_text(self.bucket.history)
@@ -286,7 +290,9 @@ class LifecycleForm(RuleForm):
     move_days = CountField(label="Move objects after … days", required=False)
     move_older_days = CountField(label="Move older versions after … days", required=False)
     days = _days("Delete objects after … days")
-    older_days = _days("Delete older versions after … days", "From when they were replaced.")
+    older_days = _days(
+        "Delete older versions after … days", "Counted from when a version was replaced."
+    )
     kept = CountField(label="But keep the newest … of them", required=False, max_value=100)
     abort_days = _days("Delete unfinished uploads after … days")
     is_enabled = _flag("This rule is on")
@@ -356,15 +362,16 @@ class LifecycleForm(RuleForm):
 class CorsForm(RuleForm):
     to_xml = staticmethod(cors_rules.cors_xml)
     origins = forms.CharField(
-        label="Web sites", help_text="Such as https://app.example.com, with commas; * for all."
+        label="Web sites",
+        help_text="Such as https://app.example.com, separated by commas; * for all.",
     )
     methods = forms.MultipleChoiceField(
         label="May send",
         choices=[(method, method) for method in ("GET", "HEAD", "PUT", "POST", "DELETE")],
         widget=forms.CheckboxSelectMultiple,
     )
-    headers = _text("With these request headers", "With commas; * for all.")
-    exposed = _text("And read these response headers", "Uploads in parts need ETag.")
+    headers = _text("With these request headers", "Separated by commas; * for all.")
+    exposed = _text("And read these response headers", "Multipart uploads need ETag.")
     LISTS = ("origins", "headers", "exposed")
 
     def current_values(self) -> Values:
@@ -386,7 +393,8 @@ class NotificationForm(RuleForm):
     to_xml = staticmethod(notification_xml)
     target = forms.ChoiceField(
         label="Send to",
-        help_text="Under Notifications, an administrator gives targets to this bucket's account.",
+        help_text="Under Notifications, an administrator can let this bucket's account use a "
+        "target.",
     )
     events = forms.MultipleChoiceField(label="When an object", widget=forms.CheckboxSelectMultiple)
     start = _text("For keys that start with", "Such as uploads/. Empty for all.", strip=False)

@@ -81,7 +81,11 @@ def _history(bucket: Bucket) -> list[str]:
     return [
         f"Kept for {_count(history.days, 'day')}: no access key or lifecycle rule can delete it.",
         f"Complete since {complete_since(bucket):%F %T} UTC. Older versions "
-        + ("are deleted." if history.delete_older else "stay until something deletes them."),
+        + (
+            "are deleted."
+            if history.delete_older
+            else "are kept until a client or a lifecycle rule deletes them."
+        ),
     ]
 
 

@@ -43,24 +43,25 @@ DATA = {
         forms.HistoryForm,
         "You can see and restore the bucket as it was at any time within these days. No access key "
         "can delete the versions that this needs. Versioning is turned on.",
-        "Off: clients can delete older versions for good.",
+        "Off: clients can delete older versions permanently.",
     ),
     "lifecycle": Setting(
         "Lifecycle rules",
         forms.LifecycleForm,
-        "A rule moves or deletes old data, also data that is there already.",
+        "A rule moves or deletes old data, including existing data.",
         "None: nothing is deleted automatically.",
     ),
     "object_lock": Setting(
         "Object Lock",
         forms.LockForm,
-        "A locked version cannot be deleted until its time is over. Existing ones stay unlocked.",
+        "A locked version cannot be deleted until its retention period ends. Existing versions "
+        "stay unlocked.",
         "Off.",
     ),
     "quota": Setting(
         "Quota",
         forms.QuotaForm,
-        "Writes that do not fit are refused. Alerts come at 80 and 95 %.",
+        "Writes over the quota are refused. Alerts fire at 80 and 95 %.",
         "No limit.",
     ),
     "encryption": Setting(

@@ -35,7 +35,8 @@ class StorageClassForm(forms.ModelForm):  # type: ignore[type-arg]
     is_confirmed = forms.BooleanField(
         label="Confirm the restore",
         required=False,
-        help_text="The original node is gone for good. This one may delete at the endpoint.",
+        help_text="The original node is permanently gone. This node may delete objects at "
+        "the endpoint.",
     )
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:

@@ -39,7 +39,9 @@ class NewAccessKeySerializer(Serializer):
     """The fields of a new access key."""
 
     name = serializers.CharField(max_length=100, default="", allow_blank=True)
-    owner = serializers.CharField(default="root", help_text="Id of the user it belongs to.")
+    owner = serializers.CharField(
+        default="root", help_text="Id of the user that the key belongs to."
+    )
     policy = serializers.CharField(required=False, allow_blank=True, help_text=_POLICY_HELP)
     access_key_id = serializers.CharField(required=False, help_text="Random when left out.")
     secret_key = serializers.CharField(
@@ -62,7 +64,7 @@ class ChangeAccessKeySerializer(Serializer):
     is_enabled = serializers.BooleanField(required=False)
     policy = serializers.CharField(required=False, allow_blank=True, help_text=_POLICY_HELP)
     ends_at = serializers.DateTimeField(
-        required=False, allow_null=True, help_text="It is refused from then on; null for never."
+        required=False, allow_null=True, help_text="When the key expires; null for never."
     )
 
 
@@ -73,7 +75,7 @@ class RotationSerializer(Serializer):
         default=7 * 86_400,
         min_value=0,
         max_value=OVERLAP_SECONDS_MAX,
-        help_text="How long the old key is still accepted beside the new one.",
+        help_text="How long the old key is still accepted alongside the new one.",
     )
 
 

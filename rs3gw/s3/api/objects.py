@@ -159,7 +159,8 @@ class ContentView(APIView):
         if entry.headers.encryption.get("alg") == CUSTOMER_KIND:
             raise S3Error(
                 "InvalidRequest",
-                "This object is encrypted with a key of the client. Read it by S3 with that key.",
+                "This object is encrypted with a client-provided key. Read it through S3 with "
+                "that key.",
             )
         span = None if header is None else parse_range(header, entry.size_bytes)
         start, length = span or (0, entry.size_bytes)
@@ -200,7 +201,7 @@ class ContentView(APIView):
         if length is None:
             raise S3Error("MissingContentLength", "Send the body with its Content-Length.")
         if length > settings.RS3GW_OBJECT_SIZE_MAX_BYTES:
-            raise S3Error("EntityTooLarge", "The body exceeds the largest size of one upload.")
+            raise S3Error("EntityTooLarge", "The body exceeds the maximum size of one upload.")
         quotas.check(bucket, key, length)
         entry = admin_actions.store_object(
             bucket=bucket,

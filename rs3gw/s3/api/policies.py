@@ -29,7 +29,7 @@ class PolicyHolderSerializer(Serializer):
 
     def validate(self, attrs: Data) -> Data:
         if len(attrs) != 1:
-            raise serializers.ValidationError("Name either a user or a group.")
+            raise serializers.ValidationError("Specify either a user or a group.")
         return attrs
 
 

@@ -80,7 +80,8 @@ class SelectionSerializer(PrefixSerializer):
         required=False,
         allow_empty=False,
         max_length=100,
-        help_text="Only these, behind the prefix. A name that ends with a slash is a folder.",
+        help_text="Only these names, relative to the prefix. A name that ends with a slash "
+        "is a folder.",
     )
 
 
@@ -100,10 +101,10 @@ class RestoreObjectsSerializer(SelectionSerializer):
     """What to restore: give one of the two moments."""
 
     since = serializers.DateTimeField(
-        required=False, help_text="Bring back what was deleted from then on."
+        required=False, help_text="Restore objects that were deleted since this time."
     )
     as_of = serializers.DateTimeField(
-        required=False, help_text="Bring back every object as it was then."
+        required=False, help_text="Restore every object as it was at this time."
     )
     delete_newer = serializers.BooleanField(
         default=False, help_text="With as_of: give objects that did not exist then a delete marker."
@@ -197,7 +198,7 @@ class PresignSerializer(Serializer):
         help_text="Sign for the address of this request, not for the public one of the node.",
     )
     access_key_id = serializers.CharField(
-        required=False, help_text="An enabled key; left out, one of the bucket's owner."
+        required=False, help_text="An enabled access key. Default: a key of the bucket's owner."
     )
 
 

@@ -13,7 +13,7 @@ from rs3gw.s3.sts.history import SessionList, list_sessions
 class FindSessionsSerializer(Serializer):
     """Which sessions to list."""
 
-    find = serializers.CharField(default="", help_text="A part of a user, or an access key ID.")
+    find = serializers.CharField(default="", help_text="Part of a user ID, or an access key ID.")
 
 
 class EndSessionsSerializer(Serializer):

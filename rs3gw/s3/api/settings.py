@@ -32,17 +32,19 @@ class BucketHistorySerializer(Serializer):
     """How long overwritten and deleted versions are protected."""
 
     days = serializers.IntegerField(help_text="0 turns history off.")
-    delete_older = serializers.BooleanField(default=False, help_text="Delete versions afterwards.")
+    delete_older = serializers.BooleanField(
+        default=False, help_text="Delete versions older than the history."
+    )
     complete_since = serializers.DateTimeField(
-        read_only=True, allow_null=True, help_text="From then on no version is missing."
+        read_only=True, allow_null=True, help_text="No version is missing since this time."
     )
 
 
 LifecyclePreviewSerializer = serializer_of(
     Preview,
     "LifecyclePreview",
-    older_versions="With delete markers.",
-    keys="The first ones.",
+    older_versions="Includes delete markers.",
+    keys="The first keys that are affected.",
     is_complete="Whether all versions were examined.",
 )
 

@@ -52,7 +52,7 @@ class NewS3UserSerializer(Serializer):
 
     user_id = serializers.CharField(required=False, help_text="64 random digits when left out.")
     account_id = serializers.CharField(
-        default="", allow_blank=True, help_text="The account it belongs to; blank makes one."
+        default="", allow_blank=True, help_text="The user's account; blank creates an account."
     )
     display_name = serializers.CharField(default="", allow_blank=True)
     email = serializers.CharField(default="", allow_blank=True)

@@ -74,8 +74,8 @@ def _check_repeated(bucket: Bucket, wanted: Mapping[str, str]) -> None:
     differing = [name for name, text in wanted.items() if not _has_setting(bucket, name, text)]
     if differing:
         raise BucketAlreadyOwnedByYou(
-            f"The bucket {bucket.name} is yours already, but with other settings than this request "
-            f"asks for: {', '.join(differing)}. Nothing was changed. Set them one by one."
+            f"You already own the bucket {bucket.name}, but these settings differ from the "
+            f"request: {', '.join(differing)}. Nothing was changed. Set them one by one."
         )
     if settings.RS3GW_REGION != CLASSIC_REGION:
         raise BucketAlreadyOwnedByYou
@@ -110,7 +110,7 @@ def _requested_settings(request: S3Request) -> dict[str, str]:
         texts["acl"] = json.dumps(acl_to_json(acl))
     has_lock = headers.get("x-amz-bucket-object-lock-enabled", "false").lower()
     if has_lock not in ("true", "false"):
-        raise S3Error("InvalidArgument", "x-amz-bucket-object-lock-enabled is true or false.")
+        raise S3Error("InvalidArgument", "x-amz-bucket-object-lock-enabled must be true or false.")
     if has_lock == "true":
         lock = object_lock.configuration_xml(object_lock.LockConfiguration())
         texts |= {"versioning": "Enabled", "object_lock": lock.decode()}

@@ -103,7 +103,7 @@ class ChunkedBody:
             size_bytes, signature = self._chunk_head()
             received += size_bytes
             if received > self._decoded_bytes:
-                raise S3Error("IncompleteBody", "The body is longer than it was declared.")
+                raise S3Error("IncompleteBody", "The body is longer than declared.")
             if self._signer is None:
                 yield from self._source.pieces(size_bytes)
             else:
@@ -114,7 +114,7 @@ class ChunkedBody:
                 raise S3Error("InvalidRequest", "A chunk is longer than its header says.")
         self._read_trailers()
         if received != self._decoded_bytes:
-            raise S3Error("IncompleteBody", "The body is shorter than it was declared.")
+            raise S3Error("IncompleteBody", "The body is shorter than declared.")
 
     def _signed_chunk(
         self, signer: ChunkSigner, size_bytes: int, signature: str

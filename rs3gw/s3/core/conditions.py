@@ -166,7 +166,7 @@ def check_delete(
     if conditions.size_bytes is not None:
         wanted_bytes = parse_count(conditions.size_bytes)
         if wanted_bytes is None:
-            raise S3Error("InvalidArgument", "The size of a condition is a whole number.")
+            raise S3Error("InvalidArgument", "The size in a condition must be a whole number.")
         holds = holds and wanted_bytes == size_bytes
     if not holds:
         raise S3Error("PreconditionFailed", "A condition of the delete does not hold.")

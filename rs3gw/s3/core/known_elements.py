@@ -84,7 +84,7 @@ def _check_children(parent: Element, prefix: str, paths: Mapping[str, bool], cod
         if path not in paths and child.tag in NOT_IMPLEMENTED:
             raise _not_implemented(child)
         if path not in paths or (child.tag in seen and not paths[path]):
-            problem = "may be there only once" if path in paths else "is not known"
+            problem = "may appear only once" if path in paths else "is not known"
             raise S3Error(code, f"The element {child.tag[:80]!a} {problem} in {parent.tag[:80]!a}.")
         seen.add(child.tag)
         only = next((text for end, text in ONLY_VALUES.items() if path.endswith(end)), None)

@@ -16,4 +16,4 @@ def check_key(key: str) -> None:
     if len(key.encode()) > KEY_BYTES_MAX:
         raise S3Error("KeyTooLongError", f"A key has at most {KEY_BYTES_MAX} bytes of UTF-8.")
     if not key or "\x00" in key:
-        raise S3Error("InvalidArgument", "A key is not empty and holds no NUL character.")
+        raise S3Error("InvalidArgument", "A key must not be empty or contain a NUL character.")

@@ -46,7 +46,7 @@ def parse_configuration(body: bytes) -> LockConfiguration:
         return LockConfiguration()
     retention = rule.find("DefaultRetention")
     if retention is None:
-        raise S3Error("MalformedXML", "A Rule holds a DefaultRetention.")
+        raise S3Error("MalformedXML", "A Rule must contain a DefaultRetention.")
     mode = _mode(retention.findtext("Mode"))
     days, years = retention.findtext("Days"), retention.findtext("Years")
     if (days is None) == (years is None):
@@ -66,7 +66,7 @@ def _period(text: str, maximum: int) -> int:
     try:
         period = int(text)
     except ValueError:
-        raise S3Error("MalformedXML", "Days and Years are whole numbers.") from None
+        raise S3Error("MalformedXML", "Days and Years must be whole numbers.") from None
     if period < 1:
         raise S3Error(
             "InvalidRetentionPeriod", "Default retention period must be a positive integer value"

@@ -32,7 +32,7 @@ def parse(body: bytes) -> Element:
         # In UTF-16, the next test would not find a document type.
         raise S3Error("MalformedXML", "The XML must be UTF-8.")
     if b"<!" in body.replace(b"<!--", b""):
-        raise S3Error("MalformedXML", "Document types and character data sections are refused.")
+        raise S3Error("MalformedXML", "DOCTYPE declarations and CDATA sections are not allowed.")
     parser = XMLParser()  # noqa: S314  (document types are refused above)
     try:
         parser.feed(body)
@@ -97,7 +97,7 @@ def parse_complete(body: bytes) -> list[NamedPart]:
     parts = root.findall("Part")
     numbers = [_text(part, "PartNumber").strip() for part in parts]
     if not 1 <= len(parts) <= PARTS_MAX or not all(n.isdecimal() and len(n) < 9 for n in numbers):
-        raise S3Error("MalformedXML", f"Name 1 to {PARTS_MAX} parts by their numbers.")
+        raise S3Error("MalformedXML", f"Specify 1 to {PARTS_MAX} parts by their numbers.")
     return [
         NamedPart(int(number), _text(part, "ETag").strip().strip('"'), _checksums(part))
         for number, part in zip(numbers, parts, strict=True)
@@ -133,7 +133,7 @@ def parse_delete(body: bytes) -> tuple[list[DeleteItem], bool]:
         for item in root.findall("Object")
     ]
     if not 1 <= len(found) <= DELETE_KEYS_MAX:
-        raise S3Error("MalformedXML", f"Name 1 to {DELETE_KEYS_MAX} objects.")
+        raise S3Error("MalformedXML", f"Specify 1 to {DELETE_KEYS_MAX} objects.")
     return found, (root.findtext("Quiet") or "").strip().lower() == "true"
 
 
@@ -184,7 +184,7 @@ def check_tags(tags: Iterable[tuple[str, str]], *, tags_max: int) -> dict[str, s
         if name in found:
             raise S3Error("InvalidTag", "Cannot provide multiple Tags with the same key")
         if "\0" in name + value:
-            raise S3Error("InvalidTag", "A tag holds no NUL character.")
+            raise S3Error("InvalidTag", "A tag must not contain a NUL character.")
         if not 1 <= len(name) <= 128 or len(value) > 256:
             raise S3Error("InvalidTag", "A tag's key has 1 to 128 characters, its value up to 256.")
         found[name] = value

@@ -44,7 +44,7 @@ def put_notification(request: S3Request) -> HttpResponse:
     for rule in rules:
         # A missing target gets the same answer, so an account learns nothing about other targets.
         if rule.target not in allowed:
-            raise _refused(rule, f"Ask an administrator to give this target to {bucket.owner}.")
+            raise _refused(rule, f"Ask an administrator to let {bucket.owner} use this target.")
     if request.headers.get("x-amz-skip-destination-validation", "").lower() != "true":
         known = {rule.target for rule in rules_in(bucket.notification)}
         for name, rule in {r.target: r for r in rules if r.target not in known}.items():

@@ -51,7 +51,7 @@ def extract(request: S3Request) -> HttpResponse:
             authorization.check_put(request.as_put(bucket, member.key, headers))
             count, size_bytes = count + 1, size_bytes + member.size_bytes
         if not count:
-            raise S3Error("InvalidRequest", "The archive holds no files.")
+            raise S3Error("InvalidRequest", "The archive contains no files.")
         quotas.check(bucket, "", size_bytes, objects=count)
         for member in _members(request, archive, key):
             put = request.as_put(bucket, member.key, headers)

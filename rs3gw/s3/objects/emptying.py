@@ -47,7 +47,7 @@ def empty_bucket(turn: Turn[CopyJob], bucket: Bucket) -> None:
         try:
             bucket_writes.delete_bucket(bucket=bucket)
         except BucketNotEmpty:
-            reason = message or "Clients have written to it meanwhile."
+            reason = message or "Clients have written to it in the meantime."
             message = f"The bucket was not deleted. {reason}"
     turn.finish(message)
 

@@ -24,7 +24,7 @@ from rs3gw.storage.models import Bucket
 def check_move(selection: Selection, target: Bucket, to_prefix: str) -> None:
     is_inside = to_prefix == selection.prefix or to_prefix.startswith(selection.folders())
     if target.name == selection.bucket.name and is_inside:
-        raise ControlError("Choose a destination outside of what you move.")
+        raise ControlError("Choose a destination outside the folder that you are moving.")
 
 
 def start_move(selection: Selection, target: Bucket, to_prefix: str, *, author: str) -> CopyJob:

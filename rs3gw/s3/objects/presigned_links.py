@@ -74,6 +74,7 @@ def _signing_key(bucket: Bucket, access_key_id: str | None) -> AccessKey:
     if key is None:
         raise S3Error(
             "InvalidArgument",
-            f"Name an enabled access key, or make one for {bucket.owner}, who owns the bucket.",
+            f"Specify an enabled access key, or create one for {bucket.owner}, who owns the "
+            "bucket.",
         )
     return key

@@ -168,12 +168,15 @@ def _span(request: S3Request, entry: Entry, part: PartInfo | None) -> tuple[int,
 
 def get_torrent(request: S3Request) -> HttpResponse:
     request.get_entry()
-    raise S3Error("NoSuchKey", "Objects have no torrents here.")
+    raise S3Error("NoSuchKey", "Torrents are not supported.")
 
 
 def restore(request: S3Request) -> HttpResponse:
     request.get_entry()
-    raise S3Error("InvalidObjectState", "Objects are never archived here: read it at once.")
+    raise S3Error(
+        "InvalidObjectState",
+        "Objects are never archived here: you can read this object without restoring it.",
+    )
 
 
 def get_attributes(request: S3Request) -> HttpResponse:

@@ -102,8 +102,8 @@ def put_replication(request: S3Request) -> HttpResponse:
     response = put_setting(request, SETTING, text)
     if unchecked:
         response[WARNING_HEADER] = (
-            f"{', '.join(unchecked)} did not answer: whether the destination keeps versions is "
-            "not known."
+            f"{', '.join(unchecked)} did not answer, so this node cannot check the destination's "
+            "versioning."
         )
     return response
 

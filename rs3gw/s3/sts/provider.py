@@ -83,7 +83,7 @@ class _Provider:
     def get(self, url: str, bearer: str = "") -> dict[str, Any]:
         issuer, target = urlsplit(self.url), urlsplit(url)
         if target.scheme not in ("https", issuer.scheme):
-            raise ValueError(f"{url} is no https address")
+            raise ValueError(f"{url} is not an https address")
         # The node's operator chose the issuer's host; the provider chose any other.
         if target.hostname != issuer.hostname:
             addresses.allowed(target.hostname or "", 0, called=url)
@@ -117,7 +117,7 @@ def verify(token: str, access_token: str = "") -> tuple[dict[str, Any], str]:
     """
     provider = _provider(settings.RS3GW_OIDC_ISSUER)
     if not (token.isascii() and access_token.isascii() and access_token.isprintable()):
-        raise _invalid("it has characters that no token has")
+        raise _invalid("it contains invalid characters")
     try:
         claims = _decode(token, provider)
     except jwt.ExpiredSignatureError:
@@ -158,7 +158,7 @@ def _decode(token: str, provider: _Provider) -> dict[str, Any]:
             )
         except (jwt.InvalidSignatureError, jwt.InvalidKeyError, jwt.InvalidAlgorithmError):
             continue
-    raise _invalid("no key of the provider has signed it")
+    raise _invalid("it is not signed with a key of the provider")
 
 
 def _invalid(reason: str) -> StsError:

@@ -19,17 +19,19 @@ from rs3gw.s3.tiers import classes
 CostSerializer = serializer_of(
     classes.Cost,
     "StorageClassCost",
-    stored_bytes="At the endpoint, as last counted.",
-    moved_bytes="Sent to the endpoint so far.",
-    read_bytes="Read back from it so far.",
-    freed_bytes="Deleted from the disks of all nodes so far.",
+    stored_bytes="Bytes at the endpoint, as last counted.",
+    moved_bytes="Bytes sent to the endpoint so far.",
+    read_bytes="Bytes read back from the endpoint so far.",
+    freed_bytes="Bytes deleted from the disks of all nodes so far.",
 )
 
 
 class StorageClassSerializer(ModelSerializer):
     """A storage class at an S3 endpoint."""
 
-    folder = serializers.CharField(read_only=True, help_text="Where its objects are in the bucket.")
+    folder = serializers.CharField(
+        read_only=True, help_text="Folder in the bucket that holds the objects of this class."
+    )
     cost = serializers.SerializerMethodField()
 
     class Meta:

@@ -57,7 +57,9 @@ def create(values: Mapping[str, Any], *, author: str) -> StorageClass:
     if StorageClass.objects.filter(name=tier.name).exists():
         raise ControlError(f"There is a storage class {tier} already. Choose another name.")
     if not ENDPOINTS.filter(name=tier.endpoint).exists():
-        raise ControlError(f"{tier.endpoint} is no S3 endpoint of this region. Connect it first.")
+        raise ControlError(
+            f"{tier.endpoint} is not an S3 endpoint of this region. Connect it first."
+        )
     if why := members.ask(tier.uid).why_incomplete():
         raise ControlError(f"Every node must be able to read moved objects, but {why}.")
     try:
@@ -101,7 +103,7 @@ def remove(tier: StorageClass, *, author: str) -> None:
             delete_register(scope=SCOPE, name=f"{tier}/{tier.uid}", author=author)
             return
         clock.sleep(0.2)
-    raise ControlError(f"{tier} takes no more objects, but a node may still use it. Try again.")
+    raise ControlError(f"{tier} accepts no more objects, but a node may still use it. Try again.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -38,7 +38,7 @@ from rs3gw.storage.errors import StorageError
 
 RESTORED = (
     "This node was restored from a backup, so it only reads from the endpoint. Confirm the restore "
-    "if the original node is gone for good."
+    "if the original node is permanently gone."
 )
 
 

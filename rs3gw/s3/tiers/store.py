@@ -52,7 +52,7 @@ class Store:
                 versioning = None
         if versioning == "Enabled":
             raise ControlError(
-                f"{name} keeps versions, so deletes would free nothing. Use another."
+                f"{name} keeps versions, so deletes would free nothing. Use another bucket."
             )
         copy = Copy(hashlib.sha256(data).hexdigest(), 0, 0, 0)
         self.put(copy, len(data), [data])

@@ -45,22 +45,22 @@ class Capabilities:
     def limits(self) -> list[str]:
         """Return in plain sentences what is done differently for this endpoint."""
         applies = {
-            "Objects are copied without their tags: the endpoint takes none.": not self.tags,
-            "No SHA-256 is sent along: the endpoint refuses it. MD5 is compared.": not self.sha256,
+            "Objects are copied without their tags: the endpoint refuses them.": not self.tags,
+            "No SHA-256 is sent: the endpoint refuses it. MD5 is compared.": not self.sha256,
             "Only the newest state of each object is kept: the endpoint has no versions.": (
                 not self.versioning
             ),
-            "Uploads are cut into parts of one size, so objects that were uploaded in other parts "
-            "get another entity tag.": not self.uneven_parts,
+            "Uploads are cut into parts of one size, so objects that were uploaded with other "
+            "part sizes get a different entity tag.": not self.uneven_parts,
             f"An object has at most {METADATA_BYTES:,} bytes of metadata. Where no room is left, "
             "the note about its source is stored in a separate object below rs3gw-source/.": (
                 self.metadata_bytes <= METADATA_BYTES
             ),
-            "Names of metadata come back with capital letters and are compared without case.": (
+            "The endpoint capitalises metadata names, so they are compared case-insensitively.": (
                 not self.keeps_metadata_case
             ),
-            f"New buckets are made in {self.location}.": bool(self.location),
-            f"Entity tags say nothing about the bytes in {', '.join(self.opaque_tag_buckets)}: "
+            f"New buckets are created in {self.location}.": bool(self.location),
+            f"Entity tags are not content hashes in {', '.join(self.opaque_tag_buckets)}: "
             "checksums or sizes are compared there.": bool(self.opaque_tag_buckets),
         }
         return [sentence for sentence in applies if applies[sentence]]

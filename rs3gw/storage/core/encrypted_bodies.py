@@ -93,7 +93,7 @@ def salt_of(head: bytes) -> bytes:
         SealedBodyBroken: The bytes are not the head of a sealed body.
     """
     if len(head) != HEAD_BYTES or not head.startswith(MAGIC):
-        raise SealedBodyBroken("the body does not begin as a sealed one does")
+        raise SealedBodyBroken("the body does not begin with an encryption header")
     return head[len(MAGIC) :]
 
 

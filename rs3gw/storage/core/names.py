@@ -41,7 +41,10 @@ def check_new_bucket_name(name: str) -> str:
         if name.endswith(suffix):
             return f"Names that end with {suffix} are reserved. Choose another name."
     if _PAST.fullmatch(name):
-        return "Such a name is the read-only view of a bucket at a past time. Choose another name."
+        return (
+            "Names of this form are reserved for read-only views of a bucket at a past time. "
+            "Choose another name."
+        )
     return check_bucket_name(name)
 
 

@@ -82,5 +82,7 @@ NO_QUOTA = {"quota_bytes": 0, "quota_objects": 0}
 def quota_of(fields: Mapping[str, Any]) -> Quota:
     """Return the quota among the fields of a configuration; raise ValueError for a wrong one."""
     if not all(0 <= fields[name] < 2**63 for name in NO_QUOTA):
-        raise ValueError("quota_bytes and quota_objects are positive numbers, or 0 for no limit")
+        raise ValueError(
+            "quota_bytes and quota_objects must be positive numbers, or 0 for no limit"
+        )
     return Quota(*(fields[name] for name in NO_QUOTA))

@@ -72,10 +72,10 @@ def make_strategy(kind: str, resolver: str = "", version: str = "") -> Strategy:
         names = ", ".join(ConflictResolution)
         raise BadStrategy(f"There is no strategy {kind[:80]!r}. There are: {names}.") from None
     if wanted != ConflictResolution.CUSTOM and resolver:
-        raise BadStrategy("Only the strategy custom has a resolver.")
+        raise BadStrategy("Only the custom strategy has a resolver.")
     if wanted == ConflictResolution.CUSTOM and not resolver:
         raise BadStrategy(
-            "The strategy custom needs a resolver: a rule such as 'largest; newest', or the "
+            "The custom strategy needs a resolver: a rule such as 'largest; newest', or the "
             "dotted path of a registered function."
         )
     strategy = Strategy(kind=wanted, resolver=resolver, version=version)
@@ -97,7 +97,7 @@ def parse_strategy(text: str) -> Strategy:
         value = json.loads(text)
         fields = (str(value.get(name, "")) for name in ("strategy", "resolver", "version"))
     except (ValueError, AttributeError):
-        raise BadStrategy("A strategy is a JSON object.") from None
+        raise BadStrategy("A strategy must be a JSON object.") from None
     return make_strategy(*fields)
 
 

@@ -30,7 +30,7 @@ def problem_of(resolve: Resolver, rng: random.Random) -> str:
 def _problem_with(resolve: Resolver, values: Sequence[Candidate], rng: random.Random) -> str:
     winner = _winner(resolve, values)
     if winner != _winner(resolve, values):
-        return "asked twice about the same values, it chooses differently"
+        return "it chooses differently when called twice with the same values"
     if winner != _winner(resolve, rng.sample(values, len(values))):
         return "its choice depends on the order of the values; compare their fields, such as order"
     if winner is None:
@@ -41,7 +41,7 @@ def _problem_with(resolve: Resolver, values: Sequence[Candidate], rng: random.Ra
     if losers:
         losers.remove(rng.choice(losers))
     if _winner(resolve, [winner, *losers]) != winner:
-        return "it chooses another winner when a loser is taken away"
+        return "it chooses another winner when a loser is removed"
     return ""
 
 
@@ -50,7 +50,9 @@ def _winner(resolve: Resolver, values: Sequence[Candidate]) -> Candidate | None:
     if index is None:
         return None
     if type(index) is not int or not 0 <= index < len(values):
-        raise ValueError(f"it returned {index!r}, which is no index of {len(values)} values")
+        raise ValueError(
+            f"it returned {index!r}, which is not a valid index for {len(values)} values"
+        )
     return values[index]
 
 

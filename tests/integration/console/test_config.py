@@ -229,7 +229,7 @@ def test_a_run_that_fails_says_how_far_it_came_and_goes_on_the_next_time(
     wanted, capsys, monkeypatch
 ):
     monkeypatch.delenv("EU_KEY")
-    with pytest.raises(CommandError, match="The secret EU_KEY is not given; nothing was changed"):
+    with pytest.raises(CommandError, match="The secret EU_KEY is missing; nothing was changed"):
         call_command("config", "apply", str(wanted), "--yes")
     assert Bucket.objects.count() == 0
 
@@ -294,7 +294,7 @@ def test_what_another_region_shares_is_referred_to_and_left_alone(node):
     assert services.export()["regions"] == {}
     assert services.plan({"regions": {}}, is_pruning=True).changes == ()
     assert len(services.plan({"buckets": {"photos": None}, "rules": {"r": rule}}).changes) == 2
-    with pytest.raises(BadConfiguration, match="it was made in eu-west-1"):
+    with pytest.raises(BadConfiguration, match="it was created in eu-west-1"):
         services.plan({"regions": {"cold": {"kind": "s3", "endpoints": ["http://127.0.0.8:9"]}}})
 
 

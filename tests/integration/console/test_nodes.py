@@ -206,7 +206,7 @@ def test_the_search_finds_by_name_what_the_reader_may_see(console, bucket, regio
     found = find("s3://photos/2026/")
     assert "&lt;b&gt;cat&lt;/b&gt;" in found
     assert reverse("admin:trace") in found
-    assert "Why it is not here" in find("photos/none")
+    assert "why it is not here" in find("photos/none")
     assert "Europe" not in find("eu-west")
     assert "eu-west-1" in find("eu-west")
     assert "olga" in find("olg")

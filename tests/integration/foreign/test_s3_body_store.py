@@ -279,7 +279,7 @@ def test_a_damaged_body_is_set_aside_and_asked_for(at_endpoint, put, place):
         read(entry)
     assert HealingItem.objects.get(sha256=SHA256).kind == "check"
     assert scrub.check_suspects(clock.monotonic() + 60) == 1
-    assert DamagedBody.objects.get().reason == "its bytes have another hash"
+    assert DamagedBody.objects.get().reason == "its bytes do not match its hash"
     assert HealingItem.objects.get(sha256=SHA256).kind == "fetch"
     assert at_endpoint.find(SHA256) is None
     [aside] = body_upkeep.quarantine_directory().glob(f"{SHA256}.*")
@@ -313,7 +313,7 @@ def test_bodies_move_to_the_endpoint_and_back(node, put, place, settings, capsys
     assert list(s3_bodies.names()) == []
     settings.RS3GW_BODY_ENDPOINT = None
     assert [read(entry)[-1] for entry in entries] == [0, 1, 2, 3, 4]
-    with pytest.raises(CommandError, match="only one place"):
+    with pytest.raises(CommandError, match="no second body store"):
         call_command("move_bodies")
 
 

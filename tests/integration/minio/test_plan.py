@@ -151,7 +151,7 @@ def test_wrong_input_is_refused_before_anything_changes(move, settings):
         ({"secret_key": "not the secret"}, "cannot be listed"),
         ({"access_key": "ann"}, "root user"),
         ({"endpoint": "minio"}, "not an S3 endpoint"),
-        ({"bucket_export": order["iam_export"]}, "bucket export has other files"),
+        ({"bucket_export": order["iam_export"]}, "bucket export contains files that are not"),
         ({"iam_export": order["bucket_export"]}, "IAM export is incomplete"),
         ({"iam_export": order["iam_export"][:-40]}, "cannot be unpacked"),
         ({"name": "root"}, "buckets of its own"),

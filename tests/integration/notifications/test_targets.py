@@ -49,7 +49,7 @@ def test_wrong_targets_are_refused(hook, admin_client):
         "password out": {"endpoint": "redis://:p@127.0.0.1:9"},
         "number of a database": {"endpoint": "redis://127.0.0.1:9?db=1"},
         "Enter a topic": {"endpoint": "nats://127.0.0.1:9", "topic": "a b"},
-        "password of the user": {"endpoint": "amqp://u@127.0.0.1:9", "topic": "a"},
+        "user's password": {"endpoint": "amqp://u@127.0.0.1:9", "topic": "a"},
         "16 characters": {"secret": "short"},
         "no account nobody": {"accounts": "root,nobody"},
         "between 1": {"queue_limit": 0},

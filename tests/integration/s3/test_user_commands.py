@@ -125,7 +125,7 @@ def test_a_user_of_an_account_is_made(quiet_node):
         ({"email": "bob@example.com"}, "e-mail address 'alice@example.com'"),
         ({"account": "root"}, "account 'alice'"),
         ({"secret_key": "another secret"}, "another secret"),
-        ({"id": "bob", "email": ""}, "another user's"),
+        ({"id": "bob", "email": ""}, "belongs to another user"),
         ({"id": "bob", "access_key": None, "secret_key": None}, "alice's"),
         ({"access_key": None}, "--access-key"),
         ({"id": "b/b"}, "A user id"),

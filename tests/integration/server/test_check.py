@@ -77,7 +77,7 @@ def test_it_tells_which_migrations_will_run_and_how_much_they_touch(region, caps
     status, checks = upgrade_check(capsys)
 
     assert status == 0
-    assert "the data is of 0.1.0, 2 migrations will run" in checks["Release"]["found"]
+    assert "the data is from 0.1.0, 2 migrations will run" in checks["Release"]["found"]
     assert "(2 rows, at most" in checks["Migration cluster.0006_disks"]["found"]
     applied = MigrationRecorder(connection).applied_migrations()
     assert ("cluster", "0006_disks") not in applied

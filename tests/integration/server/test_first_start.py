@@ -73,7 +73,7 @@ def test_of_nodes_that_start_a_region_together_the_first_makes_the_key(
     made = first_start.prepare()
 
     assert bool(made.access_key) == AccessKey.objects.exists() == makes
-    assert ("made by its node at b:9001" in made.keys_of_region) != makes
+    assert ("created by its node at b:9001" in made.keys_of_region) != makes
 
 
 def test_a_node_without_others_makes_its_key(seeds, settings):

@@ -150,7 +150,7 @@ def test_a_former_key_opens_everything_until_nothing_needs_it(s3, alone):
     assert stamps() == written
     alone.SECRET_KEY_FALLBACKS = []
     opens_everything(s3)
-    assert reseal()[0].startswith("0 rows were sealed again")
+    assert reseal()[0].startswith("0 rows were re-encrypted")
 
 
 def test_a_row_that_changes_meanwhile_is_read_again(s3, alone, monkeypatch):

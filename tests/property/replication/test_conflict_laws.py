@@ -210,9 +210,9 @@ def stateful(found, calls=[]):  # noqa: B006
 REFUSED = {
     "order of the values": lambda found: 0,
     "chooses differently": stateful,
-    "no index": lambda found: len(found),
+    "not a valid index": lambda found: len(found),
     "ZeroDivisionError": lambda found: 1 // 0,
-    "loser is taken away": lambda found: sorted(range(len(found)), key=lambda i: found[i].order)[
+    "loser is removed": lambda found: sorted(range(len(found)), key=lambda i: found[i].order)[
         len(found) // 2
     ],
 }

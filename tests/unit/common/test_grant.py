@@ -49,7 +49,7 @@ def test_it_is_kept_for_the_owner_alone_and_opened_with_the_same_key(tmp_path, g
     assert found == given
     assert found.secret(KEY) == SECRET
     assert (tmp_path / join_grant.FILE_NAME).stat().st_mode & 0o077 == 0
-    with pytest.raises(SettingError, match="sealed with another key"):
+    with pytest.raises(SettingError, match="encrypted with another key"):
         found.secret("other" * 10)
 
 

@@ -37,7 +37,7 @@ def test_a_region_is_named_when_there_is_one():
 
 
 def test_a_node_alone_says_so():
-    assert sentence([node("a")]).headline == "This node works alone"
+    assert sentence([node("a")]).headline == "This is a standalone node"
 
 
 def test_changes_on_the_way_are_no_reason_to_worry():

@@ -51,7 +51,7 @@ def test_without_a_file_the_cluster_secret_gives_the_key(settings):
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
-        ("# none", "holds no key"),
+        ("# none", "contains no key"),
         ("a = short\n", "not base64 of 32 bytes"),
         ("a = \u00e9\u00e9\u00e9\u00e9\n", "not base64 of 32 bytes"),
         ("no equals sign\n", "line 1"),

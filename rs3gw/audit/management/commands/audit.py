@@ -25,7 +25,7 @@ class Command(ReportCommand):
         add_json(
             actions.add_parser("check", help="exit code 1 if entries were changed or are missing")
         )
-        actions.add_parser("export", help="all entries, the oldest first, one JSON object a line")
+        actions.add_parser("export", help="all entries, oldest first, one JSON object per line")
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["action"] == "export":

@@ -16,7 +16,7 @@ from rs3gw.common.units import format_bytes
 
 class Command(ReportCommand):
     help = (
-        "Write the settings of this node, and its objects if wanted, to one encrypted file; check "
+        "Write the settings of this node, and optionally its objects, to one encrypted file; check "
         "such a file; or restore a node from it."
     )
     requires_system_checks: list[str] = []

@@ -36,9 +36,9 @@ class Command(ReportCommand):
         for action in (plan, apply):
             action.add_argument("file", help="YAML or JSON; - for the standard input")
             action.add_argument(
-                "--prune", action="store_true", help="delete objects that its sections omit"
+                "--prune", action="store_true", help="delete objects that the file's sections omit"
             )
-        apply.add_argument("--yes", action="store_true", help="do not ask")
+        apply.add_argument("--yes", action="store_true", help="do not ask for confirmation")
         for action in (export, plan, apply):
             add_json(action)
 

@@ -48,7 +48,7 @@ class Command(ReportCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         limit = parse_size(options["limit"])
         if limit is None:
-            raise CommandError("--limit takes a size such as 20MiB, for each second.")
+            raise CommandError("--limit takes a size per second, such as 20MiB.")
         order = Order(
             **{name: options[name] for name in AS_GIVEN},
             secret_key=secret_in(options["secret_key_file"]),
@@ -68,7 +68,7 @@ def _lines(report: Report) -> Iterator[str]:
             yield line if line.isprintable() else ascii(line)
     yield report.summary
     if not report.is_dry_run:
-        yield "Follow the objects with: rs3gw import_bucket status"
+        yield "Follow the progress with: rs3gw import_bucket status"
 
 
 def _read(name: str) -> bytes:

@@ -26,7 +26,7 @@ _DOTS = frozenset({".", ".."})
 def user_id_problem(user_id: str) -> str:
     if _USER_ID.fullmatch(user_id) and user_id not in _DOTS:
         return ""
-    return "A user id has 1 to 64 letters, digits and characters of _.@=+-"
+    return "A user id has 1 to 64 letters, digits or any of _.@=+-"
 
 
 def display_name_problem(name: str) -> str:
@@ -45,7 +45,7 @@ def email_problem(email: str) -> str:
 def policy_name_problem(name: str) -> str:
     if _POLICY_NAME.fullmatch(name) and name not in _DOTS:
         return ""
-    return "A policy's name has 1 to 128 letters, digits and characters of _+=,.@-"
+    return "A policy's name has 1 to 128 letters, digits or any of _+=,.@-"
 
 
 def group_name_problem(name: str) -> str:
@@ -58,7 +58,7 @@ def group_name_problem(name: str) -> str:
 def access_key_id_problem(access_key_id: str) -> str:
     if _ACCESS_KEY_ID.fullmatch(access_key_id) and access_key_id not in _DOTS:
         return ""
-    return "An access key id has 3 to 128 letters, digits and characters of _.@-"
+    return "An access key id has 3 to 128 letters, digits or any of _.@-"
 
 
 def secret_key_problem(secret_key: str) -> str:

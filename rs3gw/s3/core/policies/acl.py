@@ -55,7 +55,7 @@ class Acl:
 def canned_acl(name: str, *, owner: str, bucket_owner: str) -> Acl:
     """Return the list for a canned name such as `public-read`."""
     if name not in CANNED_ACLS:
-        raise S3Error("InvalidArgument", "x-amz-acl names no canned access control list.")
+        raise S3Error("InvalidArgument", "x-amz-acl is not a canned access control list.")
     grants = [Grant(owner, "FULL_CONTROL")]
     if name in _GROUP_GRANTS:
         grants += [Grant(group, permission) for group, permission in _GROUP_GRANTS[name]]

@@ -64,7 +64,7 @@ def _checked_acl(owner: str, grants: tuple[Grant, ...], directory: Directory) ->
 def _header_grantees(value: str, directory: Directory) -> Iterator[str]:
     """Yield the grantees of one header: `id="...", uri="...", emailAddress="..."`."""
     if len(value) > HEADER_CHARS_MAX:
-        raise S3Error("InvalidArgument", "A header of grants is too long.")
+        raise S3Error("InvalidArgument", "A grant header is too long.")
     position = 0
     while position < len(value):
         match = _GRANTEE.match(value, position)
@@ -101,7 +101,7 @@ def parse_acl(body: bytes, directory: Directory) -> Acl:
         raise _malformed(str(error)) from None
     owner, grants = root.find("Owner"), root.find("AccessControlList")
     if root.tag != "AccessControlPolicy" or owner is None or grants is None:
-        raise _malformed("An AccessControlPolicy has an Owner and an AccessControlList.")
+        raise _malformed("An AccessControlPolicy must have an Owner and an AccessControlList.")
     items = grants.findall("Grant")
     if len(items) != len(grants) or len(items) > GRANTS_MAX:
         raise _malformed(f"An AccessControlList has up to {GRANTS_MAX} Grants.")
@@ -116,7 +116,7 @@ def _malformed(message: str) -> S3Error:
 def _only_text(element: Element, name: str) -> str:
     children = element.findall(name)
     if len(children) != 1 or not (children[0].text or "").strip():
-        raise _malformed(f"A {element.tag} has one {name}.")
+        raise _malformed(f"A {element.tag} must have one {name}.")
     return (children[0].text or "").strip()
 
 
@@ -124,8 +124,8 @@ def _grant(item: Element, directory: Directory) -> Grant:
     grantee = item.find("Grantee")
     permission = _only_text(item, "Permission")
     if grantee is None or permission not in PERMISSIONS:
-        raise _malformed("A Grant has a Grantee and a known Permission.")
+        raise _malformed("A Grant must have a Grantee and a known Permission.")
     kind = _TYPES.get(grantee.get(f"{{{XSI}}}type", "").rpartition(":")[2])
     if kind is None:
-        raise _malformed("A Grantee is a CanonicalUser, a Group or an AmazonCustomerByEmail.")
+        raise _malformed("A Grantee must be a CanonicalUser, a Group or an AmazonCustomerByEmail.")
     return Grant(_grantee(kind, _only_text(grantee, kind), directory), permission)

@@ -45,7 +45,7 @@ def _refuse(reason: str) -> NoReturn:
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     members = dict(pairs)
     if len(members) != len(pairs):
-        _refuse("Policies must be valid JSON without a name twice in one object.")
+        _refuse("Policies must be valid JSON and must not use a name twice in one object.")
     return members
 
 
@@ -81,7 +81,7 @@ def _policy(document: dict[str, Any], *, bucket: str | None) -> Policy:
     if version not in VERSIONS:
         _refuse("The policy must contain a valid version string")
     if not isinstance(document.get("Id", ""), str):
-        _refuse("The Id of a policy is a text.")
+        _refuse("The Id of a policy must be a string.")
     if "Statement" not in document:
         _refuse("Missing required field Statement")
     given = document["Statement"]
@@ -94,10 +94,10 @@ def _policy(document: dict[str, Any], *, bucket: str | None) -> Policy:
 
 def _statement(statement: Any, *, bucket: str | None, variables: bool) -> Statement:
     if not isinstance(statement, dict):
-        _refuse("Invalid policy syntax: a statement is an object.")
+        _refuse("Invalid policy syntax: a statement must be an object.")
     _check_fields(statement, _STATEMENT if bucket is None else _BUCKET_STATEMENT)
     if not isinstance(statement.get("Sid", ""), str):
-        _refuse("The Sid of a statement is a text.")
+        _refuse("The Sid of a statement must be a string.")
     effect = statement.get("Effect")
     if effect is None:
         _refuse("Missing required field Effect")
@@ -208,13 +208,13 @@ def _condition_text(value: Any) -> str:
     if isinstance(value, bool):
         return "true" if value else "false"
     if not isinstance(value, str):
-        _refuse("The values of a condition are texts, numbers and booleans.")
+        _refuse("The values of a condition must be strings, numbers or booleans.")
     return value
 
 
 def _conditions(value: Any, *, variables: bool) -> tuple[Condition, ...]:
     if not isinstance(value, dict) or not all(isinstance(keys, dict) for keys in value.values()):
-        _refuse("Condition is an object of operators, each an object of keys.")
+        _refuse("Condition must be an object of operators, each an object of keys.")
     conditions = []
     for operator, keys in value.items():
         if not keys:

@@ -27,7 +27,9 @@ class PublicAccessBlock:
 
 def parse_ownership(text: str) -> Ownership:
     if text not in OWNERSHIPS:
-        raise S3Error("InvalidArgument", f"Object ownership is one of {', '.join(OWNERSHIPS)}.")
+        raise S3Error(
+            "InvalidArgument", f"Object ownership must be one of {', '.join(OWNERSHIPS)}."
+        )
     return cast(Ownership, text)
 
 
@@ -35,7 +37,7 @@ def parse_ownership_controls(body: bytes) -> Ownership:
     root = xml.parse(body)
     values = [(rule.findtext("ObjectOwnership") or "").strip() for rule in root.findall("Rule")]
     if root.tag != "OwnershipControls" or len(values) != 1 or values[0] not in OWNERSHIPS:
-        message = f"OwnershipControls has one Rule with one of {', '.join(OWNERSHIPS)}."
+        message = f"OwnershipControls must have one Rule with one of {', '.join(OWNERSHIPS)}."
         raise S3Error("MalformedXML", message)
     return parse_ownership(values[0])
 

@@ -110,7 +110,7 @@ def _ensure_key(
             owner=user.user_id, access_key_id=access_key_id, secret_key=secret_key, author=AUTHOR
         )
     if key.owner != user.user_id:
-        raise users.UserConflict(f"The access key {access_key_id} is another user's.")
+        raise users.UserConflict(f"The access key {access_key_id} belongs to another user.")
     if secret_key is not None and secret_key != access_keys.secret_of(key):
         raise users.UserConflict(
             f"The access key {access_key_id} exists already, with another secret."

@@ -107,7 +107,7 @@ def members(
                 raise S3Error(
                     "EntityTooLarge",
                     f"An archive may hold {FILES_MAX} files and {bytes_max} bytes, unpacked. "
-                    "Send several.",
+                    "Split it into several archives.",
                 )
             key = _key(item.name, prefix)
             if item.isdir():
@@ -117,7 +117,7 @@ def members(
             elif not item.isreg():
                 raise S3Error(
                     "InvalidRequest",
-                    f"{item.name[:200]!a} is no file. Pack files and directories only.",
+                    f"{item.name[:200]!a} is not a regular file. Pack files and directories only.",
                 )
             check_key(key)
             yield Member(key, item.size, _read(archive, item))

@@ -110,7 +110,7 @@ def parse_post_policy(encoded: str) -> PostPolicy:
         text = base64.b64decode("".join(encoded.split()), validate=True).decode("utf-8-sig")
         document = json.loads(_ESCAPE.sub(lambda m: _S3_ESCAPES.get(m[1], m[0]), text))
     except (ValueError, RecursionError):
-        raise _invalid("it is not base64 of JSON.") from None
+        raise _invalid("it is not base64-encoded JSON.") from None
     if not isinstance(document, dict):
         raise _invalid("it is not an object.")
     if "expiration" not in document:
@@ -155,13 +155,13 @@ def _condition(condition: Any) -> list[FieldCondition]:
         if not condition:
             raise _invalid("a condition is empty.")
         if not all(isinstance(value, str) for value in condition.values()):
-            raise _invalid("the value of a condition is not a text.")
+            raise _invalid("the value of a condition is not a string.")
         return [FieldCondition(name.lower(), value) for name, value in condition.items()]
     if not isinstance(condition, list) or len(condition) != 3:
-        raise _invalid("a condition is an object or a list of three.")
+        raise _invalid("a condition must be an object or a list of three items.")
     kind, name, value = condition
     if not all(isinstance(one, str) for one in condition) or not name.startswith("$"):
-        raise _invalid("a condition names a field as $name, and a text.")
+        raise _invalid("a condition needs a field, written as $name, and a string.")
     if kind.lower() not in ("eq", "starts-with"):
         raise _invalid(f"{kind[:40]!a} is not a condition.")
     return [FieldCondition(name[1:].lower(), value, kind.lower() == "starts-with")]

@@ -79,7 +79,8 @@ def check_parts(
             if part.checksums.get(name) != value and (name == algorithm or not algorithm):
                 raise S3Error(
                     "InvalidPart",
-                    f"The {name.upper()} given of part {part.number} is not the one it has.",
+                    f"The {name.upper()} given for part {part.number} does not match the uploaded "
+                    "part.",
                 )
 
 
@@ -104,7 +105,7 @@ def of_whole(
                 raise S3Error(
                     "InvalidRequest",
                     f"The {name.upper()} of the object cannot be checked, because its parts have "
-                    "none. Name the algorithm when you create the upload.",
+                    "none. Specify the algorithm when you create the upload.",
                 )
     if not is_known:
         return {}, ""

@@ -88,7 +88,9 @@ def _check_together(rules: tuple[DocumentRule, ...]) -> None:
     if not version_1:
         return
     if len(version_1) != len(rules):
-        raise S3Error("InvalidRequest", "Rules with a Filter and rules with a Prefix cannot mix.")
+        raise S3Error(
+            "InvalidRequest", "Rules with a Filter and rules with a Prefix cannot be mixed."
+        )
     if len({(rule.region, rule.bucket) for rule in version_1}) > 1:
         raise S3Error(
             "InvalidRequest", "Number of distinct destination bucket ARNs cannot exceed 1"
@@ -212,7 +214,7 @@ def _destination(element: Element) -> dict[str, Any]:
     time = _switch(children.get("ReplicationTime"), "Time")
     metrics = _switch(children.get("Metrics"), "EventThreshold")
     if time is not None and time.is_enabled and not (metrics and metrics.is_enabled):
-        raise S3Error("InvalidRequest", "Metrics must be enabled where ReplicationTime is.")
+        raise S3Error("InvalidRequest", "Metrics must be enabled when ReplicationTime is enabled.")
     return {
         "region": arn[1],
         "bucket": arn[2],

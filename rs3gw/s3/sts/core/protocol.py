@@ -77,7 +77,7 @@ def session_request(given: Mapping[str, str], *, seconds_max: int) -> SessionReq
         raise _invalid(f"DurationSeconds must be from {DURATION_SECONDS_MIN} to {seconds_max}.")
     name, role_arn, policy = (given.get(n, "") for n in ("RoleSessionName", "RoleArn", "Policy"))
     if name and not re.fullmatch(f"{_NAME}{{2,64}}", name):
-        raise _invalid("RoleSessionName has 2 to 64 letters, digits and characters of _+=,.@-")
+        raise _invalid("RoleSessionName has 2 to 64 letters, digits or any of _+=,.@-")
     if len(policy) > POLICY_CHARS_MAX:
         raise _invalid(f"Policy has at most {POLICY_CHARS_MAX} characters. Use PolicyArns.")
     if "Policy" in given:

@@ -42,8 +42,12 @@ class Command(ReportCommand):
         parser.add_argument("--replication-factor", type=int, default=3)
         parser.add_argument("--database", choices=["sqlite", "postgres"], default="sqlite")
         parser.add_argument("--tls", action="store_true", help="use TLS on all ports")
-        parser.add_argument("--no-wait", action="store_true", help="restart: do not wait for it")
-        parser.add_argument("--detach", action="store_true", help="return once it is ready")
+        parser.add_argument(
+            "--no-wait", action="store_true", help="restart: do not wait for the node"
+        )
+        parser.add_argument(
+            "--detach", action="store_true", help="return once the cluster is ready"
+        )
 
     def handle(self, *args: Any, **options: Any) -> None:
         directory = options["dir"].resolve()

@@ -29,7 +29,7 @@ class Command(ReportCommand):
 
 
 def _lines(outcome: resealing.Outcome) -> Iterator[str]:
-    yield f"{outcome.resealed} rows were sealed again."
+    yield f"{outcome.resealed} rows were re-encrypted."
     if not outcome.lost:
         yield (
             "RS3GW_SECRET_KEY alone now decrypts all secrets. Remove "
@@ -40,6 +40,6 @@ def _lines(outcome: resealing.Outcome) -> Iterator[str]:
     yield from (f"  {row}" for row in outcome.lost_rows)
     yield (
         "If there was another secret key, add it to RS3GW_SECRET_KEY_FALLBACKS and run this "
-        "again. If not, they are lost: create these secrets again. The keys that are in "
+        "again. If not, these secrets are lost: create them again. The keys that are in "
         "RS3GW_SECRET_KEY_FALLBACKS now are not needed any more."
     )

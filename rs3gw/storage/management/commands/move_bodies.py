@@ -17,11 +17,11 @@ PROGRESS_SECONDS = 2.0
 class Command(ReportCommand):
     """Moves all bodies now, which the worker does slowly. It can be stopped and run again."""
 
-    help = "Move bodies to where RS3GW_BODY_STORE says, from files to S3 or back."
+    help = "Move bodies to the store that RS3GW_BODY_STORE selects, from files to S3 or back."
 
     def handle(self, *args: Any, **options: Any) -> None:
         if settings.RS3GW_BODY_ENDPOINT is None:
-            raise CommandError("RS3GW_BODY_STORE_URL is not set: there is only one place.")
+            raise CommandError("RS3GW_BODY_STORE_URL is not set: there is no second body store.")
         bodies = size_bytes = 0
         shown_at = clock.monotonic()
         try:
