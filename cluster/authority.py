@@ -142,8 +142,8 @@ def load(directory: Path) -> Authority:
         certificate, *rest = x509.load_pem_x509_certificates(data)
     except FileNotFoundError:
         raise AuthorityError(
-            f"{directory} contains no authority. Create one: rs3gw cluster_ca init --dir "
-            f"{directory}"
+            f"{directory} contains no certificate authority. Create one: rs3gw cluster_ca init "
+            f"--dir {directory}"
         ) from None
     except (OSError, ValueError, TypeError) as error:
         raise AuthorityError(f"{path} cannot be read: {error}") from None

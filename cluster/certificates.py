@@ -158,5 +158,5 @@ def _trust(context: ssl.SSLContext, path: Path, setting: str) -> None:
 
 
 def _unusable(path: Path, why: str) -> SettingError:
-    advice = f"make it with: rs3gw cluster_ca issue {identity.load().node_id}"
+    advice = f"create it with: rs3gw cluster_ca issue {identity.load().node_id}"
     return SettingError(DIRECTORY_SETTING, str(path.parent), f"{why}; {advice}")

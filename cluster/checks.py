@@ -17,8 +17,8 @@ def check_addresses(app_configs: Any, **_: Any) -> list[CheckMessage]:
     if conf.host_of(advertised) in conf.UNSPECIFIED_HOSTS:
         problems.append(
             Error(
-                f"RS3GW_CLUSTER_ADVERTISE_ADDR={advertised} is not an address that other nodes can "
-                "call.",
+                f"RS3GW_CLUSTER_ADVERTISE_ADDR={advertised} is not an address that other nodes "
+                "can connect to.",
                 hint="Give the host name or address under which the other nodes reach this one.",
                 id="cluster.E001",
             )

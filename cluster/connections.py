@@ -162,7 +162,7 @@ def fall_back_to_plain(address: str, error: ssl.SSLError) -> None:
     """Call a node without TLS for a while, if that is allowed, because TLS has failed."""
     if certificates.mode() is TlsMode.OPTIONAL:
         _plain_until[address] = clock.monotonic() + PLAIN_SECONDS
-        logger.warning("calling %s without TLS for a minute: %s", address, error)
+        logger.warning("connecting to %s without TLS for a minute: %s", address, error)
 
 
 def is_known_as(connection: http.client.HTTPConnection, node_id: str) -> bool:

@@ -78,8 +78,9 @@ class Snapshot:
         if removal is not None:
             return (
                 f"{own.node_id} was removed from the cluster by {removal.removed_by} (epoch "
-                f"{removal.epoch}) while it was away. It keeps its data and refuses writes. "
-                "`rs3gw join` on it makes it a member again. Nothing was stored."
+                f"{removal.epoch}) while it was unreachable. It keeps its data and refuses "
+                "writes. Run `rs3gw join` on that node to make it a member again. Nothing was "
+                "stored."
             )
         if own.is_member and self._is_joining:
             return (

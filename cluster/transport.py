@@ -76,7 +76,7 @@ class PeerStream:
                 received += len(chunk)
                 yield chunk
         if expected is not None and received < expected:
-            raise PeerUnreachable(f"{self._address} broke off after {received} bytes.")
+            raise PeerUnreachable(f"{self._address} closed the connection after {received} bytes.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -334,9 +334,9 @@ def client(node: NodeInfo) -> PeerClient:
 def _read_bounded(address: str, response: http.client.HTTPResponse) -> bytes:
     data = response.read(RESPONSE_BYTES_MAX + 1)
     if len(data) > RESPONSE_BYTES_MAX:
-        raise PeerError(f"{address} answered more than {RESPONSE_BYTES_MAX} bytes.")
+        raise PeerError(f"{address} answered with more than {RESPONSE_BYTES_MAX} bytes.")
     if response.length:
-        raise PeerUnreachable(f"{address} broke off in the middle of its answer.")
+        raise PeerUnreachable(f"{address} closed the connection in the middle of its answer.")
     return data
 
 

@@ -42,7 +42,7 @@ class AdvancedReplicationManager:
         """
         if config.source_region.id != settings.RS3GW_REGION:
             raise ControlError(
-                f"Rules are set in the region they start from: this is {settings.RS3GW_REGION}, "
+                f"Set rules in their source region: this region is {settings.RS3GW_REGION}, but "
                 f"the source is {config.source_region.id}."
             )
         _resolve_conflicts(bucket, config, author)

@@ -122,7 +122,7 @@ class NodeAdmin(ReadOnlyModelAdmin):
     def release(self, row: Node) -> str:
         return release(row.version, row.metadata.get(LABEL_COMMIT, ""))
 
-    @admin.display(description="not a member because")
+    @admin.display(description="Why it is not a member yet")
     def waits_because(self, row: Node) -> str:
         return selectors.info_of(row).waits_because or "–"
 
@@ -141,7 +141,7 @@ class NodeAdmin(ReadOnlyModelAdmin):
     def has_steer_permission(self, request: HttpRequest) -> bool:
         return request.user.has_perm("cluster.change_node")
 
-    @admin.action(description="Replace the cluster secret, on all nodes", permissions=["steer"])
+    @admin.action(description="Replace the cluster secret on all nodes", permissions=["steer"])
     def replace_secret(self, request: HttpRequest, queryset: QuerySet[Node]) -> None:
         try:
             secret_rotation.rotate(author=request.user.get_username())

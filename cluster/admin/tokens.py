@@ -57,13 +57,13 @@ class JoinTokenAdmin(ServiceModelAdmin):
     ]
     list_filter = ["state"]
     search_fields = ["token_id", "node_id", "address", "created_by"]
-    search_help_text = "Search by token, node, address or who made it"
+    search_help_text = "Search by token, node, address or creator"
     actions = ["approve", "refuse", "revoke"]
 
     @admin.display(description="state", ordering="state")
     def status(self, row: JoinToken) -> SafeString:
         state = tokens.shown_state(row)
-        shown = "Waits for approval" if state == "waiting" else state.capitalize()
+        shown = "Waiting for approval" if state == "waiting" else state.capitalize()
         return badge(shown, TONES.get(state, "off"))
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
@@ -109,9 +109,10 @@ class JoinTokenAdmin(ServiceModelAdmin):
             "title": "New join token",
             "intro": (
                 "On the new machine, use these settings with its own name, address and data "
-                "directory; it makes its own secret key. Run the command before its first start, "
-                "approve it under Nodes, and start it with rs3gw serve. The token lets one node "
-                f"in, until {obj.expires_at:%Y-%m-%d %H:%M} UTC."
+                "directory. The node creates its own secret key. Run the command before the "
+                "node's first start, approve the node under Nodes, and start it with rs3gw "
+                f"serve. The token is single use and valid until {obj.expires_at:%Y-%m-%d %H:%M} "
+                "UTC."
             ),
             "values": [
                 ("Settings", NEW_NODE.format(settings.RS3GW_REGION)),

@@ -12,30 +12,36 @@ class NodeSerializer(serializers.Serializer[Any]):
     """A node as this node knows it."""
 
     node_id = serializers.CharField(help_text="Unique name in the region.")
-    address = serializers.CharField(help_text="host:port of its cluster port.")
+    address = serializers.CharField(help_text="host:port of the node's cluster port.")
     state = serializers.ChoiceField(
         choices=[s.value for s in NodeState],
         source="shown_state",
         help_text="`leaving` also for an active node that is about to stop.",
     )
-    is_stopping = serializers.BooleanField(help_text="Whether its process was asked to stop.")
-    last_seen = serializers.DateTimeField(help_text="When this node last heard from it.")
+    is_stopping = serializers.BooleanField(
+        help_text=("Whether the node's process was asked to stop.")
+    )
+    last_seen = serializers.DateTimeField(
+        help_text=("When the answering node last heard from this node.")
+    )
     version = serializers.CharField()
     commit = serializers.CharField(help_text="Source revision of its build; empty if unknown.")
     protocol = serializers.CharField(
-        help_text="Oldest and newest version of the wire protocol that it speaks, such as 1-2."
+        help_text="Oldest and newest wire protocol version that the node supports, such as 1-2."
     )
     metadata = serializers.DictField(child=serializers.CharField())
     region = serializers.CharField()
     liveness = serializers.ChoiceField(choices=[s.value for s in Liveness])
-    is_member = serializers.BooleanField(help_text="Whether it counts for a majority.")
+    is_member = serializers.BooleanField(help_text="Whether the node counts towards a majority.")
     waits_because = serializers.CharField(
-        help_text="Why it is not a member yet; empty for a member."
+        help_text="Why the node is not a member yet; empty for a member."
     )
-    incarnation = serializers.IntegerField(help_text="Raised with every change of its record.")
+    incarnation = serializers.IntegerField(
+        help_text=("Increases with every change to the node's record.")
+    )
     s3_url = serializers.CharField()
     admin_url = serializers.CharField()
-    is_self = serializers.BooleanField(help_text="Whether it is the node that answers.")
+    is_self = serializers.BooleanField(help_text="Whether this node answered the request.")
     disk_free_bytes = serializers.IntegerField(
         allow_null=True, help_text="Free space on its data disk; null until it has reported it."
     )
@@ -86,7 +92,7 @@ class LeaveSerializer(serializers.Serializer[object]):
 
     is_forced = serializers.BooleanField(
         default=False,
-        help_text="Remove a failed node also while no majority of the members can be reached.",
+        help_text="Remove a failed node even if no majority of the members can be reached.",
     )
 
 

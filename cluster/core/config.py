@@ -68,8 +68,8 @@ class ClusterConfig:
                 raise ConfigError(f"{name} must be longer than zero")
         if self.heartbeat_timeout < 2 * self.heartbeat_interval:
             raise ConfigError(
-                "heartbeat_timeout must be at least twice heartbeat_interval, "
-                "else one lost heartbeat fails a node"
+                "heartbeat_timeout must be at least twice heartbeat_interval, or one lost "
+                "heartbeat marks a node as failed"
             )
 
     def other_seeds(self) -> tuple[str, ...]:

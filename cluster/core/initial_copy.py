@@ -27,9 +27,9 @@ class Awaited:
         names = ", ".join(self.nodes)
         whom = names if self.count >= len(self.nodes) else f"{self.count} of {names}"
         return (
-            f"It waits for {whom}: changes that were confirmed before it joined may be only there. "
-            "A node that is lost for good, or has a new disk too, must be removed from the cluster "
-            "first; changes that only its old disk had are then lost."
+            f"It waits for {whom}, which may have the only copy of changes confirmed before it "
+            "joined. If one of those nodes is lost for good or also has a new disk, remove it "
+            "from the cluster first; changes that only its old disk had are then lost."
         )
 
 

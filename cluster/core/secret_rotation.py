@@ -114,7 +114,7 @@ def _secret_from(data: object) -> ClusterSecret:
         raise MalformedMessage
     name, sealed, made_by = (str(data.get(key, "")) for key in ("name", "sealed", "made_by"))
     if len(name) != NAME_CHARS or not 0 < len(sealed) <= SEALED_CHARS_MAX:
-        raise MalformedMessage("a secret must have a name of 8 characters and be sealed.")
+        raise MalformedMessage("a secret must have a name of 8 characters and be encrypted.")
     made_at_ms = whole_number(data, "made_at_ms", MS_MAX)
     return ClusterSecret(
         name=name, sealed=sealed, made_by=made_by[:PERSON_CHARS_MAX], made_at_ms=made_at_ms

@@ -28,8 +28,8 @@ class BadToken(Rs3gwError):
 
     code = "BadToken"
     default_message = (
-        f"This is not a join token. A token begins with {PREFIX}. and has three parts. Copy it "
-        "whole from the page or command that made it."
+        f"This is not a join token. A token begins with {PREFIX}. and has three parts. Copy the "
+        "whole token from the page or command that created it."
     )
 
 

@@ -44,7 +44,7 @@ class WrongCluster(SignatureError):
 
     code = "WrongCluster"
     default_message = (
-        "This node belongs to another cluster than the sender: the cluster secret or the region "
+        "This node and the sender belong to different clusters: the cluster secret or the region "
         "differs. One of the two has a wrong seed node."
     )
 
@@ -147,7 +147,7 @@ def _removal_of(peer: PeerRequest) -> Removal | None:
 def _refused_as_removed(removal: Removal) -> JsonResponse:
     message = (
         f"{removal.node_id} was removed from the cluster by {removal.removed_by} (epoch "
-        f"{removal.epoch}); `rs3gw join` on it makes it a member again."
+        f"{removal.epoch}); run `rs3gw join` on that node to make it a member again."
     )
     answer = {"code": "removed", "message": message, "removal": removal.to_json()}
     return JsonResponse(answer, status=HTTPStatus.MISDIRECTED_REQUEST)
@@ -204,8 +204,8 @@ def _require_certificate(request: HttpRequest, peer: PeerRequest) -> None:
             f"the certificate of {certified_id}" if certified_id else "no certificate of a node"
         )
         raise WrongCertificate(
-            f"{peer.node_id} signed a request over a connection with {presented}. Give it its "
-            f"own: rs3gw cluster_ca issue {peer.node_id}"
+            f"{peer.node_id} signed a request over a connection with {presented}. Give the node "
+            f"its own certificate: rs3gw cluster_ca issue {peer.node_id}"
         )
 
 

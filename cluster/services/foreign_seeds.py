@@ -36,9 +36,9 @@ def _remember(address: str) -> None:
     if SeedContact.objects.filter(address=address).exclude(problem="").exists():
         return
     text = (
-        f"The seed node {address} belongs to another cluster, and neither joins the other. Take "
-        "it out of RS3GW_CLUSTER_SEED_NODES; or, if they belong together, give both nodes the "
-        "same RS3GW_CLUSTER_SECRET and RS3GW_REGION."
+        f"The seed node {address} belongs to another cluster, so the two nodes stay separate. "
+        "Remove it from RS3GW_CLUSTER_SEED_NODES; or, if they belong together, give both nodes "
+        "the same RS3GW_CLUSTER_SECRET and RS3GW_REGION."
     )
     SeedContact.objects.update_or_create(
         address=address, defaults={"problem": text, "met_at": clock.utcnow()}

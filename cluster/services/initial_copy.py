@@ -86,7 +86,7 @@ def _start_counting(memory: WorkerMemory, member_sets: Collection[frozenset[str]
     memory.copied = set()
     missing = awaited(member_table.own_record().node_id, member_sets, ())
     labels = {LABEL_AWAITS: "" if missing is None else missing.to_label()}
-    reason = "now counts for a majority"
+    reason = "now counts towards a majority"
     member_table.change_own(Lifecycle.JOINING, is_member=True, reason=reason, labels=labels)
 
 

@@ -216,7 +216,9 @@ def rejoin_as_new() -> None:
     row = member_table.own_row()
     if row is None or row.state == Lifecycle.LEFT:
         return
-    logger.error("this node's data was restored from an old copy: it joins as with a new disk")
+    logger.error(
+        "this node's data was restored from an old copy: it rejoins as if it had a new disk"
+    )
     for renew in hooks.on_renewing:
         renew()
     member_table.change_own(
@@ -243,11 +245,9 @@ def _copy(memory: WorkerMemory) -> None:
             with memory.advancing:
                 advance()
     except PeerError as error:
-        logger.warning(
-            "copying from a member was interrupted and continues with the next tick: %s", error
-        )
+        logger.warning("copying from a member was interrupted and will resume shortly: %s", error)
     except Exception:
-        logger.exception("copying from a member failed, the next tick tries again")
+        logger.exception("copying from a member failed and will be retried shortly")
     finally:
         connection.close()
 

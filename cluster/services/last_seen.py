@@ -33,7 +33,7 @@ def _mark_as_up(node_id: str) -> None:
     """Mark a peer as alive; one that is held back stays suspect."""
     for _ in range(member_table.ATTEMPTS_MAX):
         row = Node.objects.get(node_id=node_id)
-        liveness, reason = Liveness.ALIVE, "was heard again"
+        liveness, reason = Liveness.ALIVE, "is reachable again"
         if member_table.is_held(row):
             liveness = Liveness.SUSPECT
             reason = f"answers again, but is unstable: not used until {row.held_until:%H:%M:%S}"

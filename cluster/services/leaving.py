@@ -34,7 +34,7 @@ def cancel_leave() -> bool:
     if leave_progress.cancel():
         return True
     if row is not None and row.state == Lifecycle.LEFT:
-        raise ClusterConflict("This node has left; `rs3gw join` brings it back.")
+        raise ClusterConflict("This node has left; run `rs3gw join` to rejoin.")
     return _stop_leaving()
 
 
@@ -49,7 +49,8 @@ def leave(requested_by: str = "") -> list[str]:
     progress = leave_progress.take(leave_progress.begin(requested_by))
     if progress is None:
         raise ClusterConflict(
-            "The worker is already working on this. `rs3gw leave` shows the progress."
+            "The worker is already removing this node from the cluster. `rs3gw leave` shows the "
+            "progress."
         )
     return _leave_and_store_result(progress)
 
@@ -153,14 +154,14 @@ def remove(node_id: str, *, is_forced: bool = False, removed_by: str = "") -> No
         raise ClusterConflict("You cannot remove the node you are on. Let it leave instead.")
     if row.liveness != Liveness.FAILED and selectors.info_of(row).awaits is None:
         raise ClusterConflict(
-            f"{node_id} is {row.liveness}: only a failed node can be removed. "
-            f"Let it leave by itself at {row.admin_url or row.address}."
+            f"{node_id} is {row.liveness}: only a failed node can be removed. Make it leave the "
+            f"cluster from its own admin at {row.admin_url or row.address}."
         )
     if not is_forced and not selectors.is_quorum_available():
         raise ClusterConflict(
-            "Less than half of the members can be reached, so the others may still hear "
-            f"{node_id}. Force it if you know that they are gone too. Changes that only the lost "
-            "nodes had are then lost."
+            "Less than half of the members can be reached, so the others may still be in contact "
+            f"with {node_id}. Force the removal if you know that they are gone too. Changes that "
+            "only the lost nodes had are then lost."
         )
     if not removal.remove(row, removed_by=removed_by, is_forced=is_forced):
         raise ClusterConflict(f"The state of {node_id} has just changed. Try again.")

@@ -281,7 +281,7 @@ def _refute(reported: MemberRecord) -> None:
         return
     if reported.facts.actor != row.actor and reported.facts.address != row.address:
         logger.error(
-            "another node at %s has the name %s too: rename one of them",
+            "another node at %s also has the name %s: rename one of them",
             reported.facts.address,
             row.node_id,
         )

@@ -60,7 +60,7 @@ def rotate(*, author: str) -> ClusterSecret:
     require_enabled()
     if selectors.read().own.lifecycle != Lifecycle.ACTIVE:
         raise ClusterConflict(
-            "This node is not an active member. Rotate the secret on another one."
+            "This node is not an active member. Rotate the secret on another node."
         )
     if not progress().is_over:
         raise ClusterConflict(
@@ -76,7 +76,7 @@ def rotate(*, author: str) -> ClusterSecret:
     absorb([secret])
     audit_trail.note("cluster secret", secret.name, None, {"made_by": secret.made_by})
     share(SECTION, export())
-    logger.info("the cluster secret %s was made by %s", secret.name, secret.made_by)
+    logger.info("the cluster secret %s was created by %s", secret.name, secret.made_by)
     return secret
 
 
@@ -104,11 +104,11 @@ def status_text() -> str:
         return ""
     late = [member.node_id for member in rotation.members if member.signs_with != rotation.newest]
     rest = (
-        f"It waits for {', '.join(late)}."
+        f"Waiting for {', '.join(late)}."
         if late
         else "The previous secret expires within a minute."
     )
-    return f"The members are changing to the cluster secret {rotation.newest}. {rest}"
+    return f"The members are switching to the cluster secret {rotation.newest}. {rest}"
 
 
 def tick() -> None:
@@ -130,7 +130,7 @@ def tick() -> None:
         return
     if row.metadata.get(LABEL_SECRETS, "") != conf.keys.label:
         member_table.change_own(
-            Lifecycle(row.state), is_member=row.is_member, reason="uses another cluster secret"
+            Lifecycle(row.state), is_member=row.is_member, reason="uses a different cluster secret"
         )
         announce()
 

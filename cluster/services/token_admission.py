@@ -28,7 +28,7 @@ from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SignatureError
 
-MAKE_ANOTHER = "Make a new token on any member: `rs3gw join_token create`."
+MAKE_ANOTHER = "Create a new token on any member: `rs3gw join_token create`."
 
 
 class UnknownToken(SignatureError):
@@ -46,8 +46,8 @@ def key_for(token_id: str) -> str:
     row = Row.objects.filter(token_id=token_id).first() if is_token_id(token_id) else None
     if row is None:
         raise UnknownToken(
-            f"This cluster, of region {settings.RS3GW_REGION}, has no such join token. Give a "
-            f"seed node of the cluster that made it. {MAKE_ANOTHER}"
+            f"This cluster (region {settings.RS3GW_REGION}) has no such join token. Use a seed "
+            f"node of the cluster that created the token. {MAKE_ANOTHER}"
         )
     return secretbox.unseal_from_cluster(row.sealed_key, purpose=tokens.PURPOSE).decode()
 
@@ -61,7 +61,8 @@ def introduce(token_id: str, sender: str, data: object) -> dict[str, object]:
     own = selectors.read().own
     if not conf.is_enabled() or not own.is_member or own.lifecycle != Lifecycle.ACTIVE:
         raise NotNow(
-            f"{own.node_id} is not an active member and cannot let nodes in. Ask another one."
+            f"{own.node_id} is not an active member and cannot admit new nodes. Use another seed "
+            "node."
         )
     token = tokens.find(token_id)
     candidate, public_key = _candidate_in(sender, data)
@@ -104,8 +105,8 @@ def _require_open_for(token: JoinToken, candidate: Candidate) -> None:
 
 def _used_by(node_id: str) -> TokenRefused:
     return TokenRefused(
-        f"The token has been used by {node_id}. Each token lets one node in. {MAKE_ANOTHER} If you "
-        "do not know that node, remove it and change the cluster secret."
+        f"The token has been used by {node_id}. Tokens are single use. {MAKE_ANOTHER} If you do "
+        "not know that node, remove it and change the cluster secret."
     )
 
 

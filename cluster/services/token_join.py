@@ -33,8 +33,8 @@ SILENCE_SECONDS_MAX = 60.0
 # A token made a moment ago may not have reached the member that is asked.
 UNKNOWN_TOKEN_SECONDS_MAX = 10.0
 WAITS = (
-    "Waits for approval: on the page Join tokens of a member's admin, or by `rs3gw join_token "
-    "approve` there. Compare the fingerprint first."
+    "Waiting for approval. Compare the fingerprint, then approve this node on a member: on the "
+    "admin page Join tokens, or with `rs3gw join_token approve`."
 )
 
 Report = Callable[[str], object]
@@ -69,8 +69,8 @@ def enter(token: str, seeds: Sequence[str], *, report: Report) -> Grant:
     advertised = settings.RS3GW_CLUSTER_ADVERTISE_ADDR
     if conf.unreachable_from(advertised, seeds):
         raise ClusterConflict(
-            f"The others cannot reach this node at {advertised}: set RS3GW_CLUSTER_ADVERTISE_ADDR "
-            "to an address that they can call."
+            f"The other nodes cannot reach this node at {advertised}: set "
+            "RS3GW_CLUSTER_ADVERTISE_ADDR to an address that they can connect to."
         )
     identity.ensure()
     ticket = _ticket(token_id, tokens.key_of(secret))
@@ -86,8 +86,8 @@ def enter(token: str, seeds: Sequence[str], *, report: Report) -> Grant:
 def _require_new() -> None:
     if settings.RS3GW_CLUSTER_SECRET:
         raise ClusterConflict(
-            "This node already has a cluster secret and needs no token. `rs3gw join` alone "
-            "lets it join that cluster once more."
+            "This node already has a cluster secret and needs no token. Run `rs3gw join` without "
+            "a token to rejoin that cluster."
         )
     try:
         is_used = Node.objects.filter(is_self=True).exists()
@@ -95,7 +95,7 @@ def _require_new() -> None:
         is_used = False  # Its tables are not made yet.
     if is_used:
         raise ClusterConflict(
-            "This node has been used alone, and the region could not decrypt its secrets. Join "
+            "This node has run standalone, and the region could not decrypt its secrets. Join "
             "with an empty RS3GW_DATA_DIR and copy the objects with an S3 client."
         )
 
@@ -230,7 +230,7 @@ def _adopt_settings(shared: Mapping[str, str], region: str) -> dict[str, str]:
     ]
     if problems:
         raise ClusterConflict(
-            f"{' '.join(problems)} All nodes of a region must agree on this. Remove it from this "
-            "node's environment, and start or join once more with the same token."
+            f"{' '.join(problems)} All nodes of a region must use the same value. Remove the "
+            "setting from this node's environment, then start or join again with the same token."
         )
     return known

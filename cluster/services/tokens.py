@@ -77,7 +77,7 @@ def create(
     )
     absorb([token])
     broadcast(token)
-    logger.info("join token %s was made by %s", token_id, by)
+    logger.info("join token %s was created by %s", token_id, by)
     return Row.objects.get(token_id=token_id), write(token_id, secret)
 
 
@@ -86,7 +86,9 @@ def revoke(token_id: str, *, author: str) -> Row:
     token = find(token_id)
     if token.state == TokenState.USED:
         node_id = token.candidate.node_id if token.candidate else "A node"
-        raise ClusterConflict(f"{node_id} has joined with it. Remove that node instead.")
+        raise ClusterConflict(
+            f"{node_id} has already joined with this token. Remove that node instead."
+        )
     return _decide(token, TokenState.REVOKED, author)
 
 

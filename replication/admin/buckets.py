@@ -108,7 +108,10 @@ class ChangeBucketForm(forms.ModelForm):  # type: ignore[type-arg]
         label="If a node is down, keep accepting writes after",
         min_value=0,
         max_value=DEGRADE_SECONDS_MAX,
-        help_text="Seconds; only where a write needs every node. 0 waits until all are back.",
+        help_text=(
+            "In seconds; applies only if a write needs every node. With 0, writes wait until all "
+            "nodes are back."
+        ),
     )
 
     class Meta:
@@ -212,14 +215,14 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
         links = '<a href="{}">Objects</a> · <a href="{}">Versioning, lifecycle, quota, policy</a>'
         return format_html(links, _page_of(bucket, "browse"), _page_of(bucket, "bucket-settings"))
 
-    @admin.display(description="Write mode now")
+    @admin.display(description="Current write mode")
     def write_mode(self, bucket: Bucket) -> SafeString:
         wanted, now = consistency.of(bucket).write, consistency.write_mode(bucket)
         if wanted is not None and wanted != now:
             return badge(f"{now}, degraded from {wanted}", "bad")
         return badge(now, "off")
 
-    @admin.display(description="Conflict mode now")
+    @admin.display(description="Current conflict mode")
     def strategy_in_force(self, bucket: Bucket) -> str:
         return str(conflicts.get_rollout(bucket))
 

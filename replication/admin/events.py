@@ -191,4 +191,4 @@ def _settle(request: HttpRequest, data: dict[str, Any]) -> None:
         count = operator_actions.skip_one(delivery, reason=reason, author=author)
     else:
         count = operator_actions.skip_failures(**data, reason=reason, author=author)
-    messages.success(request, f"{count:,} given up; the destination will not get them.")
+    messages.success(request, f"Changes given up: {count:,}. The destination will not get them.")

@@ -139,7 +139,7 @@ class LaneAdmin(ReadOnlyModelAdmin):
     def peak(self, lane: Lane) -> str:
         return format_rate(lane.peak_bytes_per_second)
 
-    @admin.display(description="Waited for limits")
+    @admin.display(description="Time throttled")
     def throttled(self, lane: Lane) -> str:
         return format_duration(lane.throttled_seconds) if lane.throttled_seconds else "–"
 
@@ -158,7 +158,7 @@ class LaneAdmin(ReadOnlyModelAdmin):
     def pause(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:
         for lane in queryset:
             operator_actions.pause_lane(lane, request.user.get_username())
-        messages.success(request, f"{len(queryset)} paused; waiting changes are kept.")
+        messages.success(request, f"Lanes paused: {len(queryset)}. Waiting changes are kept.")
 
     @admin.action(description="Resume", permissions=["operate"])
     def resume(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:
@@ -170,7 +170,7 @@ class LaneAdmin(ReadOnlyModelAdmin):
     def retry_now(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:
         for lane in queryset:
             operator_actions.retry_lane(lane)
-        messages.success(request, f"{len(queryset)} to be tried now.")
+        messages.success(request, f"Lanes to be retried now: {len(queryset)}.")
 
     @admin.action(description="Evict the member: it must join again", permissions=["operate"])
     def evict(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:
@@ -187,7 +187,7 @@ class LaneAdmin(ReadOnlyModelAdmin):
 class SettleForm(ActionForm):
     """The action form of deliveries, with a field for the reason of a skip."""
 
-    reason = forms.CharField(required=False, max_length=200, label="Reason, when skipping:")
+    reason = forms.CharField(required=False, max_length=200, label="Reason for skipping:")
 
 
 @admin.register(Delivery)
@@ -254,7 +254,7 @@ class DeliveryAdmin(ReadOnlyModelAdmin):
         count = operator_actions.skip_parked(
             queryset, reason=f"{request.user.get_username()}: {reason}"
         )
-        messages.success(request, f"{count} skipped; the destination will not get them.")
+        messages.success(request, f"Changes skipped: {count}. The destination will not get them.")
 
 
 @admin.register(ReplicationEventRecord)
@@ -314,7 +314,7 @@ class ReplicationEventRecordAdmin(ReadOnlyModelAdmin):
             return badge("Retrying", "warn")
         return badge("Waiting", "info") if event.is_waiting else badge("Copied", "ok")
 
-    @admin.display(description="Written, by the writer's clock")
+    @admin.display(description="Written at (writer's clock)")
     def written_at(self, event: ReplicationEventRecord) -> str:
         return f"{clock.from_ms(physical_ms(event.hlc)):%Y-%m-%d %H:%M:%S.%f} UTC"
 

@@ -31,9 +31,9 @@ class BucketReplicationConfig:
         ordered = tuple(route_order(self.destination_regions))
         names = [region.id for region in ordered]
         if not names or len(set(names)) != len(names):
-            raise ValueError("name at least one destination region, and none twice")
+            raise ValueError("name at least one destination region, and name each only once")
         if self.source_region.id in names:
-            raise ValueError(f"{self.source_region.id} cannot be source and destination at once")
+            raise ValueError(f"{self.source_region.id} cannot be both source and destination")
         object.__setattr__(self, "destination_regions", ordered)
         strategy = ConflictResolution(self.conflict_resolution)
         object.__setattr__(self, "conflict_resolution", strategy)

@@ -169,7 +169,7 @@ CATALOGUE: dict[Cause, Advice] = {
         "The change is retried automatically. If this continues, check the destination's log.",
     ),
     Cause.KEY_BUSY: Advice(
-        "another change of the same key is under way",
+        "another change of the same key is in progress",
         "The change is retried automatically.",
     ),
     Cause.REFUSED: Advice(

@@ -205,4 +205,4 @@ def _check_members(value: Mapping[str, Any], depth: int) -> None:
             known = ", ".join([*_TEXTS, *_MAPS, *_SIZES, "content_type", *_LISTS])
             raise ValueError(f"{name} is not known; a filter has {known}")
         if not is_valid:
-            raise ValueError(f"{name} has a value of the wrong kind")
+            raise ValueError(f"{name} has a value of the wrong type")

@@ -35,7 +35,7 @@ def why_it_stays(kind: str, payload: Mapping[str, Any]) -> str:
     if kind == EventKind.DELETE_BUCKET:
         return "a bucket's deletion stays in its region"
     if kind == EventKind.PUT_OBJECT_TIER:
-        return "each region has storage classes of its own"
+        return "each region has its own storage classes"
     if kind not in _SETTING_KINDS:
         return ""
     name = str(payload.get("name", ""))

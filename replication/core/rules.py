@@ -200,23 +200,26 @@ def mismatch(rule: Rule, event: ReplicationEvent, *, own_region: str) -> str:
     if event.origin_region == rule.region:
         return "it was written there"
     if event.origin_region != own_region and not rule.forwards:
-        return f"it was written in {event.origin_region}, and the rule does not forward"
+        return (
+            f"it was written in {event.origin_region}, and the rule does not forward other "
+            "regions' writes"
+        )
     if not event.key or event.kind == EventKind.PUT_OBJECT_TIER:
         return why_it_stays(event.kind, event.payload)
     if event.hlc < rule.since_hlc:
-        return "it is older than the rule, which leaves old objects out"
+        return "it is older than the rule, which skips existing objects"
     return _mismatch_of_kind(rule, event) or rule.filter.mismatch(facts_of(event))
 
 
 def _mismatch_of_kind(rule: Rule, event: ReplicationEvent) -> str:
     if event.kind == EventKind.DELETE_OBJECT_VERSION and not rule.version_deletes:
-        return "the rule leaves deletes of versions out"
+        return "the rule does not copy deletes of versions"
     deletes = (EventKind.DELETE_OBJECT, EventKind.PUT_DELETE_MARKER)
     if event.kind in deletes and not rule.delete_markers:
-        return "the rule leaves deletes out"
+        return "the rule does not copy deletes"
     is_of_replica = event.kind in ATTRIBUTE_KINDS and event.payload.get("of_replica", False)
     if is_of_replica and not rule.replica_changes:
-        return "the rule leaves changes of replicas out"
+        return "the rule does not copy changes to replicas"
     return ""
 
 

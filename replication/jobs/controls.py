@@ -81,7 +81,9 @@ def start_local(
         ControlError: A job of that kind is open already.
     """
     if HealingJob.objects.filter(kind=kind, state__in=OPEN_STATES).exists():
-        raise ControlError(f"A job '{kind.label}' is open already. Cancel it, or wait for its end.")
+        raise ControlError(
+            f"A job '{kind.label}' is already open. Cancel it, or wait until it ends."
+        )
     job = HealingJob.objects.create(
         kind=kind, reason=reason, changed_by=author, started_at=clock.utcnow(), **fields or {}
     )

@@ -190,7 +190,7 @@ def _refused_clock(event: ReplicationEvent) -> ItemResult | None:
 def _refused_register(event: ReplicationEvent, sender: Sender) -> ItemResult | None:
     scope = str(event.payload.get("scope", ""))
     if not registers.is_defined(scope):
-        message = f"it knows no settings of kind {scope!r}"
+        message = f"the destination does not support settings of kind {scope!r}"
         return _result(event, "parked", reason_text(Cause.NEEDS_UPGRADE, message))
     if sender.is_member():
         return None

@@ -183,7 +183,7 @@ def _registers_at(address: str) -> list[Any]:
         answer = client.request("GET", "/_cluster/registers", timeout_seconds=ASK_TIMEOUT_SECONDS)
         return list(json.loads(answer.body)["registers"])
     except (transport.PeerError, ValueError, LookupError, TypeError) as error:
-        logger.info("%s does not return its settings: %s", address, error)
+        logger.info("%s did not return its settings: %s", address, error)
         return []
     finally:
         release_connections()

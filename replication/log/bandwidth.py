@@ -81,7 +81,7 @@ def lift_limit(*, scope: str, name: str = "", seconds: float, author: str = "") 
         ControlError: The name does not exist, or the time is invalid.
     """
     if not 0 <= seconds <= LIFT_SECONDS_MAX:
-        raise ControlError("A limit can be lifted for 0 seconds, which ends it, up to 7 days.")
+        raise ControlError("A limit can be lifted for up to 7 days; 0 seconds applies it again.")
     _check_name(scope, name)
     limit = _current(scope, name)
     value = {"bytes_per_second": limit.bytes_per_second, "schedule": limit.schedule}
@@ -113,9 +113,9 @@ def _check_name(scope: str, name: str) -> None:
     }
     if scope == LimitScope.NODE:
         if name:
-            raise ControlError("The limit of a node has no name: it holds for each node alike.")
+            raise ControlError("A node limit takes no name: the same limit applies to every node.")
     elif scope not in named:
-        raise ControlError(f"A limit is for one of {', '.join(LimitScope.values)}.")
+        raise ControlError(f"The scope of a limit must be one of {', '.join(LimitScope.values)}.")
     elif not name:
         raise ControlError(f"Enter the name of the {scope}.")
     elif not named[scope].exists():

@@ -93,7 +93,7 @@ def _whole_inline(sha256: str, size_bytes: int) -> bytes | None:
     data = rows.read_inline_unchecked(sha256)
     if data is None or rows.is_whole(sha256, data):
         return data
-    suspect_damage(sha256, size_bytes, "the bytes in its row have another hash")
+    suspect_damage(sha256, size_bytes, "the bytes in its database row do not match its hash")
     return None
 
 
@@ -399,4 +399,4 @@ def suspect_damage(sha256: str, size_bytes: int, why: str) -> None:
         if not HealingItem.objects.filter(sha256=sha256, attempts=0).exists():
             note_damage(ItemKind.CHECK, [(sha256, size_bytes, 0)], why=why)
     except (DatabaseError, OSError):
-        logger.exception("the damage of %s could not be saved", sha256)
+        logger.exception("the damage to %s could not be recorded", sha256)

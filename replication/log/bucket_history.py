@@ -16,7 +16,7 @@ from rs3gw.storage.models import Bucket, ObjectVersion
 
 SETTING = "history"
 _NEEDS_VERSIONING = (
-    "the bucket keeps its history there: turn on versioning here and write the object again"
+    "the destination bucket keeps history: turn on versioning here and write the object again"
 )
 
 
@@ -81,7 +81,10 @@ def _refused_move(event: ReplicationEvent) -> tuple[str, str] | None:
     try:
         history.check_delete(row.bucket, row.key, row.version_id)
     except HistoryKept:
-        why = f"the history of {row.bucket.name} there keeps this copy under its former name"
+        why = (
+            f"the history of the destination bucket {row.bucket.name} protects this copy under "
+            "its former name"
+        )
         return "parked", reason_text(Cause.CANNOT_APPLY, why)
     return None
 

@@ -45,7 +45,7 @@ def _of_revision(pk: int, _incarnation: UUID, _revision: int) -> Consistency:
         return DEFAULT if value is None else parse(str(value["text"]))
     except BadConsistency as error:
         # A newer version may have written it. Ask too many nodes rather than too few.
-        logger.error("the consistency of bucket %s cannot be read: %s", bucket.name, error)  # noqa: TRY400
+        logger.error("the consistency setting of bucket %s cannot be read: %s", bucket.name, error)  # noqa: TRY400
         return Consistency(write=ReplicationMode.QUORUM)
 
 

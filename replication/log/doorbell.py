@@ -89,7 +89,8 @@ class Doorbell:
         except Exception as error:  # noqa: BLE001  (the broker may be down in many ways)
             if not self._is_failing:
                 logger.warning(
-                    "the broker does not answer; lanes are woken by the sweep: %s", error
+                    "the broker does not answer; the periodic sweep starts the lanes instead: %s",
+                    error,
                 )
             self._is_failing = True
         else:

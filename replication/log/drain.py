@@ -486,7 +486,7 @@ def finish_members(progress: LeaveProgress) -> None:
         waiting = lanes.unfinished_member_lanes()
         left = sum(waiting.values())
         total = max(total, left)
-        progress.report("delivering changes to the others", total - left, total)
+        progress.report("delivering changes to the other nodes", total - left, total)
         if not waiting:
             return
         if least is None or left < least:
@@ -494,7 +494,8 @@ def finish_members(progress: LeaveProgress) -> None:
         if clock.monotonic() > deadline:
             names = ", ".join(sorted({lane.destination for lane in waiting}))
             raise ControlError(
-                f"Changes still wait for {names}; the node stays until they have them."
+                f"Changes are still waiting to be sent to {names}; the node stays until they are "
+                "delivered."
             )
         for lane in waiting:
             drain(lane.pk, seconds_max=FINISH_TURN_SECONDS)

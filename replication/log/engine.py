@@ -89,7 +89,7 @@ def preflight(mode: ReplicationMode | None = None) -> None:
     if now.is_copying:
         raise WriteRefused(
             "This node is joining and is still copying data from the others. "
-            f"{now.own.waits_because} Nothing was stored. Retry at another node."
+            f"{now.own.waits_because} Nothing was stored. Retry on another node."
         )
     mode = mode or default_mode()
     if mode == ReplicationMode.ASYNCHRONOUS:
@@ -99,8 +99,8 @@ def preflight(mode: ReplicationMode | None = None) -> None:
     is_enough = electorate.is_reached(routable)
     if len(routable) < needed_acks(mode) or not is_enough:
         raise WriteRefused(
-            f"This write needs {needed_acks(mode)} nodes of the region and {len(routable)} can be "
-            "reached. Nothing was stored. Retry when the others are back."
+            f"This write needs {needed_acks(mode)} nodes of the region, but only {len(routable)} "
+            "can be reached. Nothing was stored. Retry when the others are back."
         )
 
 

@@ -32,8 +32,7 @@ class ReadRefused(Rs3gwError):
     code = "SlowDown"
     retryable = True
     default_message = (
-        "Too few nodes of this region answer for a read that asks a majority. "
-        "Retry when they are back."
+        "Too few nodes of this region can be reached for a quorum read. Retry when they are back."
     )
 
 
@@ -41,7 +40,7 @@ class KeyClaimed(Rs3gwError):
     code = "ConditionalRequestConflict"
     retryable = True
     default_message = (
-        "Another conditional request for this key is under way. Nothing was stored. Retry."
+        "Another conditional request for this key is in progress. Nothing was stored. Retry."
     )
 
 
@@ -75,7 +74,7 @@ class WriteIndeterminate(Rs3gwError):
     def __init__(self, *, version_id: str, acked: int, needed: int) -> None:
         super().__init__(
             f"The change was stored on {acked} of the {needed} nodes that its write mode needs; "
-            "the others will get it later. It may be read from now on. Writing it again is safe."
+            "the others will get it later. Clients may already see it. Writing it again is safe."
         )
         self.version_id = version_id
         self.acked = acked
@@ -100,7 +99,7 @@ class ObjectsLeave(ControlError):
 
 class StaleEdit(ControlError):
     code = "Conflict"
-    default_message = "Someone changed this in the meantime. Look at the new state and try again."
+    default_message = "Someone changed this in the meantime. Check the current state and try again."
 
 
 class UploadSettling(Rs3gwError):

@@ -143,7 +143,10 @@ def wake_streams(waiting: Iterable[tuple[int, str]]) -> None:
                 retry=False,
             )
         except Exception as error:  # noqa: BLE001  (the broker may be down in many ways)
-            logger.info("the broker does not answer; streams are started by the sweep: %s", error)
+            logger.info(
+                "the broker does not answer; the periodic sweep starts the streams instead: %s",
+                error,
+            )
             return
 
 

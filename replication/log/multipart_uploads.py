@@ -195,8 +195,8 @@ def _adopt(upload_id: str) -> MultipartUpload:
             is_home_down |= answer is None and node.node_id == home
     if is_home_down:
         raise NodesMissing(
-            f"The upload began on the node {home}, which does not answer now. Retry when it is "
-            "back."
+            f"The upload was started on the node {home}, which does not answer now. Retry when "
+            "that node is back."
         )
     raise NoSuchUpload
 

@@ -138,7 +138,9 @@ def skip_one(delivery: int, *, reason: str, author: str) -> int:
 
 def _signed_reason(reason: str, author: str) -> str:
     if not reason.strip():
-        raise ControlError("Say why these changes are not needed there; it stays on record.")
+        raise ControlError(
+            "Enter why the destination does not need these changes; the reason is recorded."
+        )
     return f"{author}: {reason.strip()}"
 
 

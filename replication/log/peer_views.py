@@ -53,7 +53,8 @@ WANTED_MAX = 2000
 LIMIT_MAX = 1000
 READ_BYTES = 256 * 1024
 REFUSED = Counter(
-    "rs3gw_batches_refused_total", "Batches of other nodes answered 429: too many came at once."
+    "rs3gw_batches_refused_total",
+    "Batches from other nodes that were refused with 429 because too many arrived at once.",
 )
 _SHA256 = re.compile(r"^[0-9a-f]{64}$")
 _RANGE = re.compile(r"^bytes=([0-9]{1,18})-([0-9]{1,18})$")
@@ -212,7 +213,7 @@ def _take_whole(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
     staged = blobs.stage_stored(chunks)
     if staged.sha256_hex != sha256:
         staged.discard()
-        return refuse(422, "BadDigest", "The bytes are not those of the hash in the path.")
+        return refuse(422, "BadDigest", "The bytes do not match the hash in the path.")
     inline = staged.inline
     if inline is not None:
         commit.run(lambda: rows.upsert_inline(sha256, inline))

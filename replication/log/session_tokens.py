@@ -28,7 +28,7 @@ def parse_token(text: str) -> dict[int, int]:
         MalformedToken: It has another form, or names more than `WRITERS_MAX` writers.
     """
     if len(text) > WRITERS_MAX * 44 or not _TEXT.fullmatch(text):
-        raise MalformedToken("A session token is actor:seq, separated by commas.")
+        raise MalformedToken("A session token is a comma-separated list of actor:seq.")
     newest: dict[int, int] = {}
     for pair in text.split(","):
         actor, seq = (int(number) for number in pair.split(":"))

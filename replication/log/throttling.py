@@ -179,7 +179,7 @@ class Meter:
                 return work(self._client)
         except (redis.RedisError, OSError, ValueError) as error:
             logger.warning(
-                "Redis does not answer; this process counts bandwidth by itself: %s", error
+                "Redis does not answer; this process tracks bandwidth locally: %s", error
             )
         self._retry_redis_at = now + REDIS_RETRY_SECONDS
         return None

@@ -222,8 +222,8 @@ def version_with(client: cluster_transport.PeerClient) -> int:
     if not version:
         older = client.address if protocol.is_older(versions) else "this node"
         raise DestinationRefused(
-            f"{client.address} speaks versions {versions or protocol.FIRST_ONLY} of the protocol, "
-            f"this node {protocol.own()}: upgrade {older}",
+            f"{client.address} supports protocol versions {versions or protocol.FIRST_ONLY}, and "
+            f"this node supports {protocol.own()}: upgrade {older}",
             Outcome.NEEDS_UPGRADE,
         )
     return version

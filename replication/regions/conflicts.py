@@ -90,7 +90,7 @@ class Rollout:
 
     def __str__(self) -> str:
         total = len(self.done) + len(self.waiting)
-        text = f"in force on {len(self.done)} of {total} nodes"
+        text = f"in effect on {len(self.done)} of {total} nodes"
         return f"{text}; not yet on {', '.join(self.waiting)}" if self.waiting else text
 
 
@@ -274,7 +274,7 @@ def settle_many(  # noqa: PLR0913  (the fields of the request)
         ControlError: The limit is not between 1 and `MANY_MAX`.
     """
     if not 1 <= limit <= MANY_MAX:
-        raise ControlError(f"Settle 1 to {MANY_MAX} conflicts at once.")
+        raise ControlError(f"Decide 1 to {MANY_MAX} conflicts at once.")
     parse_rule(rule)
     records = list(conflicts_in(bucket, prefix, includes_decided=includes_decided)[: limit + 1])
     failed: list[tuple[str, str]] = []
@@ -311,7 +311,7 @@ def compare_texts(old: ConflictValue, new: ConflictValue) -> Texts:
         return Texts(problem=error.message)
     lines = shortened(difference(*texts))
     if not any(line.kind in ("old", "new") for line in lines):
-        return Texts(problem="Both hold the same text.")
+        return Texts(problem="Both versions contain the same text.")
     return Texts(lines=lines[:LINES_MAX], is_cut=len(lines) > LINES_MAX)
 
 
@@ -364,7 +364,9 @@ def free_key(bucket: Bucket, key: str, label: str) -> str:
         candidate = key_for_loser(key, label, number)
         if selectors.find_entry(bucket, candidate) is None:
             return candidate
-    raise ControlError(f"Too many conflicts of {key[:80]} were kept beside it. Delete some.")
+    raise ControlError(
+        f"Too many losing versions of {key[:80]} are kept under other keys. Delete some."
+    )
 
 
 def undo_decision(*, record: ConflictRecord, author: str) -> Entry:

@@ -81,7 +81,7 @@ def _check_nodes(region: ReplicationRegion) -> list[Check]:
             verdict=Verdict.FAILED,
             found="this region has none yet",
             meaning="Nothing is sent there.",
-            advice="Give the region the key that the other side shows.",
+            advice="Enter the pairing key that the other region shows.",
         )
         return [failed]
     return [
@@ -101,7 +101,7 @@ def _check_node(name: str, address: str, secret: str) -> list[Check]:
             name="pairing",
             verdict=Verdict.FAILED,
             found=error.message,
-            meaning="It answers, and refuses what this region sends.",
+            meaning="The other region answers, but refuses this region's requests.",
             advice=f"Add a region named {settings.RS3GW_REGION} there, with the pairing key that "
             f"{name} has here, and compare the clocks.",
         )
@@ -111,7 +111,10 @@ def _check_node(name: str, address: str, secret: str) -> list[Check]:
             verdict=Verdict.FAILED,
             found=error.message,
             meaning="Nothing is sent through this endpoint.",
-            advice="Give the cluster port of a node there, and open it in the firewall.",
+            advice=(
+                "Enter the cluster port of a node in that region, and open the port in the "
+                "firewall."
+            ),
         )
         return [failed]
     took_ms = (clock.monotonic() - started) * 1000
@@ -189,15 +192,18 @@ def _check_invitation(token: PairingToken) -> list[Check]:
             verdict=Verdict.FAILED,
             found=used if error.status == HTTPStatus.UNAUTHORIZED else error.message,
             meaning="The regions cannot be paired with this token.",
-            advice=f"Make a new token in {token.region}, and compare the clocks of both.",
+            advice=f"Create a new token in {token.region}, and compare the clocks of both regions.",
         )
         return [failed]
     except cluster_transport.PeerError as error:
         failed = result(
             verdict=Verdict.FAILED,
             found=error.message,
-            meaning="This node does not reach the one that made the token.",
-            advice="Open its cluster port in the firewall, or make the token on another node.",
+            meaning="This node cannot reach the node that created the token.",
+            advice=(
+                "Open that node's cluster port in the firewall, or create the token on another "
+                "node."
+            ),
         )
         return [failed]
     others = []
@@ -219,7 +225,10 @@ def _check_reachable(address: str) -> Check:
             verdict=Verdict.WARNING,
             found=error.message,
             meaning="Replication uses only the other endpoints.",
-            advice="Open its port in the firewall, so that one node there may fail.",
+            advice=(
+                "Open this endpoint's port in the firewall, so that replication continues if a "
+                "node there fails."
+            ),
         )
     return result(verdict=Verdict.OK, found="answers")
 

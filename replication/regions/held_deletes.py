@@ -213,7 +213,7 @@ def put_delete_guard(bucket: Bucket, value: object, *, author: str) -> dict[str,
         WriteRefused, WriteIndeterminate: As in `create_bucket`.
     """
     if not isinstance(value, Mapping):
-        raise ControlError("A guard must be an object with fields such as count.")
+        raise ControlError("The delete guard must be an object with fields such as count.")
     try:
         core.limits_from_json(value, delete_guard.default_limits())
     except ValueError as error:

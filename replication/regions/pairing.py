@@ -32,7 +32,7 @@ SWITCH_AFTER_MS = 60_000
 
 class NotInvited(Rs3gwError):
     code = "NotInvited"
-    default_message = "This pairing token was used or has expired. Make a new pairing token."
+    default_message = "This pairing token was used or has expired. Create a new pairing token."
 
 
 def invite_region(*, author: str = "", expires_seconds: float = EXPIRES_SECONDS) -> str:
@@ -101,7 +101,9 @@ def read_token(text: str) -> PairingToken:
     except BadToken as error:
         raise ControlError(str(error)) from None
     if token.region == settings.RS3GW_REGION:
-        raise ControlError(f"This token was made here, in {token.region}: use it in the other one.")
+        raise ControlError(
+            f"This token was created here, in {token.region}: use it in the other region."
+        )
     return token
 
 
@@ -175,7 +177,7 @@ def rotate_pairing_key(region: ReplicationRegion, *, author: str = "") -> None:
         client = transport.reachable_client(routing.destination_of(region))
         client.request("POST", KEY_PATH, body=body, timeout_seconds=ASK_SECONDS)
     except cluster_transport.PeerError as error:
-        raise ControlError(f"{region.name} does not take a new key: {error.message}") from None
+        raise ControlError(f"{region.name} did not accept the new key: {error.message}") from None
     take_next_key(region.name, key, author=author)
 
 

@@ -95,7 +95,7 @@ def refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:
     own, (scope, name) = settings.RS3GW_REGION, _register_of(event)
     share = core.share_from(scope, name, own=own, sender=region_name)
     if share is None:
-        return "parked", f"{own} takes no {scope.partition(':')[0]} from another region"
+        return "parked", f"{own} accepts no {scope.partition(':')[0]} from another region"
     if share not in agreed(region_name):
         # This node may not have heard yet of what was agreed a moment ago.
         return "retry", f"{own} does not share {share} with {region_name}"

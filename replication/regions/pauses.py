@@ -26,15 +26,15 @@ def pause(
     """Pause regions; changes wait in the log. An end or a reason replaces a running pause."""
     now = clock.utcnow()
     if not regions:
-        raise ControlError("Replication runs to no other region, so there is nothing to pause.")
+        raise ControlError("Nothing is replicated to another region, so there is nothing to pause.")
     if not (until or reason or any(region.is_enabled for region in regions)):
         raise ControlError(f"{regions[0].name} is paused.")
     if until and not now < until <= now + LONGEST:
         raise ControlError("A pause must end within the next 90 days, such as tomorrow 06:00.")
     if until and (older := cluster.nodes_without("timed-pauses")):
         raise ControlError(
-            f"The older release on {', '.join(older)} cannot end a pause by itself. Leave the end "
-            "empty and resume by hand, or upgrade first."
+            f"The older release on {', '.join(older)} cannot end a pause automatically. Leave the "
+            "end time empty and resume by hand, or upgrade first."
         )
     wanted = Pause(author, now, until and until.astimezone(UTC), reason)
     _write(regions, {"is_enabled": False, "pause": wanted.to_json()}, author)

@@ -37,7 +37,7 @@ def copies(request: HttpRequest) -> HttpResponse:
 
 class MalformedPairing(Rs3gwError):
     code = "MalformedRequest"
-    default_message = "Send a JSON object with the members that the protocol names."
+    default_message = "Send a JSON object with the fields that the protocol defines."
 
 
 @signed(scopes=(INVITE_SCOPE,))
@@ -121,7 +121,7 @@ def canary(request: HttpRequest) -> HttpResponse:
     commit.run(lambda: rows.upsert_inline(name, small))
     body = open_held(staged.sha256_hex)
     if rows.read_inline(name) != small or body is None:
-        return problem(500, BadCanary("What was written cannot be read back."))
+        return problem(500, BadCanary("The test data was written but cannot be read back."))
     sha256 = hashlib.sha256(b"".join(body.read(0, body.size_bytes))).hexdigest()
     return HttpResponse(sha256, content_type="text/plain")
 

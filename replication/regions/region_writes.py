@@ -114,11 +114,12 @@ def delete_region(
         )
     if buckets := selectors.importing_buckets(region.name):
         raise ControlError(
-            f"{', '.join(sorted(buckets))} is being imported from {region}. Finish that first."
+            f"{', '.join(sorted(buckets))} is being imported from {region}. Finish the import "
+            "first."
         )
     rows = BucketReplicationConfig.objects.filter(region=region)
     if others := rows.exclude(name__in=rules).values_list("name", flat=True)[:5]:
-        raise ControlError(f"Rules still lead to {region}: {', '.join(others)}.")
+        raise ControlError(f"These rules still copy to {region}: {', '.join(others)}.")
     for rule in rows:
         delete_rule(rule=rule, author=author)
     if region.kind == RegionKind.RS3GW:
@@ -137,7 +138,7 @@ def checked_rule(
     """
     rule = Rule(name=name, bucket=bucket, region=region.name, **options)
     if rule.read_through and region.kind == RegionKind.S3:
-        raise ControlError(f"Turn read-through off: {region.name} is not a region of rs3gw.")
+        raise ControlError(f"Turn read-through off: {region.name} is not an rs3gw region.")
     related = BucketReplicationConfig.objects.filter(Q(name=name) | Q(bucket=bucket, region=region))
     rows = {row.name: row for row in related.select_related("region")}
     stored = rows.pop(name, None)
@@ -231,9 +232,9 @@ def _removes_copies(former: Rule, wanted: Rule, left: Left | None) -> bool:
     unmatched = preview.leaving(wanted)
     if unmatched.is_any and left is None:
         raise ObjectsLeave(
-            f"{unmatched} that {former.name} copies to {former.region} would no longer match. Say "
-            'what becomes of the copies: "left": "keep" leaves them there as they are, "remove" '
-            "has a job remove them."
+            f"{unmatched} that {former.name} copies to {former.region} would no longer match. "
+            'Choose what happens to the copies: "left": "keep" leaves them as they are, and '
+            '"remove" starts a job that removes them.'
         )
     return unmatched.is_any
 
@@ -384,7 +385,7 @@ def save_region_form(values: Mapping[str, Any], *, author: str) -> ReplicationRe
 def check_new_s3_region(name: str, endpoints: Sequence[str], options: S3Options) -> None:
     """Raise `ControlError` if a new S3 region is invalid, before anything is sent there."""
     if _find_s3_region(name) is not None:
-        raise ControlError(f"There is a region {name} already. Change it on its page.")
+        raise ControlError(f"The region {name} already exists. Change it on its page.")
     if not _REGION_NAME.fullmatch(name):
         raise ControlError("A name has 1 to 63 lower-case letters, digits, dots and hyphens.")
     check_s3_region(endpoints, options)
@@ -397,7 +398,7 @@ def _find_s3_region(name: str) -> ReplicationRegion | None:
     if name == settings.RS3GW_REGION:
         raise ControlError(f"{name} is this node's own region; choose another name.")
     if current is not None and current.kind != RegionKind.S3 and current.sealed_pairing_key:
-        raise ControlError(f"{name} is a region of rs3gw nodes; choose another name.")
+        raise ControlError(f"{name} is an rs3gw region; choose another name.")
     return current
 
 

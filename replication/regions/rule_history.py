@@ -89,7 +89,9 @@ def restore_rule(
     content = content_of(row.value or {})
     region = ReplicationRegion.objects.filter(name=content["region"]).first()
     if region is None:
-        raise ControlError(f"The region {content['region']} that it led to is gone.")
+        raise ControlError(
+            f"The destination region of that revision, {content['region']}, no longer exists."
+        )
     return save_rule(
         name=rule.name,
         bucket=content["bucket"],
@@ -119,8 +121,8 @@ class StaleRule(StaleEdit):
     ) -> None:
         self.last, self.seen, self.stored = last, seen, stored
         super().__init__(
-            f"{(last and last.author) or 'Somebody'} changed {name} after it was opened here. "
-            "Nothing was saved. Compare both and save again, or take the stored rule."
+            f"{(last and last.author) or 'Somebody'} changed {name} after you opened it. Nothing "
+            "was saved. Compare both versions and save again, or keep the stored rule."
         )
 
 

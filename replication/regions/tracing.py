@@ -255,7 +255,7 @@ def _result_or_problem(future: "Future[Json]") -> Json | str:
     except cluster_transport.PeerError as error:
         return error.message
     except ValueError:
-        return "it answered something else"
+        return "it sent an unexpected answer"
 
 
 def _ask_region(destination: transport.Destination, body: bytes) -> Json:

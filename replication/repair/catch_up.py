@@ -211,8 +211,8 @@ def wait_for_confirmed() -> None:
     lack = lack_of(own, answers, lambda holders: _may_be_confirmed(holders, answers))
     if lack:
         raise ReadRefused(
-            f"This node still lacks {count(lack)} changes that others have, and this bucket's "
-            "listings may not leave any out. Retry in a moment, or at another node."
+            f"This node is still missing {count(lack)} changes that other nodes have, and this "
+            "bucket requires complete listings. Retry in a moment, or on another node."
         )
 
 

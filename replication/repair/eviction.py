@@ -83,7 +83,11 @@ def evict_by_limit(node: NodeInfo, reason: str) -> bool:
         evicted=len(progress.open_evictions()),
     )
     if not decides:
-        logger.warning("%s: %s; no majority, so its changes are kept", node.node_id, reason)
+        logger.warning(
+            "%s: %s; there is no majority to evict it, so its changes are kept",
+            node.node_id,
+            reason,
+        )
         return False
     return evict(node, reason=reason, decided_by=identity.load().node_id)
 
@@ -98,7 +102,7 @@ def evict_member(node_id: str, *, reason: str, author: str) -> None:
     if node is None or node.is_self:
         raise ControlError(f"{node_id} is not another member of this region.")
     if not evict(node, reason=reason or "evicted by an operator", decided_by=author):
-        raise ControlError(f"{node_id} is evicted already.")
+        raise ControlError(f"{node_id} is already evicted.")
 
 
 def end(row: Eviction, outcome: str) -> None:
@@ -289,7 +293,9 @@ def _target_bucket(row: QuarantinedVersion) -> Bucket:
     """Return the bucket of a quarantined object; raise `ControlError` if its key is in use."""
     bucket = storage_selectors.find_bucket(row.bucket)
     if bucket is None:
-        raise ControlError(f"There is no bucket {row.bucket!r} any more. Create it, then accept.")
+        raise ControlError(
+            f"The bucket {row.bucket!r} no longer exists. Create it, then accept the object."
+        )
     values = rows.read_siblings(bucket.pk, row.key)
     if any(v.version_id == row.version_id and not v.is_tombstone for v in values):
         raise ControlError(

@@ -395,7 +395,9 @@ def _needs_trimmed_events(reported: MemberFrontier | None) -> str:
     for writer in own.writers:
         known = frontiers.get(str(writer), 0)
         if known < own.settled[writer] and (writer, known + 1) not in skipped:
-            return f"it lacks changes after {known} of this node, which are no longer kept"
+            return (
+                f"it is missing this node's changes after number {known}, which are no longer kept"
+            )
     return ""
 
 

@@ -283,7 +283,9 @@ def _quarantine(entry: Entry, bucket: Bucket, node: NodeInfo) -> None:
         actor=entry.actor,
         seq=entry.seq,
         size_bytes=entry.size_bytes,
-        reason=f"{node.node_id} and the others know neither this object nor a delete of it",
+        reason=(
+            f"{node.node_id} and the other nodes have no record of this object or of its deletion"
+        ),
         entry=event.to_wire(),
         created_at=clock.utcnow(),
     )

@@ -83,7 +83,7 @@ def renew_actor() -> int:
     identity.propose(node)
     commit.run(lambda: take_actor(node.actor))
     identity.adopt_proposed()
-    logger.warning("%s writes under the id %s from now on", node.node_id, node.actor)
+    logger.warning("%s uses the writer id %s from now on", node.node_id, node.actor)
     return node.actor
 
 

@@ -67,12 +67,12 @@ def test_a_decision_is_made_for_several_and_undone(conflicts, open_page):
     page.get_by_role("radio", name="us-east-1").check()
     page.get_by_label("Decide other conflicts in the same way").check()
     page.get_by_role("button", name="Keep it everywhere").click()
-    page.locator(".messagelist", has_text="1 more decided alike").wait_for()
+    page.locator(".messagelist", has_text="1 more decided by the rule").wait_for()
     assert ConflictRecord.objects.filter(is_standing=True).count() == 1
     shoot(page, "conflict-decided")
     kept = selectors.find_entry(conflicts, "important/q3/figures.txt")
     assert kept.headers.tags == {"tier": "premium"}
     page.get_by_role("button", name="Undo the decision").click()
-    page.locator(".messagelist", has_text="see again").wait_for()
+    page.locator(".messagelist", has_text="got before the decision").wait_for()
     again = selectors.find_entry(conflicts, "important/q3/figures.txt")
     assert again.headers.tags["reviewed"] == "yes"

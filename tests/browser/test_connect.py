@@ -14,11 +14,11 @@ FOUND = [
     Check(name="write", title="Write an object", verdict=Verdict.OK, found="21.4 MiB/s"),
     Check(
         name="versioning",
-        title="Versions of objects",
+        title="Object versions",
         verdict=Verdict.WARNING,
         found="off in canary",
         meaning="The newest state of each object is there, and none before it.",
-        advice="Switch versions on there if older states must survive an overwrite.",
+        advice="Turn on versioning there if older versions must survive an overwrite.",
     ),
 ]
 

@@ -100,7 +100,7 @@ def test_two_people_who_edit_a_rule_see_both_sides(rule, open_page):
 
     page.click(".historylink")
     page.locator(".revisions li", has_text="vera").get_by_role("button").click()
-    page.locator(".messagelist", has_text="Went back").wait_for()
+    page.locator(".messagelist", has_text="Restored an earlier revision").wait_for()
     shoot(page, "rule-history")
     assert BucketReplicationConfig.objects.get().rpo_seconds == 0
 

@@ -25,7 +25,7 @@ class Command(ReportCommand):
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
         for name, help_text in (
-            ("init", "create the authority"),
+            ("init", "create the certificate authority"),
             ("issue", "create or renew the certificate of a node"),
             ("rotate", "replace the authority; nodes trust the old one too until it is retired"),
             ("retire", "stop trusting the previous authority"),
@@ -51,12 +51,14 @@ class Command(ReportCommand):
 
     def _init(self, directory: Path, options: dict[str, Any]) -> None:
         if (directory / authority.FILE_NAME).exists():
-            raise CommandError(f"{directory} contains an authority already. `rotate` replaces it.")
+            raise CommandError(
+                f"{directory} already contains a certificate authority. `rotate` replaces it."
+            )
         authority.create(clock.utcnow()).save(directory)
         self.stdout.write(
-            f"The authority is in {directory / authority.FILE_NAME}. Whoever has this file can "
-            "join the cluster. Keep it safe, and copy it to no node.\n"
-            "Now create a certificate for each node: rs3gw cluster_ca issue NODE"
+            f"The authority is in {directory / authority.FILE_NAME}. Anyone who has this file can "
+            "join the cluster. Keep it safe, and do not copy it to any node.\nNow create a "
+            "certificate for each node: rs3gw cluster_ca issue NODE"
         )
 
     def _issue(self, directory: Path, options: dict[str, Any]) -> None:
@@ -78,15 +80,16 @@ class Command(ReportCommand):
     def _rotate(self, directory: Path, options: dict[str, Any]) -> None:
         authority.load(directory).rotated(clock.utcnow()).save(directory)
         self.stdout.write(
-            "The new authority is ready. Issue a new certificate for each node and copy it there, "
-            "in any order. When all have theirs: rs3gw cluster_ca retire"
+            "The new authority is ready. Issue a new certificate for each node and copy it to "
+            "that node, in any order. When all nodes have their new certificate, run: rs3gw "
+            "cluster_ca retire"
         )
 
     def _retire(self, directory: Path, options: dict[str, Any]) -> None:
         authority.load(directory).without_former().save(directory)
         self.stdout.write(
-            f"Copy {directory / authority.TRUST_NAME} to each node: with it, a node no longer "
-            "trusts the old authority."
+            f"Copy {directory / authority.TRUST_NAME} to each node. A node that has this file no "
+            "longer trusts the old authority."
         )
 
     def _show(self, directory: Path, options: dict[str, Any]) -> None:
@@ -104,10 +107,10 @@ def _add_issue(parser: argparse.ArgumentParser) -> None:
         "--host",
         action="append",
         default=[],
-        help="host name or IP address at which other regions call it; can be repeated",
+        help="host name or IP address at which other regions reach the node; can be repeated",
     )
     parser.add_argument("--days", type=int, default=DAYS, help=f"validity in days; default {DAYS}")
-    parser.add_argument("--out", type=Path, help="folder for its files; default DIR/NODE")
+    parser.add_argument("--out", type=Path, help="directory for the node's files; default DIR/NODE")
 
 
 def _row(what: str, certificate: x509.Certificate) -> dict[str, str]:

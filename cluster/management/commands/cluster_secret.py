@@ -20,7 +20,7 @@ class Command(ReportCommand):
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
-        actions.add_parser("rotate", help="create a new secret; all members change to it")
+        actions.add_parser("rotate", help="create a new secret; all members switch to it")
         add_json(actions.add_parser("status", help="show which member signs with which secret"))
         actions.add_parser("export", help="print the secrets, encrypted, for a node that was down")
         actions.add_parser("take", help="import the output of `export` on that node")
@@ -29,7 +29,7 @@ class Command(ReportCommand):
         action = options["action"]
         if action == "rotate":
             secret = secret_rotation.rotate(author=AUTHOR)
-            self.stdout.write(f"Created the secret {secret.name}. The members are changing to it.")
+            self.stdout.write(f"Created the secret {secret.name}. The members are switching to it.")
         elif action == "export":
             self.stdout.write(json.dumps(secret_rotation.export()))
         else:

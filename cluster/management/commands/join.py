@@ -38,8 +38,8 @@ class Command(ReportCommand):
             return
         if settings.RS3GW_CLUSTER_ENABLED and not settings.RS3GW_CLUSTER_SECRET:
             raise CommandError(
-                "This node has no cluster secret. Give it --token and --seed; a member makes a "
-                "token with `rs3gw join_token create`."
+                "This node has no cluster secret. Pass --token and --seed; create the token on a "
+                "member with `rs3gw join_token create`."
             )
         node = joining.join()
         self.stdout.write(

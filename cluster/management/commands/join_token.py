@@ -16,20 +16,22 @@ STEPS = {"revoke": tokens.revoke, "approve": tokens.approve, "refuse": tokens.re
 
 
 class Command(ReportCommand):
-    help = "Make, list and revoke join tokens; approve or refuse the nodes that wait with them."
+    help = (
+        "Create, list and revoke join tokens; approve or refuse the nodes that are waiting to join."
+    )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
         create = actions.add_parser("create", help="create a token for one new node")
         create.add_argument("--expires", default="24h", help="1m to 30d; default 24h")
         create.add_argument(
-            "--approved", action="store_true", help="let its node join without approval"
+            "--approved", action="store_true", help="let the node join without approval"
         )
         add_json(create)
-        add_json(actions.add_parser("list", help="show the tokens and the nodes that wait"))
+        add_json(actions.add_parser("list", help="show the tokens and the waiting nodes"))
         for name, help_text in (
-            ("approve", "approve the node that waits with a token"),
-            ("refuse", "refuse the node that waits with a token"),
+            ("approve", "approve the node that asked to join with a token"),
+            ("refuse", "refuse the node that asked to join with a token"),
             ("revoke", "revoke a token"),
         ):
             actions.add_parser(name, help=help_text).add_argument("token_id", metavar="TOKEN")

@@ -19,7 +19,9 @@ class Command(ReportCommand):
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         choice = parser.add_mutually_exclusive_group()
-        choice.add_argument("--no-wait", action="store_true", help="return at once")
+        choice.add_argument(
+            "--no-wait", action="store_true", help=("do not wait until the node has left")
+        )
         choice.add_argument("--cancel", action="store_true", help="cancel a leave")
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -47,7 +49,7 @@ class Command(ReportCommand):
                 shown = text
                 self.progress(text)
             if run.state == LeaveState.WAITING and clock.monotonic() >= deadline:
-                self.stdout.write("No worker is running: this command carries out the leave.")
+                self.stdout.write("No worker is running, so this command removes the node itself.")
                 leaving.leave()
             else:
                 clock.sleep(POLL_SECONDS)

@@ -85,7 +85,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
     @admin.action(description="Lift for an hour", permissions=["operate"])
     def lift(self, request: HttpRequest, queryset: QuerySet[BandwidthLimit]) -> None:
         self._lift(request, queryset, seconds=bandwidth.LIFT_SECONDS_DEFAULT)
-        messages.success(request, f"{len(queryset)} lifted for an hour.")
+        messages.success(request, f"Limits lifted for an hour: {len(queryset)}.")
 
     @admin.action(description="Apply the limit again now", permissions=["operate"])
     def bring_back(self, request: HttpRequest, queryset: QuerySet[BandwidthLimit]) -> None:

@@ -88,13 +88,13 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
     def probe_now(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
         for link in queryset:
             operator_actions.probe_link(link)
-        messages.success(request, f"{len(queryset)} to be probed now.")
+        messages.success(request, f"Links to be probed now: {len(queryset)}.")
 
     @admin.action(description="Force open: send nothing", permissions=["operate"])
     def force_open(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
         self._force(request, queryset, is_open=True)
 
-    @admin.action(description="Force closed: send whatever happens", permissions=["operate"])
+    @admin.action(description="Force closed: send despite failures", permissions=["operate"])
     def force_closed(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
         self._force(request, queryset, is_open=False)
 
@@ -102,16 +102,16 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
     def free(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
         for link in queryset:
             operator_actions.free_link(link)
-        messages.success(request, f"{len(queryset)} no longer forced.")
+        messages.success(request, f"Links no longer forced: {len(queryset)}.")
 
     def _force(self, request: HttpRequest, queryset: QuerySet[PeerLink], *, is_open: bool) -> None:
         text = request.POST.get("minutes", "").strip() or "60"
         minutes = int(text) if text.isdecimal() and len(text) <= MINUTES_DIGITS else 0
         if not 0 < minutes <= MINUTES_MAX:
-            messages.error(request, f"Give 1 to {MINUTES_MAX} minutes.")
+            messages.error(request, f"Enter 1 to {MINUTES_MAX} minutes.")
             return
         author = request.user.get_username()
         for link in queryset:
             operator_actions.force_link(link, is_open=is_open, seconds=minutes * 60, author=author)
         state = "open" if is_open else "closed"
-        messages.success(request, f"{len(queryset)} forced {state} for {minutes} minutes.")
+        messages.success(request, f"Links forced {state} for {minutes} minutes: {len(queryset)}.")

@@ -23,7 +23,7 @@ class LinkSerializer(ModelSerializer):
     state = serializers.CharField(help_text="closed, open or half_open.")
     force = serializers.CharField(help_text="open or closed; empty when nothing is forced.")
     effective_state = serializers.SerializerMethodField(
-        help_text="The state, or what an operator forces now."
+        help_text="The state in effect, including one that an operator has forced."
     )
 
     class Meta:
@@ -63,14 +63,16 @@ class ForceSerializer(Serializer):
     traffic = serializers.ChoiceField(choices=LinkTraffic.choices, default="data")
     wish = serializers.ChoiceField(
         choices=["open", "closed", "free", "probe"],
-        help_text="open: send nothing; closed: send whatever happens; free: stop forcing; "
-        "probe: probe it now.",
+        help_text=(
+            "open: send nothing; closed: send despite failures; free: stop forcing; probe: probe "
+            "the link now."
+        ),
     )
     seconds = serializers.FloatField(
         default=FORCE_SECONDS_DEFAULT,
         min_value=0.1,
         max_value=FORCE_SECONDS_MAX,
-        help_text="How long it is forced open or closed.",
+        help_text="How long the link is forced open or closed.",
     )
 
 

@@ -84,7 +84,7 @@ def limits_from_json(
     """
     unknown = sorted(set(value) - set(FIELDS))
     if unknown:
-        raise ValueError(f"unknown field {unknown[0]!r}; known are {', '.join(FIELDS)}")
+        raise ValueError(f"unknown field {unknown[0]!r}; the fields are {', '.join(FIELDS)}")
     policy = value.get("policy", default.policy.value)
     if policy not in list(BackpressurePolicy):
         raise ValueError("policy must be none, delay or reject")

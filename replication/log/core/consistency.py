@@ -61,7 +61,7 @@ def make(write: str = "", read: str = "local", degrade_after_seconds: int = 0) -
         mode = ReplicationMode(write) if write else None
     except ValueError:
         raise BadConsistency(
-            f"There is no write mode {write!r}: use async, quorum or sync, or nothing."
+            f"There is no write mode {write!r}: use async, quorum or sync, or leave it empty."
         ) from None
     try:
         read_mode = ReadMode(read)

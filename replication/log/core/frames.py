@@ -123,10 +123,12 @@ def decode(
     if key_id != NO_KEY:
         key = next((key for key in keys if key.key_id == key_id), None)
         if key is None:
-            raise BrokenStream("its key is not known here; were the region's keys rotated?")
+            raise BrokenStream(
+                "the stream's encryption key is unknown here; were the region's keys rotated?"
+            )
         cipher = key.cipher(salt)
     elif needs_key:
-        raise BrokenStream("it is not encrypted")
+        raise BrokenStream("the stream is not encrypted")
     is_last, number = False, 0
     while not is_last:
         flags, length = _FRAME.unpack(reader.take(_FRAME.size))
@@ -181,7 +183,7 @@ class _Reader:
             if not self._chunk:
                 chunk = next(self._chunks, None)
                 if chunk is None:
-                    raise BrokenStream("it was cut off")
+                    raise BrokenStream("the stream was cut off")
                 self._chunk = memoryview(chunk)
             pieces.append(self._chunk[:missing])
             self._chunk = self._chunk[missing:]

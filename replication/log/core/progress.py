@@ -154,12 +154,13 @@ class Limits:
 def exceeded(limits: Limits, *, events: int, size_bytes: int, age_seconds: float) -> str:
     """Return which limit a destination exceeds, in words; "" for none."""
     if limits.events and events > limits.events:
-        return f"{events:,} changes wait for it, more than {limits.events:,}"
+        return f"{events:,} changes are waiting for it; the limit is {limits.events:,}"
     if limits.size_bytes and size_bytes > limits.size_bytes:
-        return f"{size_bytes:,} bytes wait for it, more than {limits.size_bytes:,}"
+        return f"{size_bytes:,} bytes are waiting for it; the limit is {limits.size_bytes:,}"
     if limits.age_seconds and age_seconds > limits.age_seconds:
         return (
-            f"a change has waited for it for {age_seconds:.0f} s, over {limits.age_seconds:.0f} s"
+            f"a change has waited for it for {age_seconds:.0f} s; the limit is "
+            f"{limits.age_seconds:.0f} s"
         )
     return ""
 

@@ -19,18 +19,20 @@ COLUMNS = ("PEER", "OUTCOME", "BUCKETS", "DIFFER", "IN FLIGHT", "REPAIRED", "CAU
 
 class Command(ReportCommand):
     help = (
-        "Compare this node's index with that of one other node, or of all that are alive; with "
-        "--region, compare what rules send to another region with its copy there. "
-        "The status is 1 if something differs and was not repaired."
+        "Compare this node's index with that of one other node, or of all live nodes. With "
+        "--region, compare the objects that rules send to another region with their copies "
+        "there. The exit status is 1 if something differs and was not repaired."
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        parser.add_argument("--peer", default="", help="only with this node")
-        parser.add_argument("--region", default="", help="with the copy in this region")
-        parser.add_argument("--all", action="store_true", help="with every node; the default")
+        parser.add_argument("--peer", default="", help="compare only with this node")
+        parser.add_argument("--region", default="", help="compare with the copy in this region")
+        parser.add_argument("--all", action="store_true", help="compare with every node (default)")
         parser.add_argument("--bucket", default="", help="only this bucket")
-        parser.add_argument("--repair", action="store_true", help="give each side what it lacks")
-        parser.add_argument("--dry-run", action="store_true", help="repair nothing; the default")
+        parser.add_argument(
+            "--repair", action="store_true", help=("copy what is missing to each side")
+        )
+        parser.add_argument("--dry-run", action="store_true", help="repair nothing (default)")
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:

@@ -22,15 +22,17 @@ class Command(ReportCommand):
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         commands = parser.add_subparsers(dest="command", required=True)
-        listing = commands.add_parser("list", help="conflicts, the newest first")
-        listing.add_argument("--bucket", default="", help="only of this bucket")
+        listing = commands.add_parser("list", help="list conflicts, newest first")
+        listing.add_argument("--bucket", default="", help="only conflicts in this bucket")
         listing.add_argument("--prefix", default="", help="only keys with this prefix")
         listing.add_argument("--state", default="", choices=["", *ConflictState.values])
         listing.add_argument("--limit", type=int, default=100, help="maximum number to list")
-        show = commands.add_parser("show", help="all writes of one conflict")
-        show.add_argument("conflict", help="its name, or the beginning of it")
-        resolve = commands.add_parser("resolve", help="decide one conflict, or many of a bucket")
-        resolve.add_argument("conflict", nargs="?", default="", help="its name; or give --bucket")
+        show = commands.add_parser("show", help="show all writes of one conflict")
+        show.add_argument("conflict", help="the conflict's name, or its first characters")
+        resolve = commands.add_parser("resolve", help="decide one conflict, or many in a bucket")
+        resolve.add_argument(
+            "conflict", nargs="?", default="", help=("the conflict's name; or use --bucket")
+        )
         resolve.add_argument("--keep", default="newest", help="a write, or a rule such as largest")
         resolve.add_argument(
             "--others-to", default="", help="an unused key under which to keep the other version"
@@ -88,7 +90,7 @@ class Command(ReportCommand):
             author=AUTHOR,
         )
         failed = [{"key": key, "reason": reason} for key, reason in result.failed]
-        more = "; others wait, run it again" if result.has_more else ""
+        more = "; more are waiting, run the command again" if result.has_more else ""
         lines = [f"{result.done} settled, {len(failed)} failed{more}."]
         lines += [f"{key}: {reason}" for key, reason in result.failed]
         self.show({"done": result.done, "failed": failed, "has_more": result.has_more}, lines)

@@ -24,15 +24,29 @@ MEASURES = {
 
 
 class Command(ReportCommand):
-    help = "Practise a fail-over and the way back with a bucket of its own. Status 1 if it fails."
+    help = (
+        "Practise a fail-over and the switch back on a test bucket. The exit status is 1 if the "
+        "drill fails."
+    )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         parser.add_argument("action", nargs="?", choices=["list", "show", "stop", "schedule"])
-        parser.add_argument("value", nargs="?", help="show: a name; schedule: 7d, or 0 for never")
-        parser.add_argument("--other-region", default="", help="needed if several have agreed")
+        parser.add_argument(
+            "value",
+            nargs="?",
+            help=("for show: a drill's name; for schedule: an interval such as 7d, or 0 for never"),
+        )
+        parser.add_argument(
+            "--other-region",
+            default="",
+            help=("required if fail-over is agreed with several regions"),
+        )
         for target in ("rpo", "rto"):
             parser.add_argument(
-                f"--{target}-seconds", type=int, default=0, help="schedule: drills fail above this"
+                f"--{target}-seconds",
+                type=int,
+                default=0,
+                help=("for schedule: a drill fails if it exceeds this target"),
             )
         add_json(parser)
 
@@ -40,7 +54,10 @@ class Command(ReportCommand):
         action, value, other = options["action"], options["value"], options["other_region"]
         targets = {name: options[name] for name in ("rpo_seconds", "rto_seconds")}
         if bool(value) != (action in ("show", "schedule")):
-            raise CommandError("show needs a name, schedule an interval; others take no value.")
+            raise CommandError(
+                "show needs a name, and schedule needs an interval; the other actions take no "
+                "value."
+            )
         if action == "schedule":
             self._schedule(exchange.partner(other), value, targets)
         elif any(targets.values()):
@@ -78,7 +95,9 @@ class Command(ReportCommand):
             if drill.state != drills.RUNNING or not waits:
                 break
             if drill.age_seconds > (2 * drills.SECONDS_MAX if drill.steps else 120):
-                raise CommandError("The drill does not go on. Check that this node's worker runs.")
+                raise CommandError(
+                    "The drill makes no progress. Check that this node's worker is running."
+                )
             clock.sleep(0.5)
         if drill is None:
             raise CommandError("There is no such drill. See: rs3gw drill list")

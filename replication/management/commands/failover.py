@@ -23,20 +23,30 @@ HEAD = ("bucket", "main site", "missing here", "writes at risk", "estimated sinc
 
 
 class Command(ReportCommand):
-    help = "Show the main site of each bucket and what a fail-over would lose, or carry one out."
+    help = (
+        "Show the main site of each bucket and what a fail-over would lose, or start a fail-over."
+    )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         parser.add_argument("action", nargs="?", choices=["promote", *actions.STEPS])
         parser.add_argument("region", nargs="?", help="the new main site: this node's region")
-        parser.add_argument("--other-region", default="", help="needed if several have agreed")
+        parser.add_argument(
+            "--other-region",
+            default="",
+            help=("required if fail-over is agreed with several regions"),
+        )
         parser.add_argument(
             "--buckets", type=lambda text: text.split(","), default=[], help="only these: a,b"
         )
-        parser.add_argument("--force", action="store_true", help="switch at once, accept the loss")
+        parser.add_argument(
+            "--force",
+            action="store_true",
+            help=("switch immediately and accept that writes may be lost"),
+        )
         parser.add_argument(
             "--hold-seconds", type=int, default=HOLD_SECONDS, help="longest time to hold writes"
         )
-        parser.add_argument("--yes", action="store_true", help="do not ask")
+        parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -79,7 +89,7 @@ class Command(ReportCommand):
             if not now.is_under_way:
                 return
             clock.sleep(0.5)
-        raise CommandError("The fail-over does not go on. Check that the workers run.")
+        raise CommandError("The fail-over makes no progress. Check that the workers are running.")
 
 
 def _lines(state: plan.FailoverPlan) -> Iterator[str]:

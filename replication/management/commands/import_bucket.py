@@ -39,10 +39,12 @@ class Command(ReportCommand):
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
-        start = actions.add_parser("start", help="start to copy a bucket")
-        start.add_argument("bucket", help="its name here")
+        start = actions.add_parser("start", help="start copying a bucket")
+        start.add_argument("bucket", help="the bucket's name in this region")
         start.add_argument("--from", dest="region", required=True, help="name of the S3 region")
-        start.add_argument("--source-bucket", default="", help="its name there, if it differs")
+        start.add_argument(
+            "--source-bucket", default="", help=("the bucket's name at the source, if it differs")
+        )
         start.add_argument("--versions", action="store_true", help="copy all versions")
         start.add_argument(
             "--limit", default="0", metavar="SIZE", help="maximum bytes per second, such as 20MiB"
@@ -89,7 +91,9 @@ class Command(ReportCommand):
     def _start(self, options: dict[str, Any]) -> None:
         if options["endpoint"]:
             if not options["secret_key_file"]:
-                raise CommandError("Give the secret key by --secret-key-file, or - to type it.")
+                raise CommandError(
+                    "Pass the secret key with --secret-key-file; use - to type it in."
+                )
             keys = S3Options(
                 access_key=options["access_key"],
                 secret_key=secret_in(options["secret_key_file"]),

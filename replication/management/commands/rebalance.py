@@ -25,8 +25,10 @@ class Command(ReportCommand):
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         parser.add_argument("--dry-run", action="store_true", help="move nothing")
         change = parser.add_mutually_exclusive_group()
-        change.add_argument("--leaving", metavar="NODE", help="as if this node left")
-        change.add_argument("--weight", metavar="NODE=WEIGHT", help="as if a node had this weight")
+        change.add_argument("--leaving", metavar="NODE", help="preview as if this node had left")
+        change.add_argument(
+            "--weight", metavar="NODE=WEIGHT", help=("preview as if a node had this weight")
+        )
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -38,7 +40,7 @@ class Command(ReportCommand):
             worker.start_walk(JobKind.AUDIT, "rs3gw rebalance", current())
         self.show(asdict(preview), _lines(preview))
         if not options["dry_run"]:
-            self.progress("\nThe worker starts to check where all objects are.")
+            self.progress("\nThe worker will now check the placement of all objects.")
 
 
 def _lines(preview: Preview) -> Iterator[str]:

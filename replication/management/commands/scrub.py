@@ -29,17 +29,19 @@ JSON_FIELDS = [
 
 class Command(ReportCommand):
     help = (
-        "Have the worker check all objects of this node for damage; with --now, check them here "
-        "without pauses, and wait for the end."
+        "Have the worker check all objects of this node for damage. With --now, this command "
+        "checks them itself at full speed and waits until it is done."
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        parser.add_argument("--now", action="store_true", help="check here, without pauses")
+        parser.add_argument(
+            "--now", action="store_true", help=("check in this process, at full speed")
+        )
         parser.add_argument(
             "--give-up-entries",
             action="store_true",
             help=(
-                "remove damaged index entries of which no node has a good copy, so that their "
+                "remove damaged index entries that have no good copy on any node, so that their "
                 "objects can be written again; each entry is kept in quarantine"
             ),
         )

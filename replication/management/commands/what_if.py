@@ -30,7 +30,9 @@ class Command(ReportCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         if not ReplicationRegion.objects.filter(name=options["region"]).exists():
             names = ", ".join(ReplicationRegion.objects.values_list("name", flat=True))
-            raise CommandError(f"There is no region {options['region']}. Known are: {names or '-'}")
+            raise CommandError(
+                f"There is no region {options['region']}. Known regions: {names or '-'}"
+            )
         try:
             rule = Rule(
                 name="",

@@ -76,7 +76,7 @@ def heading(writes: Sequence[Mapping[str, Any]]) -> str:
     first, last = writes[0], writes[-1]
     seconds = (last["written_at"] - first["written_at"]).total_seconds()
     who = f"{first['label']} and {last['label']}" if len(writes) == 2 else f"{len(writes)} writers"
-    when = f"{format_duration(seconds)} apart" if seconds > 0 else "in the same moment"
+    when = f"{format_duration(seconds)} apart" if seconds > 0 else "at the same time"
     return f"{who} wrote this object {when}"
 
 
@@ -228,7 +228,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
 
     def _undo(self, request: HttpRequest, record: ConflictRecord) -> None:
         conflicts.undo_decision(record=record, author=request.user.get_username())
-        messages.success(request, "Readers see again what they saw before the decision.")
+        messages.success(request, "Readers now get the version that they got before the decision.")
 
     def _keep(self, request: HttpRequest, record: ConflictRecord) -> None:
         form, author = KeepForm(request.POST), request.user.get_username()
@@ -236,12 +236,12 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
             raise ControlError("Choose one of the versions; a key has 1 to 1024 bytes.")
         data = form.cleaned_data
         if data["standing"] != str(record.is_standing):
-            raise ControlError("Someone settled this in the meantime. Look at it again.")
+            raise ControlError("Someone decided this conflict in the meantime. Check it again.")
         is_both = data["write"] == BOTH
         write = conflicts.shown_write(record) if is_both else data["write"]
         others_to = data["others_to"] if is_both else ""
         if is_both and not others_to:
-            raise ControlError("Give the key under which the other one is kept.")
+            raise ControlError("Enter the key under which to keep the other version.")
         rule = conflicts.rule_of_choice(record, write) if data["similar"] else ""
         value = conflicts.find_value(record, write)
         conflicts.keep_value(record=record, value=value, others_to=others_to, author=author)
@@ -257,8 +257,10 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
             keeps_others=is_both,
             author=author,
         )
-        more = " There are more: decide another one in the same way." if result.has_more else ""
-        messages.success(request, f"{result.done:,} more decided alike, by “{rule}”.{more}")
+        more = (
+            " More conflicts remain: decide another one in the same way." if result.has_more else ""
+        )
+        messages.success(request, f"{result.done:,} more decided by the rule “{rule}”.{more}")
         for key, reason in result.failed[:5]:
             messages.error(request, f"{key}: {reason}")
 

@@ -51,7 +51,9 @@ class ConnectForm(forms.Form):
         max_length=TOKEN_CHARS_MAX,
         label="Pairing token",
         widget=SecretText(attrs={"rows": 3, "spellcheck": "false", "autocomplete": "off"}),
-        help_text="Made on this page of a node there, or by rs3gw region_pair. Single use.",
+        help_text=(
+            "Create it on this page in the other region, or with rs3gw region_pair. Single use."
+        ),
     )
     name = forms.CharField(
         required=False,
@@ -62,7 +64,7 @@ class ConnectForm(forms.Form):
         required=False,
         max_length=4000,
         widget=forms.Textarea(attrs={"rows": 2, "spellcheck": "false"}),
-        help_text="URLs without a bucket, one a line, such as https://s3.example.com.",
+        help_text="URLs without a bucket, one per line, such as https://s3.example.com.",
     )
     access_key = forms.CharField(
         required=False,
@@ -78,7 +80,7 @@ class ConnectForm(forms.Form):
         required=False,
         max_length=63,
         initial="us-east-1",
-        help_text="The region's name in signatures; many servers take any.",
+        help_text="The region name used to sign requests; many servers accept any name.",
     )
     addressing = forms.ChoiceField(
         choices=Addressing.choices, initial=Addressing.PATH, required=False, label="Bucket names"
@@ -165,8 +167,10 @@ def invite(request: HttpRequest) -> HttpResponse:
     token = pairing.invite_region(author=request.user.get_username())
     context = {
         "title": "Pairing token",
-        "intro": "Enter it within 24 hours on the page “Connect a region” of a node in the other "
-        "region. Both regions know each other then.",
+        "intro": (
+            "Enter the token within 24 hours on the page “Connect a region” of a node in the "
+            "other region. The two regions are then paired."
+        ),
         "values": [("Token (single use)", token)],
         "continue_url": reverse("admin:replication_replicationregion_changelist"),
     }
@@ -182,7 +186,7 @@ def region_action(request: HttpRequest, name: str, action: str) -> HttpResponse:
         raise PermissionDenied
     region = ReplicationRegion.objects.filter(name=name).first()
     if region is None or action not in ("pause", "resume", "rotate"):
-        messages.error(request, "There is no such region any more.")
+        messages.error(request, "This region no longer exists.")
         return redirect("admin:replication_replicationregion_changelist")
     author = request.user.get_username()
     try:

@@ -63,8 +63,9 @@ class EndpointsField(forms.CharField):
 class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
     endpoints = EndpointsField(
         help_text=(
-            "One a line. For another rs3gw region the cluster addresses of its nodes, such as "
-            "http://10.0.0.5:9001. For an S3 endpoint its URL, such as https://s3.example.com."
+            "One per line. For another rs3gw region, enter the cluster addresses of its nodes, "
+            "such as http://10.0.0.5:9001. For an S3 endpoint, enter its URL, such as "
+            "https://s3.example.com."
         )
     )
     pairing_key = forms.CharField(
@@ -73,8 +74,9 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
         max_length=512,
         widget=forms.PasswordInput(attrs={"autocomplete": "new-password"}),
         help_text=(
-            "The secret that both regions hold. For a new region, leave it empty to get a new "
-            "one, or paste the one that the other side shows. Later, leave it empty to keep it."
+            "The secret that both regions share. For a new region, leave it empty to generate a "
+            "key, or paste the key that the other region shows. When you edit a region, leave it "
+            "empty to keep the current key."
         ),
     )
 
@@ -82,7 +84,7 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
         required=False,
         max_length=128,
         widget=forms.TextInput(attrs={"autocomplete": "off", "spellcheck": "false"}),
-        help_text="Leave both keys empty to keep those that are stored.",
+        help_text="Leave both keys empty to keep the stored keys.",
     )
     secret_key = forms.CharField(
         required=False,
@@ -96,8 +98,11 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
         label="This region shares",
         help_text=(
             " ".join(f"{share.capitalize()}: {meaning}." for share, meaning in MEANINGS.items())
-            + " A setting is shared while both regions choose it; afterwards each keeps a copy. "
-            "Regions of rs3gw nodes cannot be shared: a pairing key belongs to two regions."
+            + (
+                " A setting is shared as long as both regions select it; when sharing ends, each "
+                "keeps a copy. Connections to other rs3gw regions cannot be shared, because a "
+                "pairing key belongs to two regions."
+            )
         ),
     )
 
@@ -130,7 +135,7 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
             if kind != RegionKind.S3 and not is_node_address(line):
                 self.add_error(
                     "endpoints",
-                    f"{line} is not an address. Write host:port or http://host:port, one a line.",
+                    f"{line} is not an address. Write host:port or http://host:port, one per line.",
                 )
         return cleaned
 
@@ -176,7 +181,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
             for sentence in row.capabilities().limits()
         ]
         nothing = "None known. The connection test finds out what the endpoint can do."
-        return table(["Endpoint", "What is done differently", "Found out"], rows, nothing)
+        return table(["Endpoint", "How replication adapts", "Found out"], rows, nothing)
 
     @admin.display(description="What was found")
     def checks(self, region: ReplicationRegion) -> SafeString:
@@ -277,8 +282,8 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         context = {
             "title": f"Pairing key for {region.name}",
             "intro": (
-                f"The region {region.name} is saved. Enter this key there too, on a region "
-                "named like this one: both sides must hold the same key."
+                f"Saved the region {region.name}. In that region, add a region with this region's "
+                "name and enter this key: both sides need the same key."
             ),
             "values": [("Pairing key", key)],
             "continue_url": reverse("admin:replication_replicationregion_changelist"),

@@ -63,7 +63,7 @@ class RuleHistoryMixin(AdminMixin):
                 left=Left(left) if left in set(Left) else None,
                 author=request.user.get_username(),
             )
-            messages.success(request, f"Went back to an earlier state of {rule.name}.")
+            messages.success(request, f"Restored an earlier revision of {rule.name}.")
         except ObjectsLeave:
             context = {"title": "What happens to the copies?", "rule": rule, "revision": revision}
             return respond(request, "replication/rule_restore.html", context)

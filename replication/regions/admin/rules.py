@@ -142,7 +142,7 @@ class RuleListMixin(AdminMixin):
 class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
     """A rule: the objects of a bucket go to a region."""
 
-    bucket = forms.ChoiceField(help_text="Its objects are copied.")
+    bucket = forms.ChoiceField(help_text="The rule copies objects from this bucket.")
     filter = FilterField(required=False)
     bandwidth_bytes_per_second = RateField(
         label="Bandwidth limit", help_text="Such as 10 MB/s or 100 Mbit/s."

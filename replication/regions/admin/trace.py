@@ -117,6 +117,6 @@ def _act(request: HttpRequest, data: dict[str, Any]) -> None:
         )
         messages.success(request, f"Retrying the link to {region} now.")
     elif operator_actions.retry_parked(failures.parked_deliveries(limit=1, pk=data["retry"] or 0)):
-        messages.success(request, "It is being sent again.")
+        messages.success(request, "The change is being sent again.")
     else:
         messages.warning(request, "The change was given up.")

@@ -32,9 +32,9 @@ from rs3gw.storage.models import ConflictRecord
 class ConflictValueSerializer(Serializer):
     """One of the writes of a conflict."""
 
-    write = serializers.CharField(help_text="Its name in this conflict.")
-    is_shown = serializers.BooleanField(help_text="Whether readers see, or saw, this one.")
-    is_here = serializers.BooleanField(help_text="Whether it arrived on this node.")
+    write = serializers.CharField(help_text="Name of the write in this conflict.")
+    is_shown = serializers.BooleanField(help_text="Whether readers see, or saw, this write.")
+    is_here = serializers.BooleanField(help_text="Whether the write arrived on this node.")
     is_delete = serializers.BooleanField()
     written_at = serializers.DateTimeField()
     node = serializers.CharField()
@@ -83,7 +83,7 @@ class KeepSerializer(Serializer):
         default="",
         allow_blank=True,
         trim_whitespace=False,
-        help_text="A free key for the other value, to keep both.",
+        help_text="An unused key for the other value, to keep both.",
     )
 
 
@@ -102,7 +102,7 @@ class SettleManySerializer(Serializer):
     keeps_others = serializers.BooleanField(
         default=False, help_text="Keep the losing values under other keys."
     )
-    is_dry_run = serializers.BooleanField(default=False, help_text="Only count them.")
+    is_dry_run = serializers.BooleanField(default=False, help_text="Only count the conflicts.")
 
 
 class FailedSerializer(Serializer):

@@ -23,11 +23,12 @@ class ImportOptionsSerializer(Serializer):
         source="source",
         max_length=63,
         required=False,
-        help_text="Its name there; the same as here when left out.",
+        help_text="Name of the bucket at the source; defaults to its name here.",
     )
     has_versions = serializers.BooleanField(default=False, help_text="Import all versions.")
     reads_through = serializers.BooleanField(
-        default=True, help_text="Fetch a key that has not arrived when it is asked for."
+        default=True,
+        help_text=("Fetch an object that has not been imported yet when a client asks for it."),
     )
     bytes_per_second = serializers.IntegerField(
         default=0, min_value=0, max_value=2**50, help_text="0 for no limit."
@@ -37,8 +38,10 @@ class ImportOptionsSerializer(Serializer):
 class ImportOrderSerializer(ImportOptionsSerializer):
     """Which bucket to import, and how."""
 
-    bucket = serializers.CharField(max_length=63, help_text="Its name here.")
-    region = serializers.CharField(max_length=63, help_text="Name of the S3 region it is in.")
+    bucket = serializers.CharField(max_length=63, help_text="Name of the bucket in this region.")
+    region = serializers.CharField(
+        max_length=63, help_text=("Name of the S3 region that has the source bucket.")
+    )
 
 
 class ImportSerializer(CopyJobSerializer):

@@ -21,21 +21,21 @@ from rs3gw.common import clock, hlc
 from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 
 LeavingSerializer = serializer_of(
-    Leaving, sample="Some of their keys.", is_complete="Whether all objects were looked at."
+    Leaving, sample="Some of their keys.", is_complete="Whether all objects were checked."
 )
 RulePreviewSerializer = serializer_of(
     Preview,
     "RulePreview",
-    is_complete="Whether all objects were looked at.",
+    is_complete="Whether all objects were checked.",
     overlaps="Objects that a rule with a higher priority matches.",
     wire_bytes="After compression, measured on samples.",
     leaving="Existing copies that would no longer match the rule.",
 )
-TrialSerializer = serializer_of(Trial, is_there="Whether the bucket holds it now.")
+TrialSerializer = serializer_of(Trial, is_there="Whether the object is in the bucket now.")
 S3CallSerializer = serializer_of(S3Call, unsaid="Options that S3's API cannot express.")
 CallsSerializer = serializer_of(
     Calls,
-    mirror="For the other region: brings back what is written there.",
+    mirror="The reverse rule for the other region: it copies that region's writes back here.",
     no_mirror="Why no reverse rule is possible.",
 )
 
@@ -44,9 +44,11 @@ class DraftSerializer(RulePreviewSerializer):  # type: ignore[valid-type,misc]
     """The preview of an unsaved rule."""
 
     words = serializers.CharField(
-        allow_blank=True, help_text="Which objects it chooses; empty for all."
+        allow_blank=True, help_text="Which objects the rule selects; empty for all."
     )
-    notes = serializers.ListField(child=serializers.CharField(), help_text="What else it does.")
+    notes = serializers.ListField(
+        child=serializers.CharField(), help_text=("What else the rule does.")
+    )
     tried = TrialSerializer(allow_null=True)
     calls = CallsSerializer()
 
@@ -61,7 +63,7 @@ class PreviewedRuleSerializer(RuleSerializer):
         child=serializers.CharField(),
         write_only=True,
         required=False,
-        help_text="Tags for that key; without any, those that the object has.",
+        help_text="Tags for that key; defaults to the object's own tags.",
     )
 
     class Meta(RuleSerializer.Meta):
@@ -95,7 +97,7 @@ NodeOutageSerializer = serializer_of(
     only_there="Changes that no other member has, by member.",
 )
 OutageAnswerSerializer = serializer_of(
-    Answer, "OutageAnswer", weakest="The same for each single member."
+    Answer, "OutageAnswer", weakest="The effect of losing each member on its own."
 )
 
 
@@ -108,7 +110,7 @@ class OutageQuestionSerializer(Serializer):
         default=3600.0,
         min_value=0,
         max_value=outage.LASTS_SECONDS_MAX,
-        help_text="How long the regions are out of reach.",
+        help_text="How long the regions are unreachable.",
     )
 
 
@@ -123,7 +125,9 @@ class LinkTruthSerializer(Serializer):
     destination = serializers.CharField()
     is_in_sync = serializers.BooleanField(source="truth.is_in_sync")
     reasons = serializers.ListField(
-        child=serializers.CharField(), source="truth.reasons", help_text="Why it is not in sync."
+        child=serializers.CharField(),
+        source="truth.reasons",
+        help_text=("Why the destination is not in sync."),
     )
     evidence = EvidenceSerializer()
 

@@ -67,10 +67,16 @@ class OrderSerializer(Serializer):
         max_length=63, default="", allow_blank=True, help_text="Name of the remote region."
     )
     bucket = serializers.CharField(
-        max_length=63, default="", allow_blank=True, help_text="Empty for all that have rules."
+        max_length=63,
+        default="",
+        allow_blank=True,
+        help_text=("Empty for all buckets that have rules."),
     )
     rule = serializers.CharField(
-        max_length=63, default="", allow_blank=True, help_text="Of a backfill: which rule."
+        max_length=63,
+        default="",
+        allow_blank=True,
+        help_text=("For a backfill: the name of the rule."),
     )
     is_dry_run = serializers.BooleanField(default=False, help_text="Change nothing.")
 

@@ -13,7 +13,7 @@ from rs3gw.common.web.api_operations import Data, Serializer, operation
 class StepQuerySerializer(Serializer):
     step = serializers.ChoiceField(
         choices=[step.value for step in Step],
-        help_text="leave, resume (call the leave off), rebuild (fetch what is missing) or remove.",
+        help_text="leave, resume (cancel the leave), rebuild (fetch what is missing) or remove.",
     )
 
 

@@ -58,7 +58,10 @@ class SharesSerializer(Serializer):
     shares = serializers.ListField(
         child=serializers.ChoiceField(choices=[(s.value, s.value) for s in Share]),
         help_text=" ".join(f"{share}: {meaning}." for share, meaning in MEANINGS.items())
-        + " Regions of rs3gw nodes cannot be shared: a pairing key belongs to two regions.",
+        + (
+            " Connections to other rs3gw regions cannot be shared, because a pairing key belongs "
+            "to two regions."
+        ),
     )
 
 

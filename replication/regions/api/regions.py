@@ -100,7 +100,7 @@ class RegionSerializer(ModelSerializer):
         required=False,
         min_length=PAIRING_KEY_BYTES,
         max_length=512,
-        help_text="The secret both regions hold. If omitted, a new region gets a random one.",
+        help_text="The secret that both regions share. If omitted, a new region gets a random one.",
     )
     access_key = serializers.CharField(
         write_only=True, required=False, max_length=128, help_text="For an S3 endpoint."
@@ -222,7 +222,10 @@ class TriedRegionSerializer(Serializer):
     )
     creates_buckets = serializers.BooleanField(default=True)
     bucket = serializers.CharField(
-        default="", allow_blank=True, max_length=63, help_text="A bucket there to try it with."
+        default="",
+        allow_blank=True,
+        max_length=63,
+        help_text=("A bucket in that region to use for the test."),
     )
 
 
@@ -303,7 +306,7 @@ class RemovalSerializer(Serializer):
         child=serializers.CharField(max_length=63),
         default=list,
         max_length=1000,
-        help_text="Names of all rules that lead there.",
+        help_text="Names of all rules that copy to this region.",
     )
 
 

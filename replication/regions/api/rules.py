@@ -103,7 +103,7 @@ class RuleSerializer(ModelSerializer):
 
 RuleChangeSerializer = serializer_of(Change, "RuleChange")
 RuleRevisionSerializer = serializer_of(
-    RuleRevision, name="The same on every node.", is_lost="A concurrent change won against it."
+    RuleRevision, name="The same on every node.", is_lost="A concurrent change won over this one."
 )
 
 
@@ -112,7 +112,7 @@ class RestoreSerializer(Serializer):
 
     revision = serializers.CharField(max_length=40, help_text="Its name.")
     left = serializers.CharField(
-        required=False, help_text="As in a change of the rule: keep or remove."
+        required=False, help_text="keep or remove, as when you edit the rule."
     )
 
     def validate_left(self, text: str) -> Left:
@@ -150,7 +150,9 @@ _IF_MATCH = OpenApiParameter(
     "If-Match",
     str,
     OpenApiParameter.HEADER,
-    description="The ETag of the rule as it was read; 409 when it was changed since.",
+    description=(
+        "The ETag of the rule when you read it; the answer is 409 if the rule has changed since."
+    ),
 )
 
 

@@ -19,7 +19,10 @@ class TraceQuerySerializer(Serializer):
     bucket = serializers.CharField(max_length=63)
     key = serializers.CharField(max_length=1024, trim_whitespace=False)
     version_id = serializers.CharField(
-        max_length=64, required=False, default=None, help_text="Left out: what readers get."
+        max_length=64,
+        required=False,
+        default=None,
+        help_text=("Defaults to the version that readers get."),
     )
 
 
@@ -40,7 +43,7 @@ class TracedVersionSerializer(ServedSerializer):
 
     is_latest = serializers.BooleanField()
     written_at = serializers.DateTimeField()
-    written_by = serializers.CharField(help_text="The node that took the write.")
+    written_by = serializers.CharField(help_text="The node that accepted the write.")
 
 
 class TracedPlaceSerializer(Serializer):
@@ -61,7 +64,9 @@ class BodyCountSerializer(Serializer):
 class TracedMemberSerializer(TracedPlaceSerializer):
     """The object's state on a node of this region."""
 
-    should_hold = serializers.BooleanField(help_text="Whether placement wants the bytes there.")
+    should_hold = serializers.BooleanField(
+        help_text=("Whether placement assigns the object's data to this node.")
+    )
     bodies = BodyCountSerializer()
 
 
@@ -78,11 +83,13 @@ class TracedDestinationSerializer(Serializer):
     )
     attempts = serializers.IntegerField()
     reason = serializers.CharField()
-    cause = serializers.CharField(help_text="As /api/failures/ names it; empty when none failed.")
+    cause = serializers.CharField(
+        help_text=("The cause as /api/failures/ names it; empty if no delivery failed.")
+    )
     next_attempt_at = serializers.DateTimeField(allow_null=True)
     failed_at = serializers.DateTimeField(allow_null=True)
     delivery = serializers.IntegerField(
-        allow_null=True, help_text="To be retried or skipped on the node of the event."
+        allow_null=True, help_text="The delivery to retry or skip, on the node that has the event."
     )
 
 

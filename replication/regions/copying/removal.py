@@ -187,7 +187,7 @@ def _backfill_new_target(job: CopyJob, copies: _Copies) -> None:
             order = Order(
                 kind=CopyKind.BACKFILL, region=job.region, bucket=job.bucket, rule=rule.name
             )
-            start(order, "the rule has another target", is_anew=True)
+            start(order, "the rule's destination has changed", is_anew=True)
 
 
 def _copies(job: CopyJob, bucket: Bucket) -> _Copies:

@@ -59,7 +59,7 @@ def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict
     if failed:
         key, answer = next(iter(failed.items()))
         turn.set_error(
-            f"{len(failed)} were not accepted by the destination, such as {key or 'a setting'}: "
+            f"The destination refused {len(failed)} of the changes, such as {key or 'a setting'}: "
             f"{explain(*read(answer))}"
         )
     return failed

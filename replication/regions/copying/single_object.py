@@ -49,11 +49,12 @@ def copy_once(*, bucket: Bucket, key: str, region: str, author: str) -> CopyJob:
         raise NoSuchKey
     if _region_of(entry) == region:
         raise ControlError(
-            f"This version was written in {region} itself. To bring it back there, write it again."
+            f"This version was written in {region} itself. To restore it in that region, write it "
+            "again."
         )
     is_s3 = ReplicationRegion.objects.filter(name=region, kind=RegionKind.S3).exists()
     if is_s3 and not BucketReplicationConfig.objects.filter(region__name=region).exists():
-        raise ControlError(f"No rule leads to {region} yet. Add one, for any bucket.")
+        raise ControlError(f"No rule copies to {region} yet. Add one, for any bucket.")
     _forget_old(author)
     order = Order(kind=CopyKind.OBJECT, region=region, bucket=bucket.name, key=key)
     return start(order, "copy of a single object", author=author)

@@ -136,7 +136,7 @@ def _is_reachable(name: str) -> bool:
 def resync(name: str, *, author: str) -> CopyJob:
     """Start to copy what a region missed, and resume this node's lanes to it."""
     order = Order(kind=CopyKind.RESYNC, region=name)
-    job = start(order, "more changes waited than the log keeps", author=author, is_anew=True)
+    job = start(order, "more changes were waiting than the log keeps", author=author, is_anew=True)
     lanes = Lane.objects.filter(
         destination_kind=DestinationKind.REGION, destination=name, state=LaneState.RESYNC
     )
@@ -163,7 +163,7 @@ def with_connection(
         permission = links.permission(link)
         if permission is Permission.WAIT:
             turn.set_error(
-                f"The link to {name} pauses until {links.next_try_at(link):%H:%M:%S} UTC."
+                f"The link to {name} is not retried until {links.next_try_at(link):%H:%M:%S} UTC."
             )
             return
         try:

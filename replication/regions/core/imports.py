@@ -145,11 +145,11 @@ def missing_versions(
 def check_page(page: Sequence[Listed], after: str) -> None:
     """Raise `BadListing` if a page does not continue after the key `after`, or is invalid."""
     if len(page) > 2 * LISTED_MAX:
-        raise BadListing(f"it lists {len(page)} objects where {LISTED_MAX} were asked for")
+        raise BadListing(f"it listed {len(page)} objects, but only {LISTED_MAX} were requested")
     last = after
     for one in page:
         if one.key < last or (one.key == after and after):
-            raise BadListing("it does not list in the order of keys")
+            raise BadListing("its listing is not sorted by key")
         if not 0 <= one.size_bytes <= SIZE_BYTES_MAX:
             raise BadListing(f"an object cannot have {one.size_bytes} bytes")
         last = one.key

@@ -85,8 +85,8 @@ def _leave(facts: Facts) -> Iterator[Effect]:
     yield Effect(
         "ok",
         (
-            f"{facts.node_id} leaves when the others have all its data. Until then you can resume "
-            "it."
+            f"{facts.node_id} leaves when the other nodes have all its data. Until then you can "
+            "cancel the leave by resuming the node."
         ),
     )
 
@@ -95,7 +95,7 @@ def _remove(facts: Facts) -> Iterator[Effect]:
     lost = facts.outage.only_there.get(facts.node_id, 0)
     if lost:
         changes = "1 change exists" if lost == 1 else f"{lost:,} changes exist"
-        yield Effect("bad", f"{changes} on its disk only.")
+        yield Effect("bad", f"{changes} only on this node's disk.")
     if facts.awaited_by:
         names = _named(facts.awaited_by, "nodes")
         yield Effect(
@@ -114,7 +114,7 @@ def _remove(facts: Facts) -> Iterator[Effect]:
 
 
 def _resume(facts: Facts) -> Iterator[Effect]:
-    yield Effect("ok", f"{facts.node_id} stays a member and takes new data again.")
+    yield Effect("ok", f"{facts.node_id} stays a member and accepts new data again.")
     yield Effect(
         "info",
         "Extra copies that were already made on other nodes are removed in the background.",

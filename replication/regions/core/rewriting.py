@@ -128,7 +128,10 @@ def _problem_of_prefix(step: Step, objects: ReplicationFilter) -> str:
         return '"from" and "to" must be strings'
     if not objects.fixed_prefix().startswith(old):
         # Otherwise removing the prefix a/ would map both a/x and x to x.
-        return f"the filter must ask for the prefix {old!r}, or two keys could get one name"
+        return (
+            f"the filter must require the prefix {old!r}, or two keys could map to the same "
+            "destination key"
+        )
     return ""
 
 

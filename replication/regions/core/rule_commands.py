@@ -48,7 +48,7 @@ def rest_call(rule: Rule, *, node: str, former: Rule | None = None) -> str:
 def mirrored(rule: Rule, *, own_region: str) -> Rule:
     """Return the reverse rule; raise `NoMirror` if objects would come back transformed."""
     if rule.transforms:
-        raise NoMirror("This rule changes objects on the way; they would come back changed.")
+        raise NoMirror("This rule transforms objects; a reverse rule would copy them back changed.")
     return replace(
         rule,
         name=rule.name[: NAME_CHARS_MAX - len(_BACK)] + _BACK,

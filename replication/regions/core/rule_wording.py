@@ -75,13 +75,13 @@ def notes_of(rule: Rule) -> list[str]:
     """Return what else a rule does, a sentence each; what rules do by default is left out."""
     transforms = ", ".join(str(step.get("kind", "?")) for step in rule.transforms)
     notes = {
-        "Nothing is sent while it is off.": not rule.is_enabled,
+        "Nothing is sent while the rule is off.": not rule.is_enabled,
         "The rule is paused: changes wait until it is resumed.": rule.is_enabled and rule.is_paused,
         "It copies only objects written after it was created.": bool(rule.since_hlc),
-        "Deletes here leave the copy there.": not rule.delete_markers,
+        "Deleting an object here does not delete its copy.": not rule.delete_markers,
         "It also forwards objects that other regions wrote.": rule.forwards,
-        "Clients there can read objects before they have arrived.": rule.read_through,
-        "An object that no longer matches is removed there.": rule.on_exit == OnExit.REMOVE,
+        "Clients of the destination can read objects before they are copied.": rule.read_through,
+        "If an object no longer matches, its copy is removed.": rule.on_exit == OnExit.REMOVE,
         f"Copies get the storage class {rule.storage_class}.": bool(rule.storage_class),
         f"It transforms the copies: {transforms}.": bool(rule.transforms),
     }

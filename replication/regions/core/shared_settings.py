@@ -109,7 +109,7 @@ class Share(StrEnum):
 MEANINGS: Mapping[Share, str] = {
     Share.USERS: "S3 accounts, their users, groups, policies and access keys",
     Share.REGIONS: "remote regions that are S3 endpoints, with their credentials",
-    Share.RULES: "bucket rules; they need the regions to which they lead",
+    Share.RULES: "bucket rules; their destination regions must be shared too",
     Share.FAILOVER: "either region may run drills, and make itself the main site of buckets that "
     "are copied between the two; the other one then holds their writes",
 }
@@ -215,7 +215,7 @@ def refusal(
     if kind != RULE_SCOPE or value is None:
         return ""
     if scope == RULE_SCOPE and (stored is None or value.get("region") != stored.get("region")):
-        return "only the region that made a rule may change its destination"
+        return "only the region that created a rule may change its destination"
     return _rule_problem(value)
 
 
@@ -259,8 +259,8 @@ def _name_taken(offer: Offer, own: str, by: str) -> Decided:
     kind = HOMED[offer.share]
     if by == own:
         why = (
-            f"{own} has a {kind} of its own with this name, which stays in effect here. Each "
-            f"region keeps its own; delete one of them, and both regions use the other."
+            f"{own} has its own {kind} with this name, which stays in effect here. Each region "
+            "keeps its own; if you delete one of them, both regions use the other."
         )
     else:
         why = f"{by} shares a {kind} with this name, which was shared first and stays in effect."
@@ -309,13 +309,20 @@ def _decide_rule(
     target = str(offer.value.get("region", ""))
     if target == own:
         return Decided(
-            offer, Standing.LEADS_HERE, "It leads to this region, so only other regions apply it."
+            offer,
+            Standing.LEADS_HERE,
+            "The rule copies to this region, so only other regions apply it.",
         )
     if target not in regions:
-        why = f"It leads to {target}, which is unknown here. Add that region to apply the rule."
+        why = (
+            f"The rule copies to {target}, which is unknown here. Add that region to apply the "
+            "rule."
+        )
         return Decided(offer, Standing.NO_REGION, why)
     if regions[target] != offer.value.get("region_home", ""):
-        why = f"It leads to {target}, but here that name belongs to a different remote region."
+        why = (
+            f"The rule copies to {target}, but here that name belongs to a different remote region."
+        )
         return Decided(offer, Standing.OTHER_REGION, why)
     try:
         rule = Rule.from_json(offer.name, offer.value)

@@ -128,10 +128,10 @@ def _unfinished(leg: Leg, name: str, node: str) -> Iterator[Step]:
         yield Step(at=leg.failed_at, tone="bad", what=what, detail=leg.explanation, node=node)
     detail = "" if leg.attempts else leg.explanation
     if leg.state is LegState.PARKED:
-        what = f"Waits for you before it is sent to {name} again"
+        what = f"Not sent to {name} again until you retry it"
         yield Step(tone="bad", what=what, node=node, delivery=leg.delivery)
     elif at := leg.next_attempt_at:
         what = f"Retrying for {name}"
         yield Step(at=at, tone="info", what=what, detail=detail, node=node, delivery=leg.delivery)
     else:
-        yield Step(tone="info", what=f"Waits to be sent to {name}", detail=detail, node=node)
+        yield Step(tone="info", what=f"Waiting to be sent to {name}", detail=detail, node=node)

@@ -87,7 +87,7 @@ def _one_way(edges: list[Edge]) -> list[str]:
     """Return the pairs where a third region writes to both and only one direction is copied."""
     pairs = {(edge.source, edge.target) for edge in edges}
     return [
-        f"{source} is copied to {target}, and what is written there does not come back."
+        f"{source} is copied to {target}, but writes to the destination are not copied back."
         for source, target in sorted(pairs)
         if (target, source) not in pairs and any(edge.source == target for edge in edges)
     ]
@@ -101,7 +101,7 @@ def _unreached(edges: list[Edge]) -> list[str]:
         is_chain = first.target == second.source and first.source != second.target
         if is_chain and not second.forwards and (first.source, second.target) not in direct:
             problems.add(
-                f"What is written to {first.source} does not reach {second.target}: let the "
-                f"rule from {second.source} forward, or add one from {first.source}."
+                f"Data written to {first.source} does not reach {second.target}: turn on "
+                f"forwarding in the rule from {second.source}, or add a rule from {first.source}."
             )
     return sorted(problems)

@@ -216,12 +216,12 @@ def _of_region(
     if answer.problem:
         state = _silence(answer)
         if leg is not None and leg.state is LegState.DELIVERED:
-            return f"{answer.name} {state}; the newest was delivered there."
+            return f"{answer.name} {state}; the newest version was delivered there."
     elif served is None:
         state = "does not have it"
     elif served.order_key() > latest.order_key():
         if served.kind is not ServedKind.OBJECT:
-            return f"It was deleted in {answer.name} since."
+            return f"It has since been deleted in {answer.name}."
         return f"{answer.name} has a newer version, which was written elsewhere."
     else:
         before = [other.dot for other in known if other.order_key() < latest.order_key()][:1]
@@ -235,16 +235,19 @@ def _silence(answer: Answer) -> str:
 
 def _why(leg: Leg | None, latest: Served, now_ms: int) -> str:
     if leg is None or leg.state is LegState.NOT_MEANT:
-        return "no rule sends the newest there"
+        return "no rule sends the newest version there"
     if leg.state is LegState.DELIVERED:
-        return "the newest arrived there, but has not reached every node yet or was deleted since"
+        return (
+            "the newest version arrived there, but has not reached every node yet or was deleted "
+            "since"
+        )
     reason = leg.explanation
     if leg.state is LegState.PARKED:
-        return f"the newest needs an operator: {reason}"
+        return f"the newest version needs an operator: {reason}"
     if leg.state is LegState.SKIPPED:
-        return f"the newest was given up: {reason}"
+        return f"the newest version was given up: {reason}"
     age = format_duration(max(0, now_ms - physical_ms(latest.hlc)) / 1000)
     if leg.next_attempt_ms > now_ms:
         backoff = f"the link is not retried until {leg.next_attempt_at:%H:%M:%S} UTC"
         reason = f"{backoff} ({reason})" if reason else backoff
-    return f"the newest has waited for {age}{': ' if reason else ''}{reason}"
+    return f"the newest version has waited for {age}{': ' if reason else ''}{reason}"

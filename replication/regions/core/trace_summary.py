@@ -197,13 +197,13 @@ def _left_out(
         # needing a new copy.
         return replace(base, state="Unknown", why=place["problem"])
     if chosen:
-        return replace(base, state="Missing", tone="bad", why="it was sent and is gone there")
+        return replace(base, state="Missing", tone="bad", why="it was sent, but is no longer there")
     why = (
-        f"the rule leaves it out: {candidates[0]['reason']}"
+        f"the rule excludes it: {candidates[0]['reason']}"
         if candidates
         else "no rule sends it there"
     )
-    return replace(base, state="Left out by rule", why=why)
+    return replace(base, state="Excluded by rule", why=why)
 
 
 def _with_delivery(base: Place, place: Json, leg: Leg) -> Place:

@@ -93,9 +93,9 @@ def check(current: FailoverPlan, buckets: Sequence[str], *, force: bool) -> list
             )
     rows = list(current.buckets) if force else current.movable
     if current.is_under_way and not force:
-        raise ControlError("A fail-over is under way. Wait for it, or cancel it.")
+        raise ControlError("A fail-over is in progress. Wait for it, or cancel it.")
     if not rows:
-        raise ControlError(f"{here} is the main site already.")
+        raise ControlError(f"{here} is already the main site.")
     if not force and (blocker := max(row.blocker for row in rows)):
         raise ControlError(f"{region} cannot hand over without loss now. {blocker}")
     return rows
@@ -115,11 +115,12 @@ def cancel(region: str, *, author: str) -> None:
     """Cancel a planned fail-over; the old site takes writes again."""
     under_way = [one for one in _current(region) if one.is_under_way]
     if not under_way:
-        raise ControlError("No fail-over is under way.")
+        raise ControlError("No fail-over is in progress.")
     stopped = cancelled(under_way, settings.RS3GW_REGION, f"Requested by {author}.")
     if not stopped:
         raise ControlError(
-            f"{region} may have taken over already. Cancel it there, or force a fail-over to here."
+            f"{region} may have taken over already. Cancel the fail-over there, or force a "
+            "fail-over to this region."
         )
     decisions.record(region, stopped)
 
@@ -128,7 +129,7 @@ def release(region: str, *, author: str) -> None:
     """Let both regions take writes; the rules that a fail-over switched off copy again."""
     known = [one for one in _current(region) if one.main_now or one.is_under_way]
     if not known:
-        raise ControlError("No bucket has a main site: both regions take writes already.")
+        raise ControlError("No bucket has a main site: both regions already accept writes.")
     both = Decision(
         bucket="", other_bucket="", main="", at_ms=_next_ms(region), phase=Phase.DONE, author=author
     )

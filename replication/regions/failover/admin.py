@@ -26,7 +26,7 @@ SWITCH, PRACTISE = "replication.change_replicationregion", "replication.change_c
 DRILLS_SHOWN = 10
 BUTTONS: dict[str, tuple[Any, str, str]] = {
     "cancel": (actions.cancel, SWITCH, "Cancelled the fail-over."),
-    "compare": (actions.compare, PRACTISE, "Started to compare the buckets."),
+    "compare": (actions.compare, PRACTISE, "Started comparing the buckets."),
     "drill": (drills.start, PRACTISE, "Started a drill."),
     "stop": (drills.stop, PRACTISE, "Stopped the drill."),
 }
@@ -39,12 +39,15 @@ class PromoteForm(forms.Form):
         initial=HOLD_SECONDS,
         min_value=1,
         max_value=HOLD_SECONDS_MAX,
-        help_text="If the last changes take longer, a planned fail-over is cancelled.",
+        help_text="A planned fail-over is cancelled if copying the last changes takes longer.",
     )
     force = forms.BooleanField(
         required=False,
-        label="Force it, and accept that writes may be missing",
-        help_text="Switches at once. Missing writes follow if the old site returns with its data.",
+        label="Force the fail-over, and accept that writes may be missing",
+        help_text=(
+            "Switches immediately. Missing writes are copied later if the old site returns with "
+            "its data."
+        ),
     )
 
 
@@ -53,10 +56,14 @@ class ScheduleForm(forms.Form):
         label="Run a drill every", required=False, help_text="Such as 7 days. Empty: never."
     )
     rpo_seconds = DurationField(
-        label="RPO target", required=False, help_text="A drill fails if older writes are missing."
+        label="RPO target",
+        required=False,
+        help_text=("A drill fails if writes older than this are missing."),
     )
     rto_seconds = DurationField(
-        label="RTO target", required=False, help_text="A drill fails if switching takes longer."
+        label="RTO target",
+        required=False,
+        help_text=("A drill fails if switching takes longer than this."),
     )
 
 

@@ -17,8 +17,12 @@ serializer_of(Decision, "FailoverDecision")
 serializer_of(
     plan.FailoverBucket,
     missing_changes="Writes and deletes that the other region had not sent at its last report.",
-    seconds_at_risk="Writes of this many last seconds there may be missing here.",
-    estimated_changes="Changes there since its last report, if it went on at its last rate.",
+    seconds_at_risk=(
+        "Writes that the other region accepted in this many final seconds may be missing here."
+    ),
+    estimated_changes=(
+        "Estimated changes in the other region since its last report, at its last known rate."
+    ),
     unsent_changes="Changes of this region that the other one lacks.",
     conflicts="Concurrent writes of a key since the last fail-over.",
     unfit="Why the bucket cannot fail over.",
@@ -29,15 +33,17 @@ DrillSerializer = serializer_of(
     drills.Drill,
     state="running, passed, failed or stopped.",
     rpo_seconds="Age of the oldest write that the other region lacked at the fail-over.",
-    rto_seconds="From the order to fail over until the first write there.",
-    return_seconds="Time without writes on the planned way back.",
+    rto_seconds="Time from the fail-over command until the first write in the new main site.",
+    return_seconds="Time without writes during the planned switch back.",
 )
 
 
 class OtherRegionSerializer(Serializer):
     """The region that a fail-over or drill is with."""
 
-    other_region = serializers.CharField(default="", help_text="Needed if several have agreed.")
+    other_region = serializers.CharField(
+        default="", help_text=("Required if fail-over is agreed with several regions.")
+    )
 
     def validate_other_region(self, name: str) -> str:
         return exchange.partner(name)

@@ -30,7 +30,7 @@ def answer(region: str, name: str, action: str) -> dict[str, Any]:
     bucket = selectors.find_bucket(name)
     is_theirs = bucket is not None and (bucket.owner, bucket.region) == (OWNER, region)
     if bucket is None or not is_theirs or not name.startswith(DRILL_PREFIX):
-        raise ControlError(f"{settings.RS3GW_REGION} has no bucket of this drill.")
+        raise ControlError(f"{settings.RS3GW_REGION} has no bucket for this drill.")
     match action:
         case "write":
             return write(name)

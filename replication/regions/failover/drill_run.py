@@ -23,7 +23,7 @@ WRITES = 20
 WRITE_PAUSE_SECONDS = 0.05
 POLL_SECONDS = 0.5
 ASK_SECONDS = 60.0
-INTERRUPTED = "The node that ran the drill was stopped. Run it again."
+INTERRUPTED = "The node that ran the drill was stopped. Run the drill again."
 
 
 class DrillRun:
@@ -133,7 +133,9 @@ class DrillRun:
             except Rs3gwError as error:
                 problem = error.message
             clock.sleep(POLL_SECONDS)
-        raise ControlError(f"It did not finish within {drills.SECONDS_MAX} s. {problem}".strip())
+        raise ControlError(
+            f"The drill did not finish within {drills.SECONDS_MAX} s. {problem}".strip()
+        )
 
     def _is_running(self) -> bool:
         stored = drills.find(self._name)

@@ -134,7 +134,7 @@ def schedules() -> dict[str, DrillSchedule]:
 def check_schedule(schedule: DrillSchedule) -> None:
     interval = schedule.interval_seconds
     if interval and not INTERVAL_SECONDS_MIN <= interval <= INTERVAL_SECONDS_MAX:
-        raise ControlError("Drills can run once an hour to once a year.")
+        raise ControlError("The interval between drills must be between one hour and one year.")
     if not (0 <= schedule.rpo_seconds <= SECONDS_MAX and 0 <= schedule.rto_seconds <= SECONDS_MAX):
         raise ControlError(f"A target is 0 to {SECONDS_MAX} seconds: no drill takes longer.")
 

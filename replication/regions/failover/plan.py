@@ -22,10 +22,14 @@ FRESH_SECONDS = 30.0
 _STEPS = {
     Phase.COMPARING: "Moving to {main}: {old} compares the copies and still takes writes.",
     Phase.HOLDING: "Moving to {main}: {old} holds writes and sends its last changes.",
-    Phase.DRAINED: "Moving to {main}: {old} has sent everything and waits for it to take over.",
+    Phase.DRAINED: (
+        "Moving to {main}: {old} has sent everything and waits for the new main site to take over."
+    ),
     Phase.CANCELLED: "The fail-over to {main} was cancelled. {note}",
-    Phase.SWITCHED: "{main} is the main site. {old} has not confirmed yet that it holds writes "
-    "and has sent all that it had.",
+    Phase.SWITCHED: (
+        "{main} is the main site. {old} has not confirmed yet that it holds writes and has sent "
+        "all its changes."
+    ),
     Phase.DONE: "{main} is the main site, and {old} holds writes.",
 }
 
@@ -131,7 +135,7 @@ def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> Fail
         here = ours.get(name) or BucketReport(bucket=name, other_bucket=theirs[name].bucket)
         there = theirs.get(name) or BucketReport(bucket=here.other_bucket, other_bucket=name)
         if sources[name] > 1 or targets[there.bucket] > 1 or here.other_bucket != there.bucket:
-            here = replace(here, unfit="Rules connect it with more than one bucket.")
+            here = replace(here, unfit="Rules connect this bucket with more than one other bucket.")
         row = _row(region, here, there, 0.0 if is_reachable else age_seconds)
         if here.is_sending or there.is_sending or row.main_site or row.is_held:
             rows.append(row)
@@ -143,7 +147,9 @@ def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> Fail
         loss = _loss(region, rows, None if is_reachable else age_seconds)
     shown = [theirs[row.bucket] for row in rows if row.bucket in theirs]
     if not is_reachable and any(one.is_copying or one.blocker for one in shown):
-        loss += " That report may be incomplete, and older objects missing too: see each bucket."
+        loss += (
+            " That report may be incomplete, and older objects may be missing too: see each bucket."
+        )
     return FailoverPlan(
         other_region=region,
         is_reachable=is_reachable,
@@ -164,9 +170,9 @@ def _row(
     if bucket is None:
         unfit = f"{local} has no bucket {name}."
     elif there.owner not in ("", bucket.owner):
-        unfit = f"It has another owner in {region}, so it is not a copy."
+        unfit = f"The bucket has a different owner in {region}, so it is not a copy."
     elif not decision and not exchange.is_common(region, name):
-        unfit = f"Nothing of it has arrived from {region} yet."
+        unfit = f"No data for this bucket has arrived from {region} yet."
     elif bucket.writes_held_for not in ("", region):
         unfit = f"Its main site is {bucket.writes_held_for}."
     notes = list(there.notes)

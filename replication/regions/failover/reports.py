@@ -168,14 +168,17 @@ def _with_rules(report: BucketReport, region: str) -> BucketReport:
     rules = [rule for rule in enabled if rule.region == region]
     notes = list(_notes(rules, enabled))
     if rules and bucket_writes.get_bucket_setting(bucket, "lifecycle"):
-        notes.append(f"The lifecycle rules in {local} are not copied, and stop while it is held.")
+        notes.append(
+            f"The lifecycle rules in {local} are not copied, and do not run while writes are held "
+            "there."
+        )
     unfit = ""
     if any(rule.renames or body_steps(rule) for rule in rules):
-        unfit = f"A rule in {local} changes keys or bytes, so it cannot be turned round."
+        unfit = f"A rule in {local} changes keys or bytes, so it cannot be reversed."
     elif bucket.writes_held_for not in ("", region):
         unfit = f"Its main site is {bucket.writes_held_for}."
     elif bucket.name in selectors.importing_buckets():
-        unfit = f"It is still being imported into {local}."
+        unfit = f"The bucket is still being imported into {local}."
     report = replace(
         report,
         owner=bucket.owner,

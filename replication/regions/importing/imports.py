@@ -115,7 +115,7 @@ def finish(job: CopyJob, *, author: str) -> None:
         ControlError: The job has ended already, or is no import.
     """
     if job.kind != CopyKind.IMPORT:
-        raise ControlError(f"{job} ends by itself.")
+        raise ControlError(f"{job} is not an import and finishes automatically.")
     controls.change_options(job, author, is_finishing=True)
 
 
@@ -124,7 +124,10 @@ def advice_of(job: CopyJob) -> str:
     is_waiting = job.state == JobState.RUNNING and job.phase == Phase.READY
     if is_waiting and not Options.from_json(job.options).is_finishing:
         missing = f" except {job.left} that cannot be copied" if job.left else ""
-        return f"All objects are here{missing}. Send all clients here, then finish the import."
+        return (
+            f"All objects are here{missing}. Switch all clients to this region, then finish the "
+            "import."
+        )
     return ""
 
 
@@ -154,11 +157,11 @@ def run_import(turn: Turn[CopyJob]) -> None:
     bucket = selectors.find_bucket(job.bucket)
     if region is None or bucket is None:
         lost = "bucket" if bucket is None else "source"
-        turn.set_error(f"The {lost} is gone. Cancel the import.")
+        turn.set_error(f"The {lost} no longer exists. Cancel the import.")
         return
     if links.permission(link) is Permission.WAIT:
         turn.set_error(
-            f"The link to {job.region} pauses until {links.next_try_at(link):%H:%M:%S} UTC."
+            f"The link to {job.region} is not retried until {links.next_try_at(link):%H:%M:%S} UTC."
         )
         return
     # The client library is large: only nodes that import load it.

@@ -227,7 +227,9 @@ class Source:
                     text = f"{self._connection.address} has no bucket {self._bucket}."
                     raise DestinationRefused(text, Outcome.CONFIG_ERROR) from None
                 if is_absent(error) and "Key" in arguments:
-                    raise _NoSuchObject(f"{arguments['Key']} is gone from its source") from None
+                    raise _NoSuchObject(
+                        f"{arguments['Key']} no longer exists at the source"
+                    ) from None
                 raise
         return answer
 

@@ -78,9 +78,12 @@ def _why_not(node: NodeInfo, step: Step) -> str:
     if not conf.is_enabled():
         return "The cluster is switched off: set RS3GW_CLUSTER_ENABLED=true."
     if node.is_self:
-        return f"{node.node_id} is {node.state}: that is not possible now."
+        return f"{node.node_id} is {node.state}: this action is not possible in that state."
     if step is Step.REMOVE:
-        return f"{node.node_id} answers: only a node that failed can be removed. Let it leave."
+        return (
+            f"{node.node_id} still answers: only a failed node can be removed. Make it leave the "
+            "cluster instead."
+        )
     return (
         f"Only {node.node_id} itself can do that: open its admin at "
         f"{node.admin_url or node.address}."

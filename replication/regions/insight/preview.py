@@ -92,7 +92,7 @@ def try_key(rule: Rule, key: str, tags: Mapping[str, str]) -> Trial:
     if not reason:
         winner = winning_rule(rule, _rivals(rule), facts)
         if winner is not rule:
-            reason = f"the rule {winner.name} has a higher priority, and decides"
+            reason = f"the rule {winner.name} has a higher priority and applies instead"
     return Trial(key=key, is_sent=not reason, reason=reason, is_there=entry is not None)
 
 

@@ -71,7 +71,9 @@ def calls_of(rule: Rule) -> Calls:
 def _mirror(rule: Rule) -> str:
     kind = ReplicationRegion.objects.filter(name=rule.region).values_list("kind", flat=True)
     if kind.first() == RegionKind.S3:
-        raise NoMirror(f"{rule.region} is an S3 endpoint: it keeps copies and sends none.")
+        raise NoMirror(
+            f"{rule.region} is an S3 endpoint: it stores copies but cannot send any back."
+        )
     return rest_call(mirrored(rule, own_region=settings.RS3GW_REGION), node=THERE)
 
 

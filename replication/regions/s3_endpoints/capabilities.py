@@ -95,7 +95,7 @@ class FeatureTests:
         with ignoring(is_unsupported):
             answer = self._client.get_object_tagging(**named)
         if answer.get("TagSet") != kept:
-            raise CheckFailed("tags that are written with an object are not kept")
+            raise CheckFailed("the endpoint does not keep tags that are written with an object")
         self.found["tags"] = True
 
     def checksums(self) -> None:
@@ -129,7 +129,7 @@ class FeatureTests:
             self.found["versioning"] = True
             return str(answer.get("Status", ""))
         self.found["versioning"] = False
-        raise CheckFailed("the endpoint has no versions")
+        raise CheckFailed("the endpoint does not support versioning")
 
     def has_opaque_tags(self, encryption: str = "") -> bool:
         """Return whether the ETags in this bucket are not MD5 sums.
@@ -147,7 +147,7 @@ class FeatureTests:
             tag = self._client.put_object(**named, **encrypted, Body=CANARY).get("ETag", "")
             body = self._client.get_object(**named)["Body"].read(len(CANARY) + 1)
             if body != CANARY:
-                raise CheckFailed("other bytes come back than were written")
+                raise CheckFailed("the data read back differs from the data written")
             part, whole = self._upload([CANARY], "part-tag", **encrypted)
         finally:
             self.clean_up()
@@ -158,7 +158,7 @@ class FeatureTests:
         bodies = [bytes(size) for size in (PART_BYTES, PART_BYTES + 1, 1)]
         self.found["uneven_parts"] = self._accepts(self._upload, bodies=bodies, name="uneven")
         if not self.found["uneven_parts"]:
-            raise CheckFailed("all parts but the last must have one size")
+            raise CheckFailed("all parts but the last must have the same size")
 
     def _upload(self, bodies: Sequence[bytes], name: str, **options: str) -> tuple[str, str]:
         """Upload a test object in parts; return the entity tags of the first part and the whole."""
@@ -172,7 +172,7 @@ class FeatureTests:
             ]
             listed = self._client.list_parts(**upload).get("Parts", [])
             if len(listed) != len(tags):
-                raise CheckFailed("parts that have arrived are not listed")
+                raise CheckFailed("the endpoint does not list uploaded parts")
             parts = [{"PartNumber": number, "ETag": tag} for number, tag in enumerate(tags, 1)]
             done = self._client.complete_multipart_upload(
                 **upload, MultipartUpload={"Parts": parts}

@@ -58,15 +58,15 @@ class Checks(FeatureTests):
         try:
             if self._try("write", "Write an object", self._write, NEEDED):
                 self._try("read", "Read it back", self._read, NEEDED)
-                self._try("metadata", "Metadata of objects", self._metadata, NEEDED)
-                self._try("tags", "Tags of objects", self.tags, NO_TAGS, "kept")
+                self._try("metadata", "Object metadata", self._metadata, NEEDED)
+                self._try("tags", "Object tags", self.tags, NO_TAGS, "kept")
                 self._try("checksums", "Checksums", self._checksums, NEEDED)
-            has_parts = self._try("multipart", "Uploads in parts", self._multipart, NO_PARTS)
+            has_parts = self._try("multipart", "Multipart uploads", self._multipart, NO_PARTS)
             if has_parts and self._is_first:
-                title, found = "Parts of different sizes", "taken as they are"
+                title, found = "Parts of different sizes", "accepted unchanged"
                 self._try("uneven_parts", title, self.uneven_parts, EVEN_PARTS, found)
-            self._try("encryption", "Encryption by the server", self._encryption, NO_ENCRYPTION)
-            self._try("versioning", "Versions of objects", self._versioning, NO_VERSIONS)
+            self._try("encryption", "Server-side encryption", self._encryption, NO_ENCRYPTION)
+            self._try("versioning", "Object versions", self._versioning, NO_VERSIONS)
             self._try("object_lock", "Object lock", self._object_lock, LOCKED)
             self._try("delete", "Delete objects", self._delete, NO_DELETES)
         finally:
@@ -85,7 +85,7 @@ class Checks(FeatureTests):
             raise CheckFailed(f"{self._bucket} is missing and may not be created")
         location = buckets.make(self._connection, self._bucket)
         self._has_made_bucket = True
-        return f"{self._bucket} can be made" + (f" in {location}" if location else "")
+        return f"{self._bucket} can be created" + (f" in {location}" if location else "")
 
     def _try(
         self,
@@ -123,13 +123,13 @@ class Checks(FeatureTests):
         data = answer["Body"].read(CANARY_BYTES + 1)
         took_seconds = clock.monotonic() - started
         if data != self._body:
-            raise CheckFailed("other bytes came back than were written")
+            raise CheckFailed("the data read back differs from the data written")
         is_plain = answer["ETag"].strip('"') == md5_of(data)
         if not is_plain:
             self._connection.features.note_opaque_tags(self._bucket)
         elif self._bucket in self._connection.features.known.opaque_tag_buckets:
             self._connection.features.recheck_entity_tags(self._bucket)
-        return _rate(CANARY_BYTES, took_seconds) + ("" if is_plain else ", entity tags are not MD5")
+        return _rate(CANARY_BYTES, took_seconds) + ("" if is_plain else ", ETags are not MD5")
 
     def _metadata(self) -> str:
         self.metadata()
@@ -176,8 +176,10 @@ class Checks(FeatureTests):
             return "off"
         rule = answer.get("ObjectLockConfiguration", {}).get("Rule")
         if rule:
-            raise CheckFailed(f"every new object of {self._bucket} is locked for a while")
-        return "on, without a lock for every object"
+            raise CheckFailed(
+                f"every new object in {self._bucket} is locked for a retention period"
+            )
+        return "on, without default retention"
 
     def _delete(self) -> str:
         named = self.named()
@@ -193,7 +195,7 @@ Otherwise = tuple[Verdict, str, str]
 NEEDED: Otherwise = (
     Verdict.FAILED,
     "Nothing can be replicated there.",
-    "Give the access key the right to read and write objects of this bucket.",
+    "Give the access key permission to read and write objects in this bucket.",
 )
 NO_BUCKET: Otherwise = (
     Verdict.FAILED,
@@ -208,11 +210,11 @@ NO_TAGS: Otherwise = (
 NO_PARTS: Otherwise = (
     Verdict.FAILED,
     "Objects that were uploaded in parts, and all above 64 MiB, cannot be replicated there.",
-    "Allow uploads in parts: create, upload, list and complete.",
+    "Allow multipart uploads: create, upload, list and complete.",
 )
 EVEN_PARTS: Otherwise = (
     Verdict.WARNING,
-    "Objects with parts of different sizes are copied in even parts, and get another ETag.",
+    "Objects with parts of different sizes are copied in equal parts, and get a different ETag.",
     "Compare such copies by their bytes, not by their ETag.",
 )
 NO_ENCRYPTION: Otherwise = (
@@ -223,7 +225,7 @@ NO_ENCRYPTION: Otherwise = (
 NO_VERSIONS: Otherwise = (
     Verdict.WARNING,
     "The endpoint keeps only the newest version of each object.",
-    "Switch versions on there if older states must survive an overwrite.",
+    "Turn on versioning there if older versions must survive an overwrite.",
 )
 LOCKED: Otherwise = (
     Verdict.WARNING,
@@ -232,8 +234,8 @@ LOCKED: Otherwise = (
 )
 NO_DELETES: Otherwise = (
     Verdict.FAILED,
-    "What is deleted here stays there, and the link stops at the first delete.",
-    "Give the access key the right to delete, or switch deletes off in the rule.",
+    "Objects deleted here stay at the destination, and the link stops at the first delete.",
+    "Give the access key permission to delete, or switch deletes off in the rule.",
 )
 
 
@@ -259,7 +261,7 @@ def check_endpoint(access: Access, bucket: str) -> tuple[Any, list[Check]]:
             advice="Check its address, the credentials, the signing region and the network.",
         )
         return None, [refusal]
-    found = f"answers in {(clock.monotonic() - started) * 1000:.0f} ms and knows the credentials"
+    found = f"answers in {(clock.monotonic() - started) * 1000:.0f} ms and accepts the credentials"
     date = answer.get("HTTPHeaders", {}).get("date")
     ahead_seconds = None
     with contextlib.suppress(ValueError, TypeError):

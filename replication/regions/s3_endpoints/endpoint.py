@@ -201,7 +201,7 @@ def _client(access: Access) -> Any:
         wanted = urlsplit(request.url).hostname or ""
         if wanted != host and not wanted.endswith(f".{host}"):
             raise DestinationRefused(
-                f"{access.endpoint} redirects to {wanted}. Name that endpoint instead.",
+                f"{access.endpoint} redirects to {wanted}. Use that endpoint instead.",
                 Outcome.CONFIG_ERROR,
             )
 

@@ -39,9 +39,9 @@ ACCESS_HINTS = {
     "PermanentRedirect": "the bucket is at another endpoint or in another region",
     "ExpiredToken": "the credentials have expired",
 }
-_ELSEWHERE = "it redirects requests: name that endpoint instead"
+_ELSEWHERE = "it redirects requests: use the endpoint that it redirects to"
 REDIRECTS = frozenset({301, 302, 303, 307, 308})
-DENIED = "the access key may not do this"
+DENIED = "the access key lacks permission for this"
 ABSENT_CODES = frozenset({"404", "NoSuchKey", "NotFound", "NoSuchVersion"})
 UNSUPPORTED_CODES = frozenset({"NotImplemented", "XNotImplemented", "MethodNotAllowed"})
 _UNSUPPORTED_WORDS = ("unsupported", "not supported", "not implemented")

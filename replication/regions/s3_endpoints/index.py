@@ -190,8 +190,8 @@ def _list(copy: Copy, after: str) -> _Listing:
         return _Listing(objects)
     if not keys or keys[0] <= after or keys != sorted(keys):
         raise EventRefused(
-            f"{copy.connection.address} does not list {copy.bucket} in the order of its keys, "
-            "so it cannot be compared. Use an endpoint that does."
+            f"{copy.connection.address} does not list {copy.bucket} sorted by key, so the bucket "
+            "cannot be compared. Use an endpoint that does."
         )
     return _Listing(objects, until=keys[-1])
 

@@ -81,7 +81,7 @@ def outgoing(bucket: Bucket, entry: Entry, rule: Rule, known: Capabilities) -> O
         raise EventRefused(error.message, Cause.CANNOT_SEND) from None
     except Exception as error:
         # A transform may be anybody's code, and its error must not stop other objects.
-        logger.exception("%s/%s cannot be changed for %s", bucket.name, entry.key, rule.region)
+        logger.exception("%s/%s cannot be transformed for %s", bucket.name, entry.key, rule.region)
         raise EventRefused(f"{type(error).__name__}: {error}", Cause.CANNOT_SEND) from None
     copy = entries.event_entry(shaped, bucket)
     incarnation = route_of(rule, settings.RS3GW_REGION).incarnation(str(bucket.incarnation))

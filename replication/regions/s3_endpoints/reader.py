@@ -59,7 +59,7 @@ class RangeReader(io.RawIOBase):
             if not self._rest:
                 self._rest = memoryview(next(self._source(), b""))
             if not self._rest:
-                raise OSError("the object ended before its size")
+                raise OSError("the object's data is shorter than its size")
             # Some signers read a few KiB at a time, so avoid copying the rest of a chunk each time.
             pieces.append(self._rest[: wanted - count])
             self._rest = self._rest[wanted - count :]

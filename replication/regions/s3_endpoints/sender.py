@@ -58,7 +58,7 @@ class S3Sender:
         except EventRefused as error:
             raise DestinationRefused(error.message, Outcome.FAILED) from None
         if read_back != data:
-            raise PeerUnreachable("The test object came back with other bytes.")
+            raise PeerUnreachable("The test object came back with different data.")
 
     def send(self, parcels: Sequence[Parcel]) -> tuple[int, list[ItemResult]]:
         """Synchronise every key that the events name."""
@@ -134,7 +134,7 @@ class S3Sender:
 def sender_to(region: ReplicationRegion, rules: Sequence[Rule]) -> S3Sender:
     """Return the sender for an S3 region; raise `PeerError` if it has no rule or is down."""
     if not rules:
-        raise PeerUnreachable(f"No rule leads to {region.name}.")
+        raise PeerUnreachable(f"No rule copies to {region.name}.")
     bucket = rules[0].target_bucket
     return S3Sender(buckets.connect(region, bucket), bucket)
 

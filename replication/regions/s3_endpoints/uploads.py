@@ -104,7 +104,7 @@ def _check_content(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) 
         reported = _reported_content(remote, answer)
         problem = difference(sent, reported)
     if problem:
-        raise NotStored(f"{remote.bucket}/{remote.key} was stored with other bytes: {problem}")
+        raise NotStored(f"{remote.bucket}/{remote.key} was stored with different data: {problem}")
     return reported
 
 
@@ -288,7 +288,7 @@ def _complete(
             answer = _completed_before(remote, prepared, upload)
         elif is_refusal(error) and _wants_even_parts(remote, prepared, seen):
             abort(remote)
-            raise Unfinished("the endpoint wants parts of one size") from None
+            raise Unfinished("the endpoint requires parts of equal size") from None
         else:
             raise
     try:

@@ -47,7 +47,9 @@ def send(rule: Rule) -> None:
         if isinstance(error, PeerRefused) and error.status == HTTPStatus.NOT_FOUND:
             older.append(rule.region)
     if older:
-        raise ControlError(f"Upgrade {', '.join(older)} first: older releases cannot read through.")
+        raise ControlError(
+            f"Upgrade {', '.join(older)} first: older releases do not support read-through."
+        )
 
 
 def sources_of(bucket_name: str) -> tuple[str, ...]:

@@ -106,7 +106,7 @@ def open_body(
                 data = region_requests.ask(region, PIECE_PATH, question, PIECE_SECONDS)
         except PeerError:
             raise ReadRefused(
-                f"The object is in {region}, which does not send it now. Retry."
+                f"The object is in {region}, which cannot deliver it right now. Retry."
             ) from None
         if len(data) != question["length"]:
             raise ReadRefused(f"The object was changed in {region} while it was read. Retry.")
@@ -119,7 +119,7 @@ def open_body(
 @contextmanager
 def _acquired(slots: threading.BoundedSemaphore, wait_seconds: float) -> Iterator[None]:
     if not slots.acquire(timeout=wait_seconds):
-        raise ReadRefused("Too many reads wait for another region. Retry.")
+        raise ReadRefused("Too many reads are waiting for another region. Retry.")
     try:
         yield
     finally:

@@ -227,13 +227,13 @@ def hand_over(progress: LeaveProgress) -> None:
         peers = cluster_selectors.registered_peers()
         needed = majority(len(peers)) if peers else 0
         done = len(have_applied(mark, {peer.node_id: _frontiers_of(peer) for peer in peers}))
-        progress.report("waiting until the others have all changes", min(done, needed), needed)
+        progress.report("waiting until the other nodes have all changes", min(done, needed), needed)
         if done >= needed:
             return
         if clock.monotonic() > deadline:
             raise ControlError(
-                "Less than half of the other nodes have all changes that this one has; it stays "
-                "until they do."
+                "Less than half of the other nodes have all of this node's changes; this node "
+                "stays until they do."
             )
         clock.sleep(LOOK_SECONDS)
 

@@ -99,9 +99,12 @@ class PlanQuerySerializer(Serializer):
     """A membership change to preview; without one, the current placement."""
 
     node = serializers.CharField(required=False, help_text="Name of a member.")
-    leaving = serializers.BooleanField(default=False, help_text="As if it left.")
+    leaving = serializers.BooleanField(default=False, help_text="Preview as if the node had left.")
     weight = serializers.FloatField(
-        required=False, min_value=0, max_value=999, help_text="As if it had this weight."
+        required=False,
+        min_value=0,
+        max_value=999,
+        help_text=("Preview as if the node had this weight."),
     )
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:

@@ -40,7 +40,9 @@ def copy_out(progress: LeaveProgress) -> None:
     if not _staying():
         return
     job = HealingJob.objects.filter(kind=JobKind.DRAIN, state__in=OPEN_STATES).first()
-    job = job or start_local(JobKind.DRAIN, "this node leaves", fields=walk.totals(JobKind.DRAIN))
+    job = job or start_local(
+        JobKind.DRAIN, "this node is leaving", fields=walk.totals(JobKind.DRAIN)
+    )
     deadline, seen = clock.monotonic() + STALL_SECONDS_MAX, -1
     while job.state == JobState.RUNNING:
         turns.work_on(job, TURN_SECONDS)
@@ -51,8 +53,8 @@ def copy_out(progress: LeaveProgress) -> None:
         if job.state == JobState.RUNNING and clock.monotonic() > deadline:
             raise ControlError(
                 f"Objects are still being copied to other nodes: {job.done_bodies} of "
-                f"{job.total_bodies} are done. The node stays and keeps copying; leave again later."
-                + (f" {job.last_error}" if job.last_error else "")
+                f"{job.total_bodies} are done. The node stays and keeps copying; try to leave "
+                "again later." + (f" {job.last_error}" if job.last_error else "")
             )
         clock.sleep(PAUSE_SECONDS)
     if job.state != JobState.DONE:

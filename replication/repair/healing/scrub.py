@@ -149,7 +149,9 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
     read the only copy: it may succeed later.
     """
     if not reading.is_certain and not _is_elsewhere(sha256, reading):
-        logger.error("the body %s stays, no other node has it: %s", sha256, reading.problem)
+        logger.error(
+            "keeping the body %s because no other node has it: %s", sha256, reading.problem
+        )
         return False
     if reading.inode:
         path = body_upkeep.quarantine_file(sha256, inode=reading.inode, now_ms=clock.now_ms())

@@ -41,7 +41,7 @@ WORKERS = 4
 PER_SOURCE_MAX = 2
 ATTEMPTS_MAX = 10
 LOOK_SECONDS = 0.5
-NO_SOURCE = "no node that answers has it"
+NO_SOURCE = "no reachable node has it"
 Targets = Callable[[str], Sequence[str]]
 # At most `PER_SOURCE_MAX` transfers from one node at a time.
 Slots = Mapping[str, threading.Semaphore]

@@ -77,7 +77,7 @@ def fetch_known_missing(turn: Turn[HealingJob]) -> None:
 
 def _lost_message() -> str:
     count = transfers.lost()
-    return f"Objects without a copy on any node that answers: {count}." if count else ""
+    return f"Objects without a copy on any reachable node: {count}." if count else ""
 
 
 def next_page(job: HealingJob) -> list[Entry]:
@@ -118,7 +118,7 @@ def _check_bodies(turn: Turn[HealingJob], named: Sequence[Body], *, is_urgent: b
     if missing:
         transfers.note_missing(missing, is_urgent=is_urgent)
     suspects = [(*body, 0) for body, verdict in verdicts if verdict == Verdict.CHECK]
-    bodies.note_damage(ItemKind.CHECK, suspects, why="it has a wrong size")
+    bodies.note_damage(ItemKind.CHECK, suspects, why="it has the wrong size")
     misplaced = [body for body, verdict in verdicts if verdict == Verdict.OFFER]
     if misplaced and not is_urgent:
         transfers.move_away(turn, misplaced)

@@ -61,7 +61,7 @@ def test_leave_and_join(seeded, ticker, state_of, monkeypatch):
 
     said = _run("leave")
     assert said.endswith(
-        "No worker is running: this command carries out the leave.\n"
+        "No worker is running, so this command removes the node itself.\n"
         "node-1 has left. Informed nodes: node-2.\n"
     )
     assert "node-1 is starting" in _run("join")

@@ -159,7 +159,7 @@ def test_nodes_with_new_disks_that_wait_for_each_other_can_be_removed(seeded, ne
     views.receive_gossip("node-2", {"records": [waits.to_json()]})
     assert Node.objects.get(node_id="node-2").liveness == Liveness.ALIVE
 
-    with pytest.raises(ClusterConflict, match="Let it leave by itself"):
+    with pytest.raises(ClusterConflict, match="Make it leave the cluster from its own admin"):
         leaving.remove("node-3")
     leaving.remove("node-2", is_forced=True)
 

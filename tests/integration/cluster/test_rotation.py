@@ -74,7 +74,7 @@ def test_the_secret_is_replaced_from_the_page_of_nodes_and_by_rest(seeded, clien
     page = reverse("admin:cluster_node_changelist")
     chosen = {"action": "replace_secret", "_selected_action": [Node.objects.first().pk]}
 
-    assert "It waits for node-1, node-2" in client.post(page, chosen, follow=True).content.decode()
+    assert "Waiting for node-1, node-2" in client.post(page, chosen, follow=True).content.decode()
     found = client.get("/api/cluster/secret").json()
     assert found["made_by"] == "root on node-1"
     assert client.post("/api/cluster/secret").status_code == 409

@@ -89,7 +89,7 @@ def test_a_node_waits_and_keeps_what_it_is_given(member, settings, tmp_path):
     assert SECRET not in path.read_text()
     assert not (tmp_path / token_join.KEY_FILE_NAME).exists()
     assert "fingerprint" in said[0]
-    assert [line for line in said if "Waits for approval" in line] == [token_join.WAITS]
+    assert [line for line in said if "Waiting for approval" in line] == [token_join.WAITS]
     assert said[-1] == "Joined us-east-1, approved by ann on node-2."
 
 
@@ -192,7 +192,7 @@ def test_a_node_that_cannot_join_by_a_token_is_told_before_it_asks(member, setti
     settings.RS3GW_CLUSTER_ENABLED = False
     joining.start()
     assert Node.objects.filter(is_self=True).exists()
-    with pytest.raises(ClusterConflict, match="used alone"):
+    with pytest.raises(ClusterConflict, match="run standalone"):
         enter()
 
     settings.RS3GW_CLUSTER_SECRET = SECRET

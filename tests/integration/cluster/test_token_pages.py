@@ -65,7 +65,7 @@ def test_a_waiting_node_is_approved_in_the_admin(seeded, browser):
     new.ask()
 
     page = browser.get(reverse(LIST)).content.decode()
-    assert "Waits for approval" in page
+    assert "Waiting for approval" in page
     assert JoinToken.objects.get().fingerprint in page
     assert _act(browser, "approve") == ["Approved new-1. It joins within a few seconds."]
     assert "sealed" in new.ask().json()

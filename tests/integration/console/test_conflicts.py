@@ -91,7 +91,7 @@ def test_the_page_shows_what_differs_and_takes_the_decision(console, conflict, b
     assert b"photos" in console.get(PAGE).content
     page = console.get(f"{PAGE}{record.pk}/change/?text=1").content.decode()
     assert "node-1 and node-2 wrote this object 1.0 s apart" in page
-    assert "colour=red" in page and "Both hold the same text." in page
+    assert "colour=red" in page and "Both versions contain the same text." in page
     assert page.count("(differs)") == 4
     write = str(record.values.first())
     console.post(f"{PAGE}{record.pk}/keep/", {"write": write, "standing": "True"})
@@ -117,7 +117,7 @@ def test_both_are_kept_and_others_are_decided_alike(console, conflict, bucket):
     assert b"Choose one of the" in console.post(f"{path}keep/", broken, follow=True).content
     form = {"write": "both", "standing": "True", "others_to": "a/1.other"}
     said = console.post(f"{path}keep/", {**form, "similar": "1", "scope": "a/"}, follow=True)
-    assert b"1 more decided alike" in said.content
+    assert b"1 more decided by the rule" in said.content
     assert selectors.find_entry(bucket, "a/1").headers.metadata == {"colour": "red"}
     for key in ("a/1.other", "a/2.conflict-other"):
         assert selectors.find_entry(bucket, key).headers.metadata == {}
@@ -128,7 +128,7 @@ def test_texts_are_compared_and_a_decision_undone_by_rest(api, conflict, bucket)
     path = f"/api/conflicts/{conflict().identity}"
     writes = [write["write"] for write in api.get(path).json()["writes"]]
     told = api.get(f"{path}/difference?write={writes[0]}&other={writes[1]}").json()
-    assert told == {"lines": [], "problem": "Both hold the same text.", "is_cut": False}
+    assert told == {"lines": [], "problem": "Both versions contain the same text.", "is_cut": False}
     assert send(api, "post", f"{path}/undo/", {}).status_code == 409
     send(api, "post", f"{path}/keep/", {"write": writes[0]})
     assert send(api, "post", f"{path}/undo/", {}).status_code == 200
@@ -143,7 +143,7 @@ def test_the_list_settles_what_was_chosen(console, conflict):
 
 def test_the_strategy_is_on_the_page_of_the_bucket(console, bucket):
     path = f"/admin/storage/bucket/{bucket.pk}/change/"
-    assert b"in force on 1 of 1 nodes" in console.get(path).content
+    assert b"in effect on 1 of 1 nodes" in console.get(path).content
     form = {"write": "", "read": "local", "degrade_after_seconds": 0}
     wrong = {**form, "conflict_resolution": "custom", "conflict_resolver": "import os"}
     assert b"not a preference" in console.post(path, wrong).content

@@ -41,7 +41,7 @@ def test_a_link_is_forced_and_freed_on_its_page(console, refused):
     act(console, refused, "free")
     refused.refresh_from_db()
     assert refused.force == ""
-    assert "Give 1 to 10080" in act(console, refused, "force_open", minutes="0").content.decode()
+    assert "Enter 1 to 10080" in act(console, refused, "force_open", minutes="0").content.decode()
 
 
 def test_links_are_listed_and_forced_by_rest(console, refused):

@@ -130,7 +130,7 @@ def test_a_node_that_is_no_member_yet_says_whom_it_waits_for(client, node, monke
     answer = client.get("/healthz/ready")
 
     assert answer.status_code == 503
-    assert answer.content.startswith(b"joining: It waits for node-2: changes that were confirmed")
+    assert answer.content.startswith(b"joining: It waits for node-2, which may have the only copy")
 
 
 @pytest.mark.parametrize("state", [NodeState.JOINING, NodeState.LEAVING])

@@ -126,7 +126,7 @@ def test_a_failed_node_is_removed_and_a_living_one_is_not(members, console, put_
     console.post(url)
     assert RemovedNode.objects.get().removed_by.startswith("olga")
     console.post(reverse("admin:node-step", args=["node-2", "remove"]))
-    assert "only a node that failed" in console.get(reverse("admin:nodes")).content.decode()
+    assert "only a failed node" in console.get(reverse("admin:nodes")).content.decode()
     refused = console.get("/api/cluster/nodes/node-2/effects", {"step": "remove"})
     assert refused.status_code == 400
     assert console.get(reverse("admin:node-step", args=["node-2", "melt"])).status_code == 404

@@ -106,7 +106,7 @@ def test_the_commands_say_the_same(objects, region, capsys):
     assert json.loads(capsys.readouterr().out)["objects"] == 3
     call_command("outage", "--node", "node-1")
     assert "no majority" in capsys.readouterr().out
-    with pytest.raises(CommandError, match="no region mars. Known are: eu-west-1"):
+    with pytest.raises(CommandError, match="no region mars. Known regions: eu-west-1"):
         call_command("what_if", "photos", "mars")
     with pytest.raises(CommandError, match="not a filter"):
         call_command("what_if", "photos", "eu-west-1", "--filter", '{"x": 1}')

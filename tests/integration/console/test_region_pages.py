@@ -29,7 +29,7 @@ def found(monkeypatch):
     asked = []
     outcome = Check(
         name="versioning",
-        title="Versions of objects",
+        title="Object versions",
         verdict=Verdict.WARNING,
         found="off",
         meaning="The newest state is there, and none before it.",
@@ -62,7 +62,7 @@ def test_a_region_is_saved_after_its_test_was_seen(console, found):
     assert "Connected archive" in saved.content.decode()
     assert ReplicationRegion.objects.get().last_test.checks[0]["found"] == "off"
     taken = console.post(url, FORM).content.decode()
-    assert "There is a region archive already" in taken
+    assert "The region archive already exists" in taken
 
 
 def test_a_region_is_tried_by_rest(console, found):

@@ -28,7 +28,7 @@ def traced(bucket, region, put_object, monkeypatch):
 def test_the_page_says_why_and_offers_a_copy(console, traced):
     assert b"Enter a bucket and a key" in console.get("/admin/trace/").content
     page = console.get(traced).content.decode()
-    assert "Not in eu-west-1, because the rule leaves it out: the rule is off" in page
+    assert "Not in eu-west-1, because the rule excludes it: the rule is off" in page
     assert "&lt;b&gt;" in page and "<b>" not in page
     assert "Open rule" in page and "Copy it there once" in page
     form = {"bucket": "photos", "key": KEY, "copy": "eu-west-1"}
@@ -108,6 +108,6 @@ def test_events_cost_the_same_however_many_there_are(console, make_events, park,
     assert "Give up all 202" in changes and "The newest 50 of 202" in changes
     form = {"cause": "other", "kind": "member", "destination": "node-2", "state": "parked"}
     said = console.post("/admin/events/settle/", {**form, "skip": "all"}, follow=True)
-    assert b"Say why" in said.content
+    assert b"Enter why" in said.content
     console.post("/admin/events/settle/", {**form, "skip": "all", "reason": "old"})
     assert Delivery.objects.filter(state="skipped", reason="olga: old").count() == 202

@@ -260,7 +260,7 @@ def test_what_cannot_be_done_is_refused(sites, west, monkeypatch):
         sites.promote(WEST)
     options = {"destination_bucket": "copies", "transforms": ({"kind": "prefix", "to": "b/"},)}
     region_writes.save_rule(name="renames", bucket="photos", region=west, **options)
-    with pytest.raises(ControlError, match="cannot be turned round"):
+    with pytest.raises(ControlError, match="cannot be reversed"):
         sites.promote(WEST, force=True)
     monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
     with pytest.raises(ControlError, match="Upgrade node-2"):
@@ -279,7 +279,7 @@ def test_a_region_has_a_say_only_about_common_buckets_and_only_by_agreement(site
     for wrong in ({"at_ms": "1"}, {"at_ms": 2**52}, {"main": "ap-1"}, {"phase": "x"}):
         with pytest.raises(PeerError, match="invalid"):
             tell(**wrong)
-    with pytest.raises(ControlError, match="no bucket of this drill"):
+    with pytest.raises(ControlError, match="no bucket for this drill"):
         drill_buckets.answer(WEST, "photos", "remove")
     sites.share(EAST, [])
     with pytest.raises(PeerError, match="has not agreed"):
@@ -296,7 +296,7 @@ def test_a_bucket_of_which_nothing_has_arrived_is_not_copied_back(sites, west):
     sites.regions.is_down = True
     with pytest.raises(ControlError, match="report may be incomplete"):
         sites.promote(WEST)
-    with pytest.raises(ControlError, match="Nothing of it has arrived"):
+    with pytest.raises(ControlError, match="No data for this bucket has arrived"):
         sites.promote(WEST, force=True)
 
 

@@ -83,7 +83,7 @@ def test_the_admin_and_the_api_test_a_region_and_show_the_outcome(far, operator)
     url = reverse("admin:replication_replicationregion_test", args=[region().pk])
     assert operator.get(url).status_code == 405
     shown = operator.post(url, follow=True).content.decode()
-    assert "Uploads in parts" in shown and "UTC" in shown
+    assert "Multipart uploads" in shown and "UTC" in shown
     listed = operator.get(reverse("admin:replication_replicationregion_changelist"))
     assert "With limits" in listed.content.decode()
     answer = operator.post("/api/regions/far/test/").json()

@@ -70,7 +70,7 @@ def test_the_connection_test_finds_out_what_a_provider_can_do(connect, name):
     found = {check["name"]: check for check in test.checks}
     assert "failed" not in {check["verdict"] for check in test.checks}, test.checks
     assert found["tags"]["verdict"] == ("ok" if provider.has_tagging else "warning")
-    assert (provider.location or "can be made") in found["bucket"]["found"]
+    assert (provider.location or "can be created") in found["bucket"]["found"]
     now = known(far)
     assert (now.tags, now.versioning) == (provider.has_tagging, provider.has_versioning)
     assert now.sha256 == (name != "B2")

@@ -45,7 +45,7 @@ def test_an_object_that_is_stored_otherwise_is_sent_until_it_is_right(connect, p
     far.send()
     [(state, reason)] = far.waiting()
     assert state == "retry", reason
-    assert "other bytes" in reason
+    assert "different data" in reason
     retry(far)
     assert [state for state, _ in far.waiting()] == ["retry"]
     far.server.damage = None

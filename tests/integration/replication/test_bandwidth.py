@@ -102,7 +102,7 @@ def test_a_transfer_that_waits_too_long_ends_and_goes_on_later(lane, rule, monke
     [
         ({"scope": "region", "name": "mars"}, "There is no region 'mars'"),
         ({"scope": "bucket", "name": "mars"}, "There is no bucket 'mars'"),
-        ({"scope": "node", "name": "mars"}, "has no name"),
+        ({"scope": "node", "name": "mars"}, "takes no name"),
         ({"scope": "rule", "name": "photos-to-eu"}, "set in the rule"),
         ({"scope": "moon"}, "one of node, region, bucket, rule"),
         ({"bytes_per_second": 10}, "from 1024"),

@@ -88,7 +88,7 @@ def test_where_a_strategy_is_in_force_is_shown(region, bucket):
     versions.apply_strategies()
     found = conflicts.get_rollout(fresh(bucket))
     assert (found.done, found.waiting) == (("node-1",), ("node-2",))
-    assert str(found) == "in force on 1 of 2 nodes; not yet on node-2"
+    assert str(found) == "in effect on 1 of 2 nodes; not yet on node-2"
 
 
 def test_keeping_a_version_settles_the_conflict_for_everybody(bucket, conflict):

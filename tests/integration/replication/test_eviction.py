@@ -62,7 +62,7 @@ def test_a_member_beyond_a_limit_is_evicted_and_holds_nothing(three, bucket, set
     garbage_collection.enforce_limits()
     row = Eviction.objects.get()
     assert (row.node_id, row.decided_by) == ("node-3", three.own.node_id)
-    assert "changes wait for it" in row.reason
+    assert "changes are waiting for it" in row.reason
     assert not Lane.objects.filter(destination="node-3").exists()
     lanes.ensure_lanes()
     assert not Lane.objects.filter(destination="node-3").exists()

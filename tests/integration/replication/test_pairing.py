@@ -83,7 +83,7 @@ def test_a_token_is_good_for_one_region_and_for_a_time(wire, settings):
     with pytest.raises(ControlError, match="refuses"):
         pairing.join_region(token)
     settings.RS3GW_REGION = HERE
-    with pytest.raises(ControlError, match="made here"):
+    with pytest.raises(ControlError, match="created here"):
         pairing.join_region(token)
     late = PairingToken.from_text(pairing.invite_region(expires_seconds=60))
     assert pairing.invite_secrets(late.invite_id)

@@ -95,7 +95,7 @@ def test_two_keys_never_get_one_name(found, old, new):
 
 
 def test_a_prefix_that_is_taken_from_some_keys_only_is_refused():
-    with pytest.raises(BadTransform, match="two keys could get one name"):
+    with pytest.raises(BadTransform, match="two keys could map to the same"):
         check_steps([{"kind": "prefix", "from": "a/", "to": ""}], ReplicationFilter.prefix("a"))
 
 

@@ -32,7 +32,11 @@ def test_a_leave_that_takes_the_second_copy_is_counted_and_the_worst_comes_first
         ("warn", "3 buckets drop from 2 copies of each object to a single copy."),
         ("warn", "A majority is then 2 of 2: no other node may fail."),
         ("info", "12.0 GiB move to the others first, about 4 min."),
-        ("ok", "a leaves when the others have all its data. Until then you can resume it."),
+        (
+            "ok",
+            "a leaves when the other nodes have all its data. Until then you can cancel the "
+            "leave by resuming the node.",
+        ),
     ]
 
 
@@ -47,7 +51,7 @@ def test_a_removal_says_what_goes_with_the_disk():
     )
     texts = [text for tone, text in said(Step.REMOVE, lost) if tone == "bad"]
     assert texts == [
-        "120 changes exist on its disk only.",
+        "120 changes exist only on this node's disk.",
         "1 body (2.0 KiB) cannot be read: no node that answers has a copy.",
         "A majority is then 2 of 3, and only 1 answers: quorum writes are refused.",
     ]

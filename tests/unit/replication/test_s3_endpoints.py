@@ -101,7 +101,7 @@ def test_a_range_is_read_again_from_wherever_one_likes():
 
 
 def test_an_object_that_ends_too_early_is_an_error_and_no_short_copy():
-    with pytest.raises(OSError, match="ended before its size"):
+    with pytest.raises(OSError, match="is shorter than its size"):
         reader(start=len(DATA) - 5, size=10).read()
 
 

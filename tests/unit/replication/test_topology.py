@@ -29,7 +29,7 @@ def test_a_hub_reaches_everybody_when_it_forwards():
 
 def test_a_missing_edge_of_a_mesh_is_named():
     edges = [edge for edge in mesh(A, B, C) if (edge.source, edge.target) != (B, A)]
-    (text,) = [text for text in warnings(edges) if "does not come back" in text]
+    (text,) = [text for text in warnings(edges) if "are not copied back" in text]
     assert text.startswith("photos in a is copied to photos in b")
 
 

@@ -31,8 +31,8 @@ def say(members=THREE, west=None, leg=None, problem=""):
 
 def test_what_waits_is_named_with_its_reason():
     assert say(west=OLD, leg=RESTS) == (
-        "On 3 of 3 nodes. eu-west-1 has the version before this one; the newest has waited for "
-        "12 s: the link is not retried until 10:31:05 UTC (No route)."
+        "On 3 of 3 nodes. eu-west-1 has the version before this one; the newest version has "
+        "waited for 12 s: the link is not retried until 10:31:05 UTC (No route)."
     )
 
 
@@ -40,13 +40,25 @@ def test_what_waits_is_named_with_its_reason():
     ("west", "leg", "said"),
     [
         (NEW, None, "eu-west-1 has it."),
-        (OLDEST, Leg(state=LegState.WAITING), "has an older one; the newest has waited for 12 s."),
+        (
+            OLDEST,
+            Leg(state=LegState.WAITING),
+            "has an older one; the newest version has waited for 12 s.",
+        ),
         (served(4, age_seconds=0), None, "has a newer version, which was written elsewhere."),
-        (None, Leg(state=LegState.PARKED, reason="clock."), "the newest needs an operator: clock."),
+        (
+            None,
+            Leg(state=LegState.PARKED, reason="clock."),
+            "the newest version needs an operator: clock.",
+        ),
         (None, Leg(state=LegState.SKIPPED, reason="olga: old"), "was given up: olga: old."),
-        (served(4, ServedKind.DELETED, age_seconds=0), None, "It was deleted in eu-west-1 since."),
+        (
+            served(4, ServedKind.DELETED, age_seconds=0),
+            None,
+            "It has since been deleted in eu-west-1.",
+        ),
         (None, Leg(state=LegState.DELIVERED), "not reached every node yet or was deleted since."),
-        (None, None, "does not have it; no rule sends the newest there."),
+        (None, None, "does not have it; no rule sends the newest version there."),
     ],
 )
 def test_each_region_gets_a_sentence(west, leg, said):
@@ -56,11 +68,11 @@ def test_each_region_gets_a_sentence(west, leg, said):
 def test_a_region_that_says_nothing_may_have_it():
     delivered = Leg(state=LegState.DELIVERED)
     assert say(problem="silent", leg=delivered).endswith(
-        "eu-west-1 does not answer; the newest was delivered there."
+        "eu-west-1 does not answer; the newest version was delivered there."
     )
     stranger = Answer(name="minio", problem="of another make", can_answer=False)
     said = verdict(THREE, [stranger], known=[NEW], legs={"minio": RESTS}, now_ms=NOW_MS)
-    assert "minio cannot be asked; the newest has waited for 12 s" in said
+    assert "minio cannot be asked; the newest version has waited for 12 s" in said
 
 
 def test_members_that_lack_it_or_are_silent_are_named():

@@ -74,7 +74,7 @@ def story(west=None, leg=None, *, rules=(), members=None, problem=""):
             None,
             Leg(state=LegState.NOT_MEANT),
             [rule(is_chosen=False, reason="the tag tier is not 'premium'")],
-            "Not in eu-west-1, because the rule leaves it out: the tag tier is not 'premium'",
+            "Not in eu-west-1, because the rule excludes it: the tag tier is not 'premium'",
             "info",
         ),
         (
