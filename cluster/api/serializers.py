@@ -19,10 +19,10 @@ class NodeSerializer(serializers.Serializer[Any]):
         help_text="`leaving` also for an active node that is about to stop.",
     )
     is_stopping = serializers.BooleanField(
-        help_text=("Whether the node's process was asked to stop.")
+        help_text="Whether the node's process was asked to stop."
     )
     last_seen = serializers.DateTimeField(
-        help_text=("When the answering node last heard from this node.")
+        help_text="When the answering node last heard from this node."
     )
     version = serializers.CharField()
     commit = serializers.CharField(help_text="Source revision of its build; empty if unknown.")
@@ -37,7 +37,7 @@ class NodeSerializer(serializers.Serializer[Any]):
         help_text="Why the node is not a member yet; empty for a member."
     )
     incarnation = serializers.IntegerField(
-        help_text=("Increases with every change to the node's record.")
+        help_text="Increases with every change to the node's record."
     )
     s3_url = serializers.CharField()
     admin_url = serializers.CharField()

@@ -39,7 +39,7 @@ def start(order: Order, reason: str, *, author: str = "", is_anew: bool = False)
     kinds[order.kind].check(order)
     previous = CopyJob.objects.filter(name=order.name).first()
     if previous is not None and previous.is_open and not is_anew:
-        raise ControlError(f"{previous} is under way already. Cancel it, or wait for its end.")
+        raise ControlError(f"{previous} is already running. Cancel it, or wait until it ends.")
     value = {
         "kind": str(order.kind),
         "region": order.region,

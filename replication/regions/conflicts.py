@@ -209,7 +209,7 @@ def _copy_value(entry: Entry, bucket: Bucket, key: str) -> None:
 
     def must_be_free(current: Entry | None) -> None:
         if current is not None:
-            raise ControlError(f"{bucket.name}/{key} exists already. Give another key.")
+            raise ControlError(f"{bucket.name}/{key} already exists. Give another key.")
 
     must_be_free(selectors.find_entry(bucket, key))
     _require_bodies(entry)

@@ -56,13 +56,13 @@ def _decide(hold: DeleteHold, decision: HoldState, author: str) -> None:
     """Release or reject held deletes, from any node.
 
     Raises:
-        ControlError: Nothing is held any more, or somebody has decided already.
+        ControlError: Nothing is held any more, or somebody has already decided.
     """
     hold.refresh_from_db()
     if hold.state != HoldState.HELD or hold.held_since is None:
         raise ControlError(f"No deletes of {hold} are held now.")
     if hold.decision:
-        raise ControlError(f"{hold.decided_by} decided already; {hold.node_id} carries it out.")
+        raise ControlError(f"{hold.decided_by} has already decided; {hold.node_id} carries it out.")
     since_ms = round(hold.held_since.timestamp() * 1000)
     value = {"since_ms": since_ms, "decision": decision, "author": author}
     put_register(scope=DECISION_SCOPE, name=hold.name, value=value, author=author)

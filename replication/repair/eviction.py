@@ -268,7 +268,7 @@ def accept_quarantined(row: QuarantinedVersion, *, author: str) -> None:
     """Write an object from quarantine again, as a new write of this node.
 
     Raises:
-        ControlError: It was decided already, its bucket is gone, or the key is in use by now.
+        ControlError: It was already decided, its bucket is gone, or the key is in use by now.
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
     event = ReplicationEvent.from_wire(row.entry)
@@ -299,7 +299,7 @@ def _target_bucket(row: QuarantinedVersion) -> Bucket:
     values = rows.read_siblings(bucket.pk, row.key)
     if any(v.version_id == row.version_id and not v.is_tombstone for v in values):
         raise ControlError(
-            f"{row.bucket}/{row.key} exists by now. Delete that object first, or discard this one."
+            f"{row.bucket}/{row.key} exists again. Delete that object first, or discard this one."
         )
     return bucket
 
@@ -312,5 +312,5 @@ def discard_quarantined(row: QuarantinedVersion, *, author: str) -> None:
 def _decide(row: QuarantinedVersion, outcome: QuarantineOutcome, author: str) -> None:
     open_rows = QuarantinedVersion.objects.filter(pk=row.pk, outcome=QuarantineOutcome.OPEN)
     if not open_rows.update(outcome=outcome, decided_by=author, decided_at=clock.utcnow()):
-        raise ControlError(f"{row} was decided already.")
+        raise ControlError(f"{row} was already decided.")
     KeptBody.objects.filter(holder=returned_members.holder_of(row)).delete()

@@ -117,7 +117,7 @@ def create_file(
         name = f"{identity.load().node_id}-{clock.utcnow():%Y%m%dT%H%M%SZ}{SUFFIX}"
         target = target / name
     if target.exists():
-        raise BackupError(f"{target} exists already. Choose another name.")
+        raise BackupError(f"{target} already exists. Choose another name.")
     partial = target.with_name(f"{target.name}.partial")
     try:
         with open(partial, "wb", opener=_private) as file:

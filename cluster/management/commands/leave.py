@@ -20,7 +20,7 @@ class Command(ReportCommand):
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         choice = parser.add_mutually_exclusive_group()
         choice.add_argument(
-            "--no-wait", action="store_true", help=("do not wait until the node has left")
+            "--no-wait", action="store_true", help="do not wait until the node has left"
         )
         choice.add_argument("--cancel", action="store_true", help="cancel a leave")
 

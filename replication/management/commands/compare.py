@@ -30,7 +30,7 @@ class Command(ReportCommand):
         parser.add_argument("--all", action="store_true", help="compare with every node (default)")
         parser.add_argument("--bucket", default="", help="only this bucket")
         parser.add_argument(
-            "--repair", action="store_true", help=("copy what is missing to each side")
+            "--repair", action="store_true", help="copy what is missing to each side"
         )
         parser.add_argument("--dry-run", action="store_true", help="repair nothing (default)")
         add_json(parser)

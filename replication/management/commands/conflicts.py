@@ -31,7 +31,7 @@ class Command(ReportCommand):
         show.add_argument("conflict", help="the conflict's name, or its first characters")
         resolve = commands.add_parser("resolve", help="decide one conflict, or many in a bucket")
         resolve.add_argument(
-            "conflict", nargs="?", default="", help=("the conflict's name; or use --bucket")
+            "conflict", nargs="?", default="", help="the conflict's name; or use --bucket"
         )
         resolve.add_argument("--keep", default="newest", help="a write, or a rule such as largest")
         resolve.add_argument(

@@ -34,19 +34,19 @@ class Command(ReportCommand):
         parser.add_argument(
             "value",
             nargs="?",
-            help=("for show: a drill's name; for schedule: an interval such as 7d, or 0 for never"),
+            help="for show: a drill's name; for schedule: an interval such as 7d, or 0 for never",
         )
         parser.add_argument(
             "--other-region",
             default="",
-            help=("required if fail-over is agreed with several regions"),
+            help="required if fail-over is agreed with several regions",
         )
         for target in ("rpo", "rto"):
             parser.add_argument(
                 f"--{target}-seconds",
                 type=int,
                 default=0,
-                help=("for schedule: a drill fails if it exceeds this target"),
+                help="for schedule: a drill fails if it exceeds this target",
             )
         add_json(parser)
 

@@ -33,7 +33,7 @@ class Command(ReportCommand):
         parser.add_argument(
             "--other-region",
             default="",
-            help=("required if fail-over is agreed with several regions"),
+            help="required if fail-over is agreed with several regions",
         )
         parser.add_argument(
             "--buckets", type=lambda text: text.split(","), default=[], help="only these: a,b"
@@ -41,7 +41,7 @@ class Command(ReportCommand):
         parser.add_argument(
             "--force",
             action="store_true",
-            help=("switch immediately and accept that writes may be lost"),
+            help="switch immediately and accept that writes may be lost",
         )
         parser.add_argument(
             "--hold-seconds", type=int, default=HOLD_SECONDS, help="longest time to hold writes"

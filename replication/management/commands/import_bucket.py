@@ -43,7 +43,7 @@ class Command(ReportCommand):
         start.add_argument("bucket", help="the bucket's name in this region")
         start.add_argument("--from", dest="region", required=True, help="name of the S3 region")
         start.add_argument(
-            "--source-bucket", default="", help=("the bucket's name at the source, if it differs")
+            "--source-bucket", default="", help="the bucket's name at the source, if it differs"
         )
         start.add_argument("--versions", action="store_true", help="copy all versions")
         start.add_argument(

@@ -27,7 +27,7 @@ class Command(ReportCommand):
         change = parser.add_mutually_exclusive_group()
         change.add_argument("--leaving", metavar="NODE", help="preview as if this node had left")
         change.add_argument(
-            "--weight", metavar="NODE=WEIGHT", help=("preview as if a node had this weight")
+            "--weight", metavar="NODE=WEIGHT", help="preview as if a node had this weight"
         )
         add_json(parser)
 

@@ -35,7 +35,7 @@ class Command(ReportCommand):
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         parser.add_argument(
-            "--now", action="store_true", help=("check in this process, at full speed")
+            "--now", action="store_true", help="check in this process, at full speed"
         )
         parser.add_argument(
             "--give-up-entries",

@@ -28,7 +28,7 @@ class ImportOptionsSerializer(Serializer):
     has_versions = serializers.BooleanField(default=False, help_text="Import all versions.")
     reads_through = serializers.BooleanField(
         default=True,
-        help_text=("Fetch an object that has not been imported yet when a client asks for it."),
+        help_text="Fetch an object that has not been imported yet when a client asks for it.",
     )
     bytes_per_second = serializers.IntegerField(
         default=0, min_value=0, max_value=2**50, help_text="0 for no limit."
@@ -40,7 +40,7 @@ class ImportOrderSerializer(ImportOptionsSerializer):
 
     bucket = serializers.CharField(max_length=63, help_text="Name of the bucket in this region.")
     region = serializers.CharField(
-        max_length=63, help_text=("Name of the S3 region that has the source bucket.")
+        max_length=63, help_text="Name of the S3 region that has the source bucket."
     )
 
 

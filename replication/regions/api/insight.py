@@ -47,7 +47,7 @@ class DraftSerializer(RulePreviewSerializer):  # type: ignore[valid-type,misc]
         allow_blank=True, help_text="Which objects the rule selects; empty for all."
     )
     notes = serializers.ListField(
-        child=serializers.CharField(), help_text=("What else the rule does.")
+        child=serializers.CharField(), help_text="What else the rule does."
     )
     tried = TrialSerializer(allow_null=True)
     calls = CallsSerializer()
@@ -127,7 +127,7 @@ class LinkTruthSerializer(Serializer):
     reasons = serializers.ListField(
         child=serializers.CharField(),
         source="truth.reasons",
-        help_text=("Why the destination is not in sync."),
+        help_text="Why the destination is not in sync.",
     )
     evidence = EvidenceSerializer()
 

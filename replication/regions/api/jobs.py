@@ -70,13 +70,13 @@ class OrderSerializer(Serializer):
         max_length=63,
         default="",
         allow_blank=True,
-        help_text=("Empty for all buckets that have rules."),
+        help_text="Empty for all buckets that have rules.",
     )
     rule = serializers.CharField(
         max_length=63,
         default="",
         allow_blank=True,
-        help_text=("For a backfill: the name of the rule."),
+        help_text="For a backfill: the name of the rule.",
     )
     is_dry_run = serializers.BooleanField(default=False, help_text="Change nothing.")
 

@@ -225,7 +225,7 @@ class TriedRegionSerializer(Serializer):
         default="",
         allow_blank=True,
         max_length=63,
-        help_text=("A bucket in that region to use for the test."),
+        help_text="A bucket in that region to use for the test.",
     )
 
 

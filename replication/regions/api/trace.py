@@ -22,7 +22,7 @@ class TraceQuerySerializer(Serializer):
         max_length=64,
         required=False,
         default=None,
-        help_text=("Defaults to the version that readers get."),
+        help_text="Defaults to the version that readers get.",
     )
 
 
@@ -65,7 +65,7 @@ class TracedMemberSerializer(TracedPlaceSerializer):
     """The object's state on a node of this region."""
 
     should_hold = serializers.BooleanField(
-        help_text=("Whether placement assigns the object's data to this node.")
+        help_text="Whether placement assigns the object's data to this node."
     )
     bodies = BodyCountSerializer()
 
@@ -84,7 +84,7 @@ class TracedDestinationSerializer(Serializer):
     attempts = serializers.IntegerField()
     reason = serializers.CharField()
     cause = serializers.CharField(
-        help_text=("The cause as /api/failures/ names it; empty if no delivery failed.")
+        help_text="The cause as /api/failures/ names it; empty if no delivery failed."
     )
     next_attempt_at = serializers.DateTimeField(allow_null=True)
     failed_at = serializers.DateTimeField(allow_null=True)

@@ -58,12 +58,12 @@ class ScheduleForm(forms.Form):
     rpo_seconds = DurationField(
         label="RPO target",
         required=False,
-        help_text=("A drill fails if writes older than this are missing."),
+        help_text="A drill fails if writes older than this are missing.",
     )
     rto_seconds = DurationField(
         label="RTO target",
         required=False,
-        help_text=("A drill fails if switching takes longer than this."),
+        help_text="A drill fails if switching takes longer than this.",
     )
 
 

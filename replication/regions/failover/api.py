@@ -42,7 +42,7 @@ class OtherRegionSerializer(Serializer):
     """The region that a fail-over or drill is with."""
 
     other_region = serializers.CharField(
-        default="", help_text=("Required if fail-over is agreed with several regions.")
+        default="", help_text="Required if fail-over is agreed with several regions."
     )
 
     def validate_other_region(self, name: str) -> str:

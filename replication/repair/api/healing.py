@@ -104,7 +104,7 @@ class PlanQuerySerializer(Serializer):
         required=False,
         min_value=0,
         max_value=999,
-        help_text=("Preview as if the node had this weight."),
+        help_text="Preview as if the node had this weight.",
     )
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:

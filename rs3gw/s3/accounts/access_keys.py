@@ -48,7 +48,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
     if problem := checks.access_key_id_problem(key_id) or checks.secret_key_problem(secret):
         raise AccessKeyError(problem)
     if AccessKey.objects.filter(access_key_id=key_id).exists():
-        raise AccessKeyError(f"The access key {key_id} exists already.")
+        raise AccessKeyError(f"The access key {key_id} already exists.")
     value = {
         "name": name,
         **_owner_fields(owner, policy),

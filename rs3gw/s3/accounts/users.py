@@ -147,7 +147,7 @@ def create_user(
     account = account_id or wanted
     with change_lock():
         if wanted == checks.ROOT or S3User.objects.filter(user_id=wanted).exists():
-            raise UserConflict(f"The user {wanted} exists already.")
+            raise UserConflict(f"The user {wanted} already exists.")
         if account != wanted:
             _check_account(wanted, account)
         value = {

@@ -138,5 +138,5 @@ def new_folder(request: HttpRequest) -> HttpResponse:
         messages.warning(request, error.message)
     except Rs3gwError as error:
         is_there = error.code == "PreconditionFailed"
-        messages.error(request, "This folder exists already." if is_there else error.message)
+        messages.error(request, "This folder already exists." if is_there else error.message)
     return HttpResponseRedirect(address("browse", bucket=bucket.name, prefix=key))

@@ -181,7 +181,7 @@ def _move(request: HttpRequest, chosen: Selection, to: dict[str, str], count: in
     moves = [(entry, to_prefix + entry.key[len(chosen.prefix) :]) for entry in chosen.entries()]
     for _, key in moves:
         if selectors.find_entry(target, key):
-            raise Rs3gwError(f"Nothing was moved: {key} exists already. Choose another name.")
+            raise Rs3gwError(f"Nothing was moved: {key} already exists. Choose another name.")
     for entry, key in moves:
         moving.move_object(bucket, entry, target, key, started_at=clock.utcnow())
     messages.success(request, f"Moved {len(moves)} object{'' if len(moves) == 1 else 's'}.")

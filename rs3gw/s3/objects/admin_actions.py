@@ -93,7 +93,7 @@ def make_folder(*, bucket: Bucket, key: str) -> Entry:
 
 def _refuse_existing(current: Entry | None) -> None:
     if current is not None:
-        raise S3Error("PreconditionFailed", "An object with this key exists already.")
+        raise S3Error("PreconditionFailed", "An object with this key already exists.")
 
 
 def default_lock(bucket: Bucket) -> dict[str, str]:

@@ -87,8 +87,8 @@ def move_object(
         if current is None:
             return
         if current.etag == entry.etag and current.last_modified >= started_at:
-            raise _CopiedAlready("The copy exists already.")
-        raise ControlError("An object with the new name exists already.")
+            raise _CopiedAlready("The copy already exists.")
+        raise ControlError("An object with the new name already exists.")
 
     headers = replace(entry.headers, lock=admin_actions.default_lock(target))
     if target.pk != bucket.pk:

@@ -182,7 +182,7 @@ def test_a_file_is_there_only_when_it_is_whole(node, tmp_path, monkeypatch):
     path, summary = backup.create_file(tmp_path, KEY, has_bodies=True)
     assert path.name.startswith(node.node_id) and path.stat().st_mode & 0o77 == 0
     assert summary.totals.damaged == 0
-    with pytest.raises(BackupError, match="exists already"):
+    with pytest.raises(BackupError, match="already exists"):
         backup.create_file(path, KEY, has_bodies=True)
     entry = selectors.find_entry(Bucket.objects.get(name="photos"), "k")
     blobs.file_path(entry.sha256).write_bytes(b"rotten")

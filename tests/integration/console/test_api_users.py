@@ -153,5 +153,5 @@ def test_a_key_is_made_for_a_user_with_a_given_id_and_secret(api, alice):
     assert made.json()["secret_key"] == " s e c r e t "
     assert made.json()["access_key_id"] == "ALICE.KEY-1"
     assert (again.status_code, orphan.status_code, short.status_code) == (400, 404, 400)
-    assert "exists already" in again.json()["message"]
+    assert "already exists" in again.json()["message"]
     assert AccessKey.objects.get().owner == "alice"

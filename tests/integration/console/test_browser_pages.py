@@ -103,7 +103,7 @@ def test_a_folder_is_made_and_deleted_with_all_in_it(versioned, put_object, cons
     console.post(at("new-folder", bucket="photos", prefix="2026/"), {"name": "may"})
     put_object(versioned, "2026/may/a.jpg")
     again = console.post(at("new-folder", bucket="photos", prefix="2026/"), {"name": "may"})
-    assert "This folder exists already" in console.get(again["Location"]).content.decode()
+    assert "This folder already exists" in console.get(again["Location"]).content.decode()
     question = console.post(at("delete-objects", bucket="photos"), {"folder": "2026%2F"})
     assert "2 objects" in question.content.decode()
     chosen = {"object": ["2026%2Fmay%2F", "2026%2Fmay%2Fa.jpg"], "confirmed": "yes"}

@@ -83,7 +83,7 @@ def test_what_is_written_after_the_start_stays(api, s3, monkeypatch):
     answer = api.post("/api/buckets/photos/empty/", "{}", content_type="application/json")
     put(s3, "b")
     twice = api.post("/api/buckets/photos/empty/", "{}", content_type="application/json")
-    assert "under way already" in twice.content.decode()
+    assert "already running" in twice.content.decode()
     job = CopyJob.objects.get(name=answer.json()["name"])
     turns.work_on(job)
     assert [found["Key"] for found in versions_of(s3)] == ["b"]

@@ -82,7 +82,7 @@ def test_orders_that_make_no_sense_are_refused(api, s3):
 
 def test_the_admin_renames_an_object_and_a_folder(console, s3):
     page, to = "/admin/buckets/move/?bucket=photos", {"to_bucket": "photos"}
-    assert "ab exists already" in console.post(page + "&key=a", {**to, "name": "ab"}).text
+    assert "ab already exists" in console.post(page + "&key=a", {**to, "name": "ab"}).text
     console.post(page + "&key=a", {**to, "name": "a2"})
     console.post(page, {**to, "folder": "a%2F", "name": "x", "to_folder": "/old"})
     console.post(page, {**to, "name": "nothing-selected"})

@@ -122,7 +122,7 @@ def test_both_versions_can_be_kept(bucket, conflict):
     conflicts.keep_value(record=record, value=shown, others_to="k (mine)", author="anna")
     assert (body_of(bucket, "k"), body_of(bucket, "k (mine)")) == (b"", b"mine")
     other = conflict("other")
-    with pytest.raises(ControlError, match="exists already"):
+    with pytest.raises(ControlError, match="already exists"):
         conflicts.keep_value(record=other, value=other.values.first(), others_to="k", author="a")
     assert ConflictRecord.objects.get(pk=other.pk).is_standing
 

@@ -313,7 +313,7 @@ def test_a_quarantined_object_is_written_again(three, bucket, member):
     assert (entry.size_bytes, entry.seq > row.seq) == (4, True)
     assert ReplicationEventRecord.objects.filter(key="k").count() == 1
     assert not KeptBody.objects.exists()
-    with pytest.raises(ControlError, match="decided already"):
+    with pytest.raises(ControlError, match="already decided"):
         eviction.accept_quarantined(row, author="olga")
 
 
@@ -322,7 +322,7 @@ def test_a_quarantined_object_replaces_nothing(three, bucket, member):
     reviewed(three)
     three.put(bucket, "k", "newer")
     row = QuarantinedVersion.objects.get()
-    with pytest.raises(ControlError, match="exists by now"):
+    with pytest.raises(ControlError, match="exists again"):
         eviction.accept_quarantined(row, author="olga")
     eviction.discard_quarantined(row, author="olga")
     row.refresh_from_db()

@@ -95,7 +95,7 @@ def _check_same(user: S3User, options: dict[str, Any]) -> None:
             wanted = wanted.lower()
         if wanted is not None and (wanted or user.user_id) != (current or user.user_id):
             raise users.UserConflict(
-                f"The user {user.user_id} exists already, with the {name} {current!r}. "
+                f"The user {user.user_id} already exists, with the {name} {current!r}. "
                 "Change it in the admin or by REST, or give another id."
             )
 
@@ -113,6 +113,6 @@ def _ensure_key(
         raise users.UserConflict(f"The access key {access_key_id} belongs to another user.")
     if secret_key is not None and secret_key != access_keys.secret_of(key):
         raise users.UserConflict(
-            f"The access key {access_key_id} exists already, with another secret."
+            f"The access key {access_key_id} already exists, with another secret."
         )
     return key, None
