@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from replication.log import bandwidth, drain, lanes, large_transfers, throttling
+from replication.log import bandwidth, drain, lane_counters, lanes, large_transfers, throttling
 from replication.models import Lane
 from rs3gw.common import clock
 from tests.integration.replication.test_bandwidth import Clock
@@ -34,7 +34,7 @@ def test_a_large_body_trickles_within_its_limit_and_holds_up_no_small_change(far
     far.client.delete_object(Bucket=far.bucket.name, Key="small")
     far.client.delete_bucket(Bucket=far.bucket.name)
     pauses = []
-    monkeypatch.setattr(throttling.rates, "sent", lambda _, size, waited=0.0: pauses.append(waited))
+    monkeypatch.setattr(lane_counters, "sent", lambda _, size, waited=0.0: pauses.append(waited))
     began = clock.monotonic()
     [waiting] = large_transfers.due()
     large_transfers.carry(*waiting)
@@ -50,7 +50,7 @@ def test_a_body_that_is_halted_is_sent_later_and_its_region_is_not_blamed(far, m
     far.put("large", os.urandom(20 * MIB))
     drain_all()
     monkeypatch.setattr(throttling, "is_stopped", lambda *_: True)
-    monkeypatch.setattr(throttling.rates, "is_due", lambda _: True)
+    monkeypatch.setattr(lane_counters, "is_due", lambda _: True)
     [waiting] = large_transfers.due()
     far.send()
     assert far.head("large") is None

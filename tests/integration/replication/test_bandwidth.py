@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from replication.core.rules import PriorityClass
-from replication.log import bandwidth, throttling
+from replication.log import bandwidth, lane_counters, throttling
 from replication.log.core.traffic_classes import Bound, Traffic
 from replication.log.errors import ControlError
 from replication.log.throttling import Meter
@@ -122,7 +122,7 @@ def test_a_rule_with_a_schedule_that_cannot_be_is_refused(rule):
 
 def test_a_paused_lane_stops_its_own_transfers_but_not_those_of_a_job(lane, monkeypatch):
     Lane.objects.update(state=LaneState.PAUSED)
-    monkeypatch.setattr(throttling.rates, "is_due", lambda _: True)
+    monkeypatch.setattr(lane_counters, "is_due", lambda _: True)
     with pytest.raises(throttling.Halted):
         seconds_for(lane, None, KIB)
 

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster import transport as cluster_transport
-from replication.log import drain, lanes, throttling
+from replication.log import drain, event_log, lanes, throttling
 from replication.log.core.envelope import ItemResult
 from replication.log.core.pacing import Window
 from replication.models import Delivery, Lane
@@ -69,7 +69,7 @@ def test_all_arrives_once_and_in_order(member):
     drain.drain(lane().pk)
     assert sent(member) == [f"k{number}" for number in range(5)]
     assert all(len(batch) <= BATCH_EVENTS for batch in member.batches)
-    assert lane().cursor == drain.outbox.last_position(0)
+    assert lane().cursor == event_log.last_position(0)
     assert lane().events_delivered == 6
 
 

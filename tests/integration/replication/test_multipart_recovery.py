@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from replication.core.events import ReplicationEvent
-from replication.log import engine, multipart_uploads
+from replication.log import engine, event_log, multipart_uploads
 from replication.log.errors import UploadSettling, WriteIndeterminate
 from replication.log.multipart_uploads import Completion, completed_before
 from rs3gw.common import clock
@@ -122,7 +122,7 @@ def test_the_end_of_an_upload_is_found_in_the_log(upload, named):
     event = ReplicationEvent.put_object(
         bucket="photos", key="k", etag=entry.etag, size=4, content_type="", metadata={}
     )
-    assert engine.outbox.find(event).event.seq == entry.seq
+    assert event_log.find(event).event.seq == entry.seq
 
 
 def test_older_nodes_are_not_told_of_checksums_that_they_cannot_compute(bucket):
