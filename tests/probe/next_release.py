@@ -28,21 +28,21 @@ def _new_kind(name):
 
 
 def _know_a_new_kind():
-    """Objects below `archived/` are told of by an event of their own."""
+    """Objects below `archived/` get an event of a new kind."""
     from replication.core.events import EventKind
-    from replication.log import applier, entries
+    from replication.log import applier, entries, object_writes
 
-    new, kind_of, bodies_of = _new_kind("archive_object"), entries._kind, entries.event_bodies
+    new, bodies_of = _new_kind("archive_object"), entries.event_bodies
 
-    def _kind(entry):
-        known = kind_of(entry)
-        is_new = known is EventKind.PUT_OBJECT and entry.key.startswith(ARCHIVED)
-        return new if is_new else known
+    def entry_event(*args, **options):
+        event = entries.entry_event(*args, **options)
+        is_new = event.kind is EventKind.PUT_OBJECT and event.key.startswith(ARCHIVED)
+        return replace(event, kind=new) if is_new else event
 
     def event_bodies(event):
         return bodies_of(replace(event, kind=EventKind.PUT_OBJECT) if event.kind is new else event)
 
-    entries._kind, entries.event_bodies = _kind, event_bodies
+    object_writes.entry_event, entries.event_bodies = entry_event, event_bodies
     entries.OBJECT_KINDS |= {new}
     entries.KEY_KINDS |= {new}
     applier._HANDLERS[new] = applier._apply_object

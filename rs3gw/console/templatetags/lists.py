@@ -25,7 +25,7 @@ HINTS = {
     "replication.bucketreplicationconfig": (
         "A rule sends what is written to a bucket to another region."
     ),
-    "replication.comparison": "Once an hour this node compares its index with another node's.",
+    "replication.comparison": "Every hour this node compares its index with that of a peer.",
     "replication.copyjob": "A new rule starts a copy job when its bucket already has objects.",
     "replication.damagedbody": "All stored data that was checked so far is intact.",
     "replication.deletehold": (

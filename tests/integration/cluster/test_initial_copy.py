@@ -63,8 +63,8 @@ def test_a_new_disk_waits_for_the_member_that_may_have_what_was_confirmed(
 
     assert copied == [("all", "node-2")]
     assert (own().state, own().is_member) == (NodeState.JOINING, False)
-    assert own().waits_because.startswith("It waits for node-3: changes")
-    assert "removed" in own().waits_because
+    assert own().waits_because.startswith("It waits for node-3, which")
+    assert "remove it" in own().waits_because
     assert peers["node-2"].own and peers["node-2"].knows("node-1") is Lifecycle.JOINING
     told = peers["node-2"].table.get("node-1").facts.metadata
     assert (told["rs3gw.counted"], told["rs3gw.awaits"]) == ("yes", "1:node-3")
@@ -83,7 +83,7 @@ def test_five_members_need_three_others(replaced, ticker, copied, settings):
     peers = replaced("node-2", "node-3", "node-4", "node-5", down=["node-4", "node-5"])
 
     ticker.run(3)
-    assert own().waits_because.startswith("It waits for 1 of node-4, node-5:")
+    assert own().waits_because.startswith("It waits for 1 of node-4, node-5, which")
 
     peers["node-5"].is_down = False
     ticker.run(2)
@@ -126,7 +126,7 @@ def test_members_that_only_others_know_of_are_asked_too(replaced, ticker, copied
 
     ticker.run(3)
 
-    assert own().waits_because.startswith("It waits for node-3:")
+    assert own().waits_because.startswith("It waits for node-3, which")
 
 
 def test_a_member_with_a_new_disk_of_its_own_has_nothing_to_tell(replaced, ticker, copied):
@@ -136,7 +136,7 @@ def test_a_member_with_a_new_disk_of_its_own_has_nothing_to_tell(replaced, ticke
     ticker.run(3)
 
     assert copied == [("all", "node-2")]
-    assert own().waits_because.startswith("It waits for node-3:")
+    assert own().waits_because.startswith("It waits for node-3, which")
 
 
 def test_when_the_lost_member_is_removed_the_new_disk_counts(replaced, ticker, copied):

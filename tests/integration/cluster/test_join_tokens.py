@@ -290,5 +290,5 @@ def test_a_token_that_was_used_cannot_be_revoked(seeded, make):
     new = Newcomer(make(is_preapproved=True))
     new.ask()
 
-    with pytest.raises(ClusterConflict, match="new-1 has joined"):
+    with pytest.raises(ClusterConflict, match="new-1 has already joined"):
         tokens.revoke(new.token_id, author="ann")

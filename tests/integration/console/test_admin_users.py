@@ -74,7 +74,7 @@ def test_an_id_is_made_when_none_is_given(console):
     [
         ({"user_id": "a/b"}, "A user id has"),
         ({"user_id": "alice"}, "already exists"),
-        ({"user_id": "carol", "email": "alice@example.com"}, "alice&#x27;s"),
+        ({"user_id": "carol", "email": "alice@example.com"}, "belongs to alice"),
         ({"user_id": "carol", "email": "nobody"}, "looks like"),
         ({"user_id": "carol", "display_name": "a\x07b"}, "printable"),
         ({"user_id": "carol", "account": "bob"}, "Select a valid choice"),

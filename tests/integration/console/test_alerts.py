@@ -192,7 +192,7 @@ def test_rules_are_edited_with_a_preview_and_made_as_they_came(console, later):
     preview = console.post(f"/admin/alerts/preview/{address}", form).content.decode()
     assert "1 time</strong>" in preview and "above 75 % for 5 min" in preview
     invalid = console.post(f"/admin/alerts/preview/{address}", {**form, "clears_at": "80"})
-    assert "have fired" not in invalid.content.decode()
+    assert "Fill in all fields" in invalid.content.decode()
     wrong = console.post(f"/admin/alerts/rule/{address}", {**form, "clears_at": "80"})
     assert "between 0 and the threshold" in wrong.content.decode()
     console.post(f"/admin/alerts/rule/{address}", form)

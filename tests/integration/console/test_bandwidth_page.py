@@ -33,7 +33,7 @@ def test_the_page_says_what_holds_and_when(console, limit):
 
 
 def test_a_limit_is_lifted_and_brought_back_on_its_page(console, limit):
-    assert "1 lifted for an hour" in act(console, "bandwidthlimit", limit, "lift")
+    assert "lifted for an hour: 1" in act(console, "bandwidthlimit", limit, "lift")
     limit.refresh_from_db()
     assert 3500 < limit.lifted_until.timestamp() - clock.now() <= 3600
     act(console, "bandwidthlimit", limit, "bring_back")

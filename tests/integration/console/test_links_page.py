@@ -35,7 +35,7 @@ def test_the_page_says_who_is_left_alone_and_why(console, refused):
 
 def test_a_link_is_forced_and_freed_on_its_page(console, refused):
     page = act(console, refused, "force_closed", minutes="5").content.decode()
-    assert "1 forced closed for 5 minutes" in page
+    assert "forced closed for 5 minutes: 1" in page
     refused.refresh_from_db()
     assert (refused.force, refused.force_by) == ("closed", "olga")
     act(console, refused, "free")

@@ -34,7 +34,7 @@ def test_it_needs_no_rule_and_an_object_that_is_there(regions, west, old, finish
     with pytest.raises(NoSuchKey):
         copy(old, "never")
     name = copy(old, "k3")
-    with pytest.raises(ControlError, match="under way"):
+    with pytest.raises(ControlError, match="already running"):
         copy(old, "k3")
     object_writes.delete_object(bucket=old, key="k3")
     assert finish(name).last_error == "The object was deleted in the meantime."

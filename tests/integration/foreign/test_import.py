@@ -109,7 +109,7 @@ def test_a_bucket_moves_here_while_clients_use_it(origin):
         origin.put(key, b"old")
     large, tag = put_large(origin, "large")
     job = begin(origin)
-    with pytest.raises(ControlError, match="under way"):
+    with pytest.raises(ControlError, match="already running"):
         begin(origin)
     s3 = use_early(origin)
 

@@ -126,7 +126,7 @@ def test_a_user_of_an_account_is_made(quiet_node):
         ({"account": "root"}, "account 'alice'"),
         ({"secret_key": "another secret"}, "another secret"),
         ({"id": "bob", "email": ""}, "belongs to another user"),
-        ({"id": "bob", "access_key": None, "secret_key": None}, "alice's"),
+        ({"id": "bob", "access_key": None, "secret_key": None}, "belongs to alice"),
         ({"access_key": None}, "--access-key"),
         ({"id": "b/b"}, "A user id"),
         ({"access_key": "x y z"}, "An access key id"),

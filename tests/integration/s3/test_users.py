@@ -106,7 +106,7 @@ def test_a_user_of_an_account_acts_for_it(bob):
         ({"user_id": ".."}, "1 to 64"),
         ({"user_id": "alice"}, "already exists"),
         ({"user_id": "root"}, "already exists"),
-        ({"user_id": "carol", "email": "ALICE@example.com"}, "alice's"),
+        ({"user_id": "carol", "email": "ALICE@example.com"}, "belongs to alice"),
         ({"user_id": "carol", "email": "nobody"}, "looks like"),
         ({"user_id": "carol", "email": "a b@example.com"}, "looks like"),
         ({"user_id": "carol", "display_name": "a\nb"}, "printable"),
