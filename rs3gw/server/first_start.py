@@ -125,9 +125,10 @@ def _ensure_admin() -> tuple[str, str]:
     # The same settings give the same hash on all nodes, so they recognise the same user.
     secret = settings.RS3GW_CLUSTER_SECRET
     salt = secretbox.derive_key(secret, f"first-admin/{name}").hex()[:32] if secret else None
-    hashed = make_password(password, salt)
-    users.create(username=name, password=hashed, is_staff=True, is_superuser=True)
-    return str(name), generated
+    fields = {"password": make_password(password, salt), "is_staff": True, "is_superuser": True}
+    # Hashing takes a while, and the worker may have received this user from the region meanwhile.
+    _, is_new = users.get_or_create(username=name, defaults=fields)
+    return (str(name), generated) if is_new else ("", "")
 
 
 def _has_access_key() -> bool:

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from django.contrib.auth.models import User
 
 from cluster import conf, selectors
 from cluster.models import Node
@@ -105,3 +106,16 @@ def test_a_node_of_a_region_does_not_start_by_itself_on_an_empty_disk(
     with pytest.raises(SettingError, match="`rs3gw join` with a new token"):
         first_start.prepare()
     assert not identity.path().exists()
+
+
+def test_an_admin_who_arrives_from_the_region_during_the_start_is_kept(db, settings, monkeypatch):
+    settings.RS3GW_INIT_ADMIN_USER, settings.RS3GW_INIT_ADMIN_PASSWORD = "ann", "a long password"
+
+    def hash_while_the_user_arrives(*_):
+        User.objects.create(username="ann", password="of the region")
+        return "of this node"
+
+    monkeypatch.setattr(first_start, "make_password", hash_while_the_user_arrives)
+
+    assert first_start.prepare().admin_user == ""
+    assert User.objects.get().password == "of the region"
