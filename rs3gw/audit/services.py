@@ -115,6 +115,8 @@ def _content(row: AuditEntry) -> dict[str, Any]:
 
 def _clean(text: str, chars_max: int) -> str:
     """Replace control characters, which could forge lines of an export."""
+    if text.isprintable():
+        return text[:chars_max]
     return "".join(char if char.isprintable() else "�" for char in text[:chars_max])
 
 

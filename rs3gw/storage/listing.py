@@ -81,7 +81,7 @@ class Listed(NamedTuple):
             entry.etag,
             entry.size_bytes,
             entry.hlc,
-            dump(entry.headers.to_json()),
+            entry.headers.as_column,
             dump(dict(entry.checksums)),
             entry.checksum_type,
             None,

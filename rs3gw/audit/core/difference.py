@@ -14,7 +14,10 @@ def differences(
     """Return each field that changed, with its old and new value; secrets are replaced."""
     old, new = before or {}, after or {}
     return {
-        name: [_redacted(name, side.get(name), sealed_prefix) for side in (old, new)]
+        name: [
+            _redacted(name, old.get(name), sealed_prefix),
+            _redacted(name, new.get(name), sealed_prefix),
+        ]
         for name in sorted({*old, *new})
         if old.get(name) != new.get(name)
     }
