@@ -246,8 +246,8 @@ def _check_parameters(method: str, operation: str, query: Mapping[str, str]) -> 
 # Headers about the sender, the signature, the framing and proxies.
 ABOUT_THE_REQUEST = frozenset(
     {
-        "x-amz-algorithm", "x-amz-apigw-api-id", "x-amz-cf-id", "x-amz-content-sha256",
-        "x-amz-credential", "x-amz-date", "x-amz-decoded-content-length",
+        "x-amz-algorithm", "x-amz-api-version", "x-amz-apigw-api-id", "x-amz-cf-id",
+        "x-amz-content-sha256", "x-amz-credential", "x-amz-date", "x-amz-decoded-content-length",
         "x-amz-expected-bucket-owner", "x-amz-expires", "x-amz-id-2", "x-amz-region-set",
         "x-amz-request-id", "x-amz-request-payer", "x-amz-sdk-checksum-algorithm",
         "x-amz-security-token", "x-amz-signature", "x-amz-signedheaders", "x-amz-source-account",

@@ -221,3 +221,17 @@ def test_what_is_said_of_an_object_is_returned(s3, way):
     assert {name: found.get(name) for name in ABOUT} == ABOUT
     tags = s3.get_object_tagging(Bucket="asked", Key="new")["TagSet"]
     assert tags == [{"Key": "a", "Value": "b"}]
+
+
+@pytest.mark.parametrize("way", ["put", "parts"])
+def test_writes_of_the_sdk_for_cpp_are_accepted(s3, way):
+    s3.meta.events.register(
+        "before-sign.s3",
+        lambda request, **_: request.headers.add_header("x-amz-api-version", "2006-03-01"),
+    )
+    if way == "put":
+        s3.put_object(Bucket="asked", Key="new", Body=BODY)
+    else:
+        upload_in_parts(s3, Bucket="asked", Key="new")
+    assert s3.get_object(Bucket="asked", Key="new")["Body"].read() == BODY
+    s3.delete_object(Bucket="asked", Key="new")
