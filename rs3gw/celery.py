@@ -15,11 +15,13 @@ from celery import Celery
 from celery.signals import import_modules, task_postrun, task_prerun
 from django.conf import settings
 from kombu import Queue
+from kombu.transport import TRANSPORT_ALIASES
 
 from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
+TRANSPORT_ALIASES["pipe"] = "rs3gw.server.pipe_transport:Transport"
 
 BROKER_TIMEOUT_SECONDS = 2.0
 MAIN = "rs3gw"
@@ -86,6 +88,7 @@ def _configuration() -> dict[str, object]:
             "socket_timeout": 10.0,
             "socket_connect_timeout": BROKER_TIMEOUT_SECONDS,
             "retry_policy": {"max_retries": 0, "timeout": BROKER_TIMEOUT_SECONDS},
+            "directory": str(settings.RS3GW_DATA_DIR / "run"),
         },
         "task_acks_late": True,
         "task_reject_on_worker_lost": True,

@@ -3,26 +3,25 @@
 A thread that sends begins a `Flow`. Senders pass their bodies through `paced`, which waits as the
 limits of that flow ask. Without a flow nothing waits.
 
-All processes of a node share the state of the limits in Redis. If Redis does not answer, each
-process counts for itself, so replication goes on.
+All processes of a node share the state of the limits: in Redis, or in a file if the node has no
+Redis. If that fails, each process counts for itself, so replication goes on.
 """
 
-import json
 import logging
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, TypeVar
+from typing import TypeVar
 
-import redis
 from django.conf import settings
 
 from replication.core.rules import PriorityClass, Rule
 from replication.core.schedule import BadLimit, Limit, parse_schedule
-from replication.log import lane_counters
+from replication.log import lane_counters, limit_stores
 from replication.log.core import traffic_classes
-from replication.log.core.traffic_classes import Account, Bound, Level, Levels, Tickets, Traffic
+from replication.log.core.traffic_classes import Bound, Level, Levels, Tickets, Traffic
+from replication.log.limit_stores import Store
 from replication.log.senders import Parcel
 from replication.models import (
     BandwidthLimit,
@@ -32,19 +31,14 @@ from replication.models import (
     LaneState,
     LimitScope,
 )
-from rs3gw.common import clock, identity, stopping
+from rs3gw.common import clock, stopping
 from rs3gw.common.cache import Expiring
 from rs3gw.common.prepared_query import prepared
 
 REFRESH_SECONDS = 1.0
 logger = logging.getLogger(__name__)
-KEEP_MS = 3_600_000
-ANSWER_SECONDS_MAX = 0.5
-REDIS_RETRY_SECONDS = 5.0
-CONFLICTS_MAX = 20
-SOCKET_SCHEME = "redis+socket://"
+STORE_RETRY_SECONDS = 5.0
 T = TypeVar("T")
-Change = Callable[[Levels], tuple[Levels, Tickets]]
 # A piece of a body is what the lowest limit allows in this time, within these sizes.
 PIECE_SECONDS = 0.1
 PIECE_BYTES_MIN = 256
@@ -128,8 +122,8 @@ class Meter:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._levels: dict[str, Level] = {}
-        self._client: Any = None
-        self._retry_redis_at = 0.0
+        self._store: Store | None = None
+        self._retry_at = 0.0
 
     def take(self, bounds: Sequence[Bound], traffic: Traffic, size_bytes: int) -> Tickets:
         """Count bytes against limits; they may be sent once `wait_seconds` is 0."""
@@ -141,7 +135,7 @@ class Meter:
 
         names = [bound.name for bound in bounds]
         with self._lock:
-            shared = self._in_redis(lambda client: _change(client, names, change))
+            shared = self._in_store(lambda store: store.change(names, change))
             if shared is not None:
                 return shared
             levels, tickets = change(self._levels)
@@ -153,7 +147,7 @@ class Meter:
         if not bounds or not tickets:
             return 0.0
         with self._lock:
-            levels = self._in_redis(lambda client: _read(client, [b.name for b in bounds]))
+            levels = self._in_store(lambda store: store.read([b.name for b in bounds]))
             if levels is None:
                 levels = self._levels
         return traffic_classes.wait_seconds(levels, bounds, traffic, tickets, now=clock.monotonic())
@@ -165,80 +159,23 @@ class Meter:
     def forget(self) -> None:
         """For tests."""
         with self._lock:
-            self._levels, self._client, self._retry_redis_at = {}, None, 0.0
+            self._levels, self._store, self._retry_at = {}, None, 0.0
 
-    def _in_redis(self, work: Callable[[Any], T]) -> T | None:
-        """Return the result of `work`, None if Redis does not answer."""
+    def _in_store(self, work: Callable[[Store], T]) -> T | None:
+        """Return the result of `work`, None if the shared state cannot be used."""
         now = clock.monotonic()
-        if now < self._retry_redis_at:
+        if now < self._retry_at:
             return None
         try:
-            if self._client is None:
-                self._client = _connect(settings.CELERY_BROKER_URL)
-            if self._client is not None:
-                return work(self._client)
-        except (redis.RedisError, OSError, ValueError) as error:
+            self._store = self._store or limit_stores.store_for(settings.CELERY_BROKER_URL)
+            if self._store is not None:
+                return work(self._store)
+        except limit_stores.ERRORS as error:
             logger.warning(
-                "Redis does not answer; this process tracks bandwidth locally: %s", error
+                "the shared bandwidth count is unavailable; this process counts locally: %s", error
             )
-        self._retry_redis_at = now + REDIS_RETRY_SECONDS
+        self._retry_at = now + STORE_RETRY_SECONDS
         return None
-
-
-def _connect(url: str) -> Any:
-    """Return a client of the broker, None if the broker is not Redis."""
-    if url.startswith(SOCKET_SCHEME):
-        path = url.removeprefix(SOCKET_SCHEME).partition("?")[0]
-        return redis.Redis(unix_socket_path=path, socket_timeout=ANSWER_SECONDS_MAX)
-    if not url.startswith("redis"):
-        return None
-    return redis.Redis.from_url(
-        url, socket_timeout=ANSWER_SECONDS_MAX, socket_connect_timeout=ANSWER_SECONDS_MAX
-    )
-
-
-def _key(name: str) -> str:
-    return f"rs3gw:{identity.load().node_id}:limit:{name}"
-
-
-def _read(client: Any, names: Sequence[str]) -> Levels:
-    texts = client.mget([_key(name) for name in names])
-    return {name: _decode(text) for name, text in zip(names, texts, strict=True) if text}
-
-
-def _change(client: Any, names: Sequence[str], change: Change) -> Tickets:
-    """Change the state of limits in one transaction.
-
-    Raises:
-        RedisError: Other processes changed it at the same time again and again, or Redis fails.
-    """
-    with client.pipeline() as pipe:
-        for _ in range(CONFLICTS_MAX):
-            try:
-                pipe.watch(*[_key(name) for name in names])
-                levels, tickets = change(_read(pipe, names))
-                pipe.multi()
-                for name in names:
-                    pipe.set(_key(name), _encode(levels[name]), px=KEEP_MS)
-                pipe.execute()
-            except redis.WatchError:
-                continue
-            return tickets
-    raise redis.RedisError("too many processes change the same limit at once")
-
-
-def _encode(level: Level) -> str:
-    accounts = {str(t): [account.paid, account.owed] for t, account in level.accounts.items()}
-    return json.dumps([level.saved_bytes, level.updated_at, accounts])
-
-
-def _decode(text: bytes) -> Level:
-    saved_bytes, updated_at, accounts = json.loads(text)
-    return Level(
-        saved_bytes=saved_bytes,
-        updated_at=updated_at,
-        accounts={Traffic(name): Account(*numbers) for name, numbers in accounts.items()},
-    )
 
 
 meter = Meter()

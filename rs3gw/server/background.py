@@ -7,6 +7,7 @@ from celery.signals import worker_init, worker_shutting_down
 from django.conf import settings
 
 from rs3gw.common import identity, shared_state, stopping
+from rs3gw.common.environment.broker_url import redis_program
 from rs3gw.server import migrating, token_startup
 from rs3gw.server.broker import EmbeddedBroker
 
@@ -24,9 +25,10 @@ def prepare() -> EmbeddedBroker | None:
     if not shared_state.has_supervisor():
         migrating.wait_for_tables()
     identity.load()
-    if settings.RS3GW_BROKER_URL:
+    program = redis_program()
+    if settings.RS3GW_BROKER_URL or program is None:
         return None
-    broker = EmbeddedBroker(settings.RS3GW_DATA_DIR)
+    broker = EmbeddedBroker(settings.RS3GW_DATA_DIR, program)
     broker.start()
     return broker
 

@@ -242,7 +242,7 @@ def main():
         prepare(options.directory, options.redis)
         (send_to_s3 if options.to_s3 else send)(options.port, options.lane)
         return
-    from rs3gw.server.broker import redis_program
+    from rs3gw.common.environment.broker_url import redis_program
 
     with tempfile.TemporaryDirectory(prefix="rs3gw-bench-") as name:
         directory = Path(name)

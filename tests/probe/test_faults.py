@@ -124,6 +124,7 @@ def test_a_killed_node_fails_no_write_and_catches_up(cluster, east, bucket):
     wait_for_bodies(cluster.s3(victim), bucket, writers.acknowledged, 60, victim["node_id"])
 
 
+@pytest.mark.needs("redis-server")
 def test_a_killed_broker_comes_back_and_nothing_is_lost(cluster, east, bucket):
     node_id = east[0]["node_id"]
     clients = [cluster.s3(east[0]) for _ in range(4)]

@@ -8,6 +8,7 @@ import sys
 import zipfile
 
 import boto3
+import psutil
 import pytest
 import requests
 from django.core.management import call_command
@@ -87,12 +88,11 @@ def test_one_command_starts_a_node_in_an_empty_folder(run):
     data = folder / "data"
     assert data.stat().st_mode & 0o077 == 0
     assert (data / "secret-key").stat().st_mode & 0o077 == 0
-    broker = data / "run" / "broker.pid"
-    wait_until(broker.exists, seconds=START_SECONDS, what="the start of the worker")
-    pid = int(broker.read_text())
+    wait_until(lambda: "working" in log.read_text(), seconds=START_SECONDS, what="the worker")
+    children = [child.pid for child in psutil.Process(process.pid).children(recursive=True)]
     process.send_signal(signal.SIGTERM)
     assert process.wait(60) == 0
-    wait_until(lambda: not is_running(pid), seconds=10, what="the end of the worker's broker")
+    wait_until(lambda: not any(map(is_running, children)), seconds=10, what="the end of the node")
 
 
 def test_a_demo_of_two_regions_starts_in_an_empty_folder(run):

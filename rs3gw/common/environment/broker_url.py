@@ -1,11 +1,18 @@
-"""Where the embedded broker of a node listens: a pure function of its data directory."""
+"""The broker of a node without RS3GW_BROKER_URL: a private Redis, or else named pipes."""
 
 import hashlib
+import shutil
 import tempfile
 from pathlib import Path
 
 # A socket's address holds 107 bytes on Linux.
 SOCKET_PATH_BYTES_MAX = 100
+PIPES = "pipe://"
+
+
+def redis_program() -> str | None:
+    """Return this machine's Valkey or Redis server, None if it has neither."""
+    return shutil.which("valkey-server") or shutil.which("redis-server")
 
 
 def socket_path(data_dir: Path) -> Path:
@@ -19,4 +26,4 @@ def socket_path(data_dir: Path) -> Path:
 
 def broker_url(data_dir: Path) -> str:
     """Return the address of the embedded broker for Celery."""
-    return f"redis+socket://{socket_path(data_dir)}"
+    return f"redis+socket://{socket_path(data_dir)}" if redis_program() else PIPES

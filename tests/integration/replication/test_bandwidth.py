@@ -15,7 +15,7 @@ from replication.models import BandwidthLimit, Lane, LaneState
 from replication.regions import region_writes
 from replication.regions.copying import sending as job_sending
 from rs3gw.common import clock
-from rs3gw.server.broker import redis_program
+from rs3gw.common.environment.broker_url import PIPES, redis_program
 
 KIB = 1024
 
@@ -134,6 +134,20 @@ def test_a_paused_lane_stops_its_own_transfers_but_not_those_of_a_job(lane, monk
     assert job_sending._within_limits(turn, SimpleNamespace(send=send), []) == (KIB, [])
 
 
+def test_processes_without_redis_share_a_limit_through_a_file(db, settings, tmp_path):
+    settings.CELERY_BROKER_URL, settings.RS3GW_DATA_DIR = PIPES, tmp_path
+    bounds = [Bound("node/", 1000.0)]
+    one, other = Meter(), Meter()
+    one.take(bounds, Traffic.NORMAL, 100_000)
+    tickets = other.take(bounds, Traffic.NORMAL, 1000)
+    assert other.wait_seconds(bounds, Traffic.NORMAL, tickets) > 50
+
+    (tmp_path / "run" / "limits.json").write_text('{"cut off')
+    tickets = other.take(bounds, Traffic.NORMAL, 1000)
+    assert 0 < other.wait_seconds(bounds, Traffic.NORMAL, tickets) <= 1
+
+
+@pytest.mark.needs("redis-server")
 def test_processes_share_a_limit_through_redis_and_go_on_without_it(db, settings, tmp_path):
     path = tmp_path / "redis.sock"
     command = [redis_program(), "--port", "0", "--unixsocket", str(path), "--save", ""]

@@ -15,7 +15,6 @@ from django.db import connection, connections
 from cluster import certificates
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.server import first_buckets, first_start, supervisor, token_startup, web_process
-from rs3gw.server.broker import redis_program
 from rs3gw.server.http import HttpServer
 from rs3gw.server.supervisor import Child, Supervisor
 from rs3gw.server.tls import Certificate
@@ -45,8 +44,6 @@ class Command(BaseCommand):
             certificate = _certificate()
             if token_startup.must_join():
                 token_startup.join(certificate, self._print)
-            if has_worker and not settings.RS3GW_BROKER_URL:
-                redis_program()
             _run_in_child(partial(self._prepare, may_create=options["init"] or is_all_in_one))
             certificates.check()
             server = web_process.open_ports(certificate)
