@@ -20,7 +20,9 @@ PAGE = Path(__file__).resolve().parents[1] / "docs" / "s3-compatibility.md"
 OPERATIONS = """
 AbortMultipartUpload yes on any node
 CompleteMultipartUpload yes on any node; a repeated request answers the same; an upload
-    with checksums and a key of the client (SSE-C) needs that key again
+    with checksums and a key of the client (SSE-C) needs that key again; if the upload was created
+    without an algorithm, a CRC, SHA1 or SHA256 of the object is checked where the parts' checksums
+    allow it, and is not stored
 CopyObject yes metadata and tagging directives, versions, conditions, another checksum
 CreateBucket yes canned list, grants, ownership, object lock, tags; the location is this node's
     region; the names `admin`, `api`, `metrics`, `healthz` and `static` are kept, and so are those

@@ -212,6 +212,7 @@ def _save_row(record: Json) -> MultipartUpload:
             key=record["key"],
             headers=headers,
             owner=record["owner"],
+            conditions=uploads.conditions_in(record["headers"]),
             **_checksum_of(record),
         ),
         upload_id=record["upload_id"],

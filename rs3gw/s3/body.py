@@ -6,7 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from django.conf import settings
 
-from rs3gw.s3.core import chunked_bodies, known_elements
+from rs3gw.s3 import ignored_headers
+from rs3gw.s3.core import chunked_bodies, known_elements, known_headers
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request import S3Request
 from rs3gw.storage import blobs
@@ -199,6 +200,8 @@ def _compare(
 ) -> None:
     if decoder is not None or "x-amz-trailer" in request.headers:
         trailers = {} if decoder is None else decoder.trailers
+        if not trailers.keys() <= CHECKSUM_HEADERS.keys():
+            ignored_headers.count(known_headers.check_trailers(trailers))
         declared = declared | _trailing_checksums(request.headers, trailers)
     if md5_hex and md5_hex != received.md5_hex:
         raise S3Error("BadDigest", "The Content-MD5 you specified did not match what we received.")

@@ -16,8 +16,16 @@ from replication.repair import catch_up, index_repair
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import access_log, request_ids, spans
-from rs3gw.s3 import authentication, authorization, cors, encryption, metrics, traffic
-from rs3gw.s3.core import names, routes, signature_v4
+from rs3gw.s3 import (
+    authentication,
+    authorization,
+    cors,
+    encryption,
+    ignored_headers,
+    metrics,
+    traffic,
+)
+from rs3gw.s3.core import known_headers, names, routes, signature_v4
 from rs3gw.s3.core.errors import S3Error, error_xml, status_of
 from rs3gw.s3.notifications import operations as notifications
 from rs3gw.s3.objects import history_reads
@@ -118,8 +126,8 @@ def _run(request: S3Request, operation: str) -> HttpResponseBase:
         request.take_headers_of_url()
     if not encryption.CUSTOMER_KEYS.isdisjoint(request.headers):
         encryption.check_transport(request.headers, request.environ)
-    if not is_read:
-        routes.check_headers(operation, request.headers)
+    is_plain = known_headers.ACCEPTED.issuperset(request.headers)
+    ignored = () if is_plain else known_headers.check(operation, request.headers, is_read=is_read)
     # Cheap test first: a character takes at most four bytes.
     if len(key) * 4 > names.KEY_BYTES_MAX or "\0" in key:
         names.check_key(key)
@@ -129,6 +137,9 @@ def _run(request: S3Request, operation: str) -> HttpResponseBase:
         history_reads.authorize if PAST_MARK in request.target.bucket else authorization.check
     )
     authorize(request, operation)
+    # Only now, so that strangers cannot use up the labels. A form is authorized later.
+    if ignored and operation != "PostObject":
+        ignored_headers.count(ignored)
     if operation in WRITES:
         apply_backpressure(request, operation)
     run = OPERATIONS[operation]

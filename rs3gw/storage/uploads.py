@@ -1,7 +1,7 @@
 """Multipart uploads on this node: their records, the parts that arrived here, and their outcome."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
@@ -29,6 +29,7 @@ class NewUpload:
         owner: The account that started the upload.
         checksum_algorithm: Lower case; "" for none.
         checksum_type: `FULL_OBJECT` or `COMPOSITE`; "" for none.
+        conditions: Headers such as `if-none-match` that must hold when the upload is completed.
     """
 
     key: str
@@ -36,6 +37,7 @@ class NewUpload:
     owner: str = "root"
     checksum_algorithm: str = ""
     checksum_type: str = ""
+    conditions: Mapping[str, str] = field(default_factory=dict)
 
 
 def create_upload(*, bucket: Bucket, new: NewUpload) -> MultipartUpload:
@@ -48,13 +50,16 @@ def create_upload(*, bucket: Bucket, new: NewUpload) -> MultipartUpload:
 def _new_row(
     bucket: Bucket, new: NewUpload, upload_id: str, initiated_at: datetime
 ) -> MultipartUpload:
+    headers = {**new.headers.to_json(), "content_type": new.headers.content_type}
+    if new.conditions:
+        headers["conditions"] = dict(new.conditions)
     return MultipartUpload(
         upload_id=upload_id,
         bucket=bucket,
         key=new.key,
         owner=new.owner,
         initiated_at=initiated_at,
-        headers={**new.headers.to_json(), "content_type": new.headers.content_type},
+        headers=headers,
         metadata=dict(new.headers.metadata),
         tags=dict(new.headers.tags),
         checksum_algorithm=new.checksum_algorithm,
@@ -64,6 +69,11 @@ def _new_row(
 
 def upload_headers(upload: MultipartUpload) -> ObjectHeaders:
     return ObjectHeaders.from_json(upload.headers, upload.metadata, upload.tags)
+
+
+def conditions_in(headers: Mapping[str, Any]) -> dict[str, str]:
+    """Return `NewUpload.conditions` from the stored headers of an upload."""
+    return dict(headers.get("conditions", {}))
 
 
 def adopt_upload(

@@ -136,11 +136,21 @@ class ChunkedBody:
     def _read_trailers(self) -> None:
         lines = b""
         count = 0
-        while self._source.has_more() and (line := self._source.line()):
+        while self._source.has_more():
+            line = self._source.line()
+            # minio-go puts an empty line before the signature. Some releases of the SDK for C++
+            # end an empty body twice, and send the trailers after the second end.
+            lacks_signature = bool(lines) and self._signer is not None
+            may_end_again = not (self._decoded_bytes or self.trailers)
+            if not (line or lacks_signature or may_end_again):
+                break
             name, colon, value = line.partition(b":")
+            is_filler = not line or (line == b"0" and may_end_again)
             count += 1
-            if not colon or count > TRAILERS_MAX:
+            if not (colon or is_filler) or count > TRAILERS_MAX:
                 raise S3Error("MalformedTrailerError", "The trailers of the body are malformed.")
+            if is_filler:
+                continue
             name, value = name.strip().lower(), value.strip()
             key, text = name.decode("latin-1"), value.decode("latin-1")
             if key == "x-amz-trailer-signature":

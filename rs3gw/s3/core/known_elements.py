@@ -22,7 +22,10 @@ _ACL = (
 # Paths of elements by operation; a star marks elements that may be repeated. Other operations have
 # parsers that refuse unknown elements.
 ELEMENTS: Mapping[str, str] = {
-    "CompleteMultipartUpload": f"Part* Part/PartNumber Part/ETag {_PART_CHECKSUMS}",
+    # Some clients send the parts as ListParts returned them, with size and date.
+    "CompleteMultipartUpload": (
+        f"Part* Part/PartNumber Part/ETag Part/LastModified Part/Size {_PART_CHECKSUMS}"
+    ),
     "CreateBucket": "LocationConstraint Tags Tags/Tag* Tags/Tag/Key Tags/Tag/Value",
     "DeleteObjects": (
         "Quiet Object* Object/Key Object/VersionId Object/ETag Object/LastModifiedTime Object/Size"
@@ -41,7 +44,8 @@ ELEMENTS: Mapping[str, str] = {
     "PutBucketOwnershipControls": "Rule* Rule/ObjectOwnership",
     "PutBucketRequestPayment": "Payer",
     "PutBucketTagging": _TAGS,
-    "PutBucketVersioning": "Status MfaDelete",
+    # MinIO's clients send the last two.
+    "PutBucketVersioning": "Status MfaDelete MFADelete ExcludeFolders",
     "PutObjectAcl": _ACL,
     "PutObjectLegalHold": "Status",
     "PutObjectLockConfiguration": (
@@ -52,8 +56,15 @@ ELEMENTS: Mapping[str, str] = {
     "PutObjectTagging": _TAGS,
 }
 # Elements with only one accepted value, and elements of features that are not implemented.
-ONLY_VALUES = {"BlockedEncryptionTypes/EncryptionType": "NONE", "EventHold": "OFF"}
-NOT_IMPLEMENTED = frozenset({"Bucket", "DefaultEventHold", "EventHoldDuration", "Location"})
+ONLY_VALUES = {
+    "BlockedEncryptionTypes/EncryptionType": "NONE",
+    "EventHold": "OFF",
+    "ExcludeFolders": "false",
+    "MFADelete": "Disabled",
+}
+NOT_IMPLEMENTED = frozenset(
+    {"Bucket", "DefaultEventHold", "EventHoldDuration", "ExcludedPrefixes", "Location"}
+)
 
 
 def check(operation: str, body: bytes) -> None:

@@ -5,7 +5,6 @@ from dataclasses import dataclass, field
 from urllib.parse import unquote_to_bytes
 
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.storage.core import checksums
 
 # Query parameters that select an operation. Most combinations are answered with 501.
 SUB_RESOURCES = frozenset(
@@ -16,11 +15,11 @@ SUB_RESOURCES = frozenset(
         "metadataJournalTable", "metadataTable", "metrics", "notification", "object-lock",
         "ownershipControls", "partNumber", "policy", "policyStatus", "publicAccessBlock",
         "renameObject", "replication", "requestPayment", "restore", "retention", "select",
-        "session", "tagging", "torrent", "uploadId", "uploads", "versioning", "versions", "website",
+        "tagging", "torrent", "uploadId", "uploads", "versioning", "versions", "website",
     }
 )  # fmt: skip
 READS = frozenset({"GET", "HEAD"})
-# Parameters of reads that may be empty.
+# Parameters of reads. They may be empty, and writes ignore them.
 _READ_PARAMETERS = frozenset(
     {
         "bucket-region", "continuation-token", "delimiter", "encoding-type", "fetch-owner",
@@ -37,6 +36,11 @@ _OF_URLS = frozenset(
         "content-encoding", "content-language", "content-md5", "content-type",
     }
 )  # fmt: skip
+# Parameters that turn a write into something else: two of operations in Amazon's model that are not
+# served, and those by which other stores append to an object.
+NOT_SERVED = frozenset({"annotationName", "append", "id", "position"})
+# In any spelling, because `?uploadid=1&partnumber=2` must not replace the object with a part.
+_NEVER_IGNORED = frozenset(name.lower() for name in (*NOT_SERVED, *SUB_RESOURCES, "versionId"))
 
 SERVICE = {"GET": "ListBuckets"}
 BUCKET = {
@@ -126,6 +130,8 @@ OF_VERSIONS = frozenset(
 _SAME = {"ListObjectsV2": "ListObjects"}
 COPIES = {"PutObject": "CopyObject", "UploadPart": "UploadPartCopy"}
 _NAMES = frozenset({*SERVICE.values(), *BUCKET.values(), *OBJECT.values(), *COPIES.values()})
+_READ_NAMES = frozenset(name for name in _NAMES if name.startswith(("Get", "Head", "List")))
+_KNOWN_PARAMETERS = SUB_RESOURCES | _READ_PARAMETERS
 
 
 @dataclass(frozen=True, slots=True)
@@ -213,24 +219,13 @@ def _check_parameters(method: str, operation: str, query: Mapping[str, str]) -> 
     """Refuse a query that asks for another operation than the one that was found.
 
     Amazon adds features as parameters of existing requests. A server that ignored them would, for
-    example, delete an object instead of its annotation. Reads do no harm, and proxies and caches
-    add parameters to them, so a read is refused only for an unknown parameter without a value.
+    example, delete an object instead of its annotation.
     """
+    is_write = method not in READS
     for name, value in query.items():
-        if (
-            not name
-            or name in SUB_RESOURCES
-            or name[:2].lower() == "x-"
-            or name.lower() in _OF_URLS
-        ):
-            continue
-        if method in READS:
-            is_known = bool(value) or name in _READ_PARAMETERS or not name.strip("_-.0123456789")
-        else:
-            is_known = name == "versionId"
-            if is_known and operation not in OF_VERSIONS:
-                raise S3Error("InvalidArgument", "This operation does not accept a version-id.")
-        if not is_known:
+        if name == "versionId" and is_write and operation not in OF_VERSIONS:
+            raise S3Error("InvalidArgument", "This operation does not accept a version-id.")
+        if not (name in _KNOWN_PARAMETERS or _is_ignored(method, name, value)):
             raise S3Error(
                 "NotImplemented",
                 f"The query parameter {name[:60]!a} is not implemented for {method} requests. "
@@ -238,90 +233,21 @@ def _check_parameters(method: str, operation: str, query: Mapping[str, str]) -> 
             )
     asked = query.get("x-id", operation)
     asked = _SAME.get(asked, asked)
-    # With another method, a signed URL must fail for its signature, not here.
-    if asked != operation and (method not in READS or asked not in _NAMES):
+    if asked == operation:
+        return
+    # An AbortMultipartUpload that lacks its upload id must not delete the object. With another
+    # method, a signed URL must fail for its signature, not here.
+    is_incomplete = is_write and SUB_RESOURCES.isdisjoint(query) and asked not in _READ_NAMES
+    if is_incomplete or asked not in _NAMES:
         raise S3Error("NotImplemented", f"The operation {asked[:60]!a} is not implemented.")
 
 
-# Headers about the sender, the signature, the framing and proxies.
-ABOUT_THE_REQUEST = frozenset(
-    {
-        "x-amz-algorithm", "x-amz-api-version", "x-amz-apigw-api-id", "x-amz-cf-id",
-        "x-amz-content-sha256", "x-amz-credential", "x-amz-date", "x-amz-decoded-content-length",
-        "x-amz-expected-bucket-owner", "x-amz-expires", "x-amz-id-2", "x-amz-region-set",
-        "x-amz-request-id", "x-amz-request-payer", "x-amz-sdk-checksum-algorithm",
-        "x-amz-security-token", "x-amz-signature", "x-amz-signedheaders", "x-amz-source-account",
-        "x-amz-source-arn", "x-amz-source-expected-bucket-owner", "x-amz-te", "x-amz-trailer",
-        "x-amz-user-agent",
-    }
-)  # fmt: skip
-# Headers that operations read.
-_READ_HEADERS = frozenset(
-    {
-        "x-amz-acl", "x-amz-bucket-object-lock-enabled", "x-amz-bypass-governance-retention",
-        "x-amz-checksum-algorithm", "x-amz-checksum-mode", "x-amz-checksum-type",
-        "x-amz-copy-source", "x-amz-copy-source-if-match", "x-amz-copy-source-if-modified-since",
-        "x-amz-copy-source-if-none-match", "x-amz-copy-source-if-unmodified-since",
-        "x-amz-copy-source-server-side-encryption-customer-algorithm",
-        "x-amz-copy-source-server-side-encryption-customer-key",
-        "x-amz-copy-source-server-side-encryption-customer-key-md5",
-        "x-amz-grant-full-control", "x-amz-grant-read", "x-amz-grant-read-acp",
-        "x-amz-grant-write", "x-amz-grant-write-acp", "x-amz-if-match-last-modified-time",
-        "x-amz-if-match-size", "x-amz-metadata-directive", "x-amz-mp-object-size",
-        "x-amz-object-lock-legal-hold", "x-amz-object-lock-mode",
-        "x-amz-object-lock-retain-until-date", "x-amz-object-ownership",
-        "x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id",
-        "x-amz-server-side-encryption-context",
-        "x-amz-server-side-encryption-customer-algorithm",
-        "x-amz-server-side-encryption-customer-key",
-        "x-amz-server-side-encryption-customer-key-md5", "x-amz-storage-class", "x-amz-tagging",
-        "x-amz-tagging-directive", "x-amz-transition-default-minimum-object-size",
-        "x-amz-website-redirect-location", "x-amz-skip-destination-validation",
-    }
-)  # fmt: skip
-# Headers without effect here: there is no MFA, no key service and no annotation.
-NOTHING_TO_DO = frozenset(
-    {
-        "x-amz-bucket-object-lock-token", "x-amz-confirm-remove-self-bucket-access", "x-amz-mfa",
-        "x-amz-object-annotation-directive", "x-amz-server-side-encryption-bucket-key-enabled",
-    }
-)  # fmt: skip
-# Headers of which only this value is accepted; it changes nothing.
-ONLY = {"x-amz-bucket-namespace": "global", "x-amz-object-lock-event-hold": "off"}
-# Headers that only one operation understands.
-OF_ONE = {"x-amz-copy-source-range": "UploadPartCopy"}
-# Conditions of HTTP, and the operations that evaluate them.
-CONDITIONS = {
-    "content-range": frozenset[str](),
-    "if-match": frozenset({"CompleteMultipartUpload", "CopyObject", "DeleteObject", "PutObject"}),
-    "if-none-match": frozenset({"CompleteMultipartUpload", "CopyObject", "PutObject"}),
-    "if-unmodified-since": frozenset[str](),
-}
-_CHECKSUMS = frozenset(f"x-amz-checksum-{name}" for name in checksums.ALGORITHMS)
-_KNOWN = ABOUT_THE_REQUEST | _READ_HEADERS | NOTHING_TO_DO | _CHECKSUMS
-
-
-def check_headers(operation: str, headers: Mapping[str, str]) -> None:
-    """Refuse a write with a header that asks for something that is not implemented.
-
-    Amazon often adds features as headers of existing requests. A server that ignored them would,
-    for example, replace an object instead of appending to it.
-    """
-    for name, value in headers.items():
-        if name in _KNOWN or name.startswith("x-amz-meta-"):
-            continue
-        if name in ONLY:
-            is_done = value.strip().lower() == ONLY[name]
-        elif name in OF_ONE:
-            is_done = operation == OF_ONE[name]
-        elif name in CONDITIONS:
-            is_done = operation in CONDITIONS[name]
-        else:
-            is_done = not name.startswith("x-amz-")
-        if not is_done:
-            raise S3Error(
-                "NotImplemented",
-                f"The header {name[:80]!a} asks for something that is not implemented for "
-                f"{operation}. Nothing was stored or changed.",
-                details={"Header": name[:80]},
-            )
+def _is_ignored(method: str, name: str, value: str) -> bool:
+    """Return whether an unknown parameter is harmless, like those that programs and caches add."""
+    lower = name.lower()
+    if lower.startswith("x-") or lower in _OF_URLS or not name.strip("_-.0123456789"):
+        return True
+    # Without a value, it is a sub-resource. That of a DELETE may say which version is meant.
+    if not value or method == "DELETE":
+        return False
+    return method in READS or lower not in _NEVER_IGNORED

@@ -93,7 +93,9 @@ class NamedPart:
 
 def parse_complete(body: bytes) -> list[NamedPart]:
     root = parse(body)
-    expect(root, "CompleteMultipartUpload")
+    # Early releases of the SDK for JavaScript, version 3, use the name of the structure.
+    if root.tag != "CompletedMultipartUpload":
+        expect(root, "CompleteMultipartUpload")
     parts = root.findall("Part")
     numbers = [_text(part, "PartNumber").strip() for part in parts]
     if not 1 <= len(parts) <= PARTS_MAX or not all(n.isdecimal() and len(n) < 9 for n in numbers):
@@ -106,9 +108,9 @@ def parse_complete(body: bytes) -> list[NamedPart]:
 
 def _checksums(part: Element) -> dict[str, str]:
     return {
-        element.tag.removeprefix("Checksum").lower(): (element.text or "").strip()
+        element.tag.removeprefix("Checksum").lower(): value
         for element in part
-        if element.tag.startswith("Checksum")
+        if element.tag.startswith("Checksum") and (value := (element.text or "").strip())
     }
 
 

@@ -163,7 +163,7 @@ def _store_copy(
     request: S3Request, source: Entry, headers: ObjectHeaders, sealing: encryption.Sealing
 ) -> Entry:
     """Store a copy that shares the source's bodies, or one whose bytes are written again."""
-    bucket, key, condition = request.bucket, request.target.key, write_condition(request)
+    bucket, key, condition = request.bucket, request.target.key, write_condition(request.headers)
     old, new = source.headers.encryption.get("alg"), sealing.description.get("alg")
     source_key = encryption.data_key(
         source.headers.encryption, request.headers, encryption.COPY_SOURCE_CUSTOMER

@@ -13,9 +13,9 @@ from django.utils.encoding import iri_to_uri
 
 from replication.log import consistency, object_writes
 from rs3gw.common import clock
-from rs3gw.s3 import authentication, authorization, encryption, quotas
+from rs3gw.s3 import authentication, authorization, encryption, ignored_headers, quotas
 from rs3gw.s3.body import receive_file
-from rs3gw.s3.core import names, routes, xml
+from rs3gw.s3.core import known_headers, names, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects.core.form_data import boundary_of, read_form
 from rs3gw.s3.objects.core.form_policy import PostPolicy, parse_post_policy, with_filename
@@ -74,8 +74,10 @@ def post_object(request: S3Request) -> HttpResponse:
         policy.check(fields, bucket=bucket.name, now=clock.utcnow())
     write = _as_put(request, fields)
     names.check_key(write.target.key)
-    authorization.check_put(write)
     sent = {**request.headers, **write.headers}
+    ignored = known_headers.check("PostObject", sent)
+    authorization.check_put(write)
+    ignored_headers.count(ignored)
     if not encryption.CUSTOMER_KEYS.isdisjoint(sent):
         encryption.check_transport(sent, request.environ)
     sealing = encryption.begin(write.headers, bucket)
@@ -125,7 +127,6 @@ def _as_put(request: S3Request, fields: Mapping[str, str]) -> S3Request:
     for name in headers:
         if not _HEADER_NAME.fullmatch(name):
             raise S3Error("InvalidArgument", f"The field {name!a} cannot be the name of a header.")
-    routes.check_headers("PutObject", headers)
     if "acl" in fields:
         headers["x-amz-acl"] = fields["acl"]
     if "tagging" in fields:

@@ -18,7 +18,7 @@ from rs3gw.s3.objects.copy import describe_source, source_entry
 from rs3gw.s3.objects.core import part_checksums
 from rs3gw.s3.objects.headers import describe_version, new_headers
 from rs3gw.s3.objects.listing import NUMBER_MAX, encoding_of, groups_xml, number, page_xml
-from rs3gw.s3.objects.put import write_condition
+from rs3gw.s3.objects.put import WRITE_CONDITIONS, check_early, write_condition
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Answer, iso, owner_xml, xml_answer
 from rs3gw.storage import blobs, uploads
@@ -46,6 +46,10 @@ def create(request: S3Request) -> HttpResponse:
     algorithm, kind = part_checksums.requested(request.headers)
     sealing = encryption.begin(request.headers, bucket)
     quotas.check(bucket, request.target.key, 0, is_part=True)
+    # MinIO's clients send the condition of an upload only here, not with its completion.
+    conditions = {name: request.headers[name] for name in WRITE_CONDITIONS & request.headers.keys()}
+    if condition := write_condition(conditions):
+        check_early(request, condition)
     upload = uploads.create_upload(
         bucket=bucket,
         new=uploads.NewUpload(
@@ -54,6 +58,7 @@ def create(request: S3Request) -> HttpResponse:
             owner=request.caller.owner or bucket.owner,
             checksum_algorithm=algorithm,
             checksum_type=kind,
+            conditions=conditions,
         ),
     )
     body = xml.document(
@@ -177,7 +182,7 @@ def _complete(
         completion=multipart_uploads.Completion(
             parts=[(part.number, part.etag) for part in named],
             checksums=checksums,
-            condition=write_condition(request),
+            condition=write_condition({**uploads.conditions_in(upload.headers), **request.headers}),
         ),
     )
     return {

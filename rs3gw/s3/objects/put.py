@@ -1,6 +1,6 @@
 """PutObject."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from django.http import HttpResponse
 
@@ -27,15 +27,23 @@ from rs3gw.storage.core.objects import Entry
 WRITE_CONDITIONS = frozenset({"if-match", "if-none-match"})
 
 
-def write_condition(request: S3Request) -> Callable[[Entry | None], None] | None:
+def write_condition(headers: Mapping[str, str]) -> Callable[[Entry | None], None] | None:
     """Return the check of If-Match and If-None-Match; None without them."""
-    if WRITE_CONDITIONS.isdisjoint(request.headers):
+    if WRITE_CONDITIONS.isdisjoint(headers):
         return None
 
     def check(current: Entry | None) -> None:
-        check_write(request.headers, current_etag=None if current is None else current.etag)
+        check_write(headers, current_etag=None if current is None else current.etag)
 
     return check
+
+
+def check_early(request: S3Request, condition: Callable[[Entry | None], None]) -> None:
+    """Refuse a write whose condition fails already, before the client sends its bytes."""
+    bucket, key = request.bucket, request.target.key
+    read_repair.prepare_condition(bucket, key)
+    read_through.seek(bucket, key, is_stored=True)
+    condition(selectors.find_entry(bucket, key))
 
 
 def put_object(request: S3Request) -> HttpResponse:
@@ -47,12 +55,10 @@ def put_object(request: S3Request) -> HttpResponse:
     if "encryption" in config.texts or not encryption.REQUEST_HEADERS.isdisjoint(request.headers):
         sealing = encryption.begin(request.headers, bucket)
     headers = new_headers(request, sealing)
-    condition = write_condition(request)
+    condition = write_condition(request.headers)
     consistency.preflight(bucket)
     if condition is not None:
-        read_repair.prepare_condition(bucket, request.target.key)
-        read_through.seek(bucket, request.target.key, is_stored=True)
-        condition(selectors.find_entry(bucket, request.target.key))
+        check_early(request, condition)
     body = receive(request, key=sealing.data_key)
     entry = object_writes.put_object(
         bucket=bucket, key=request.target.key, body=body, headers=headers, condition=condition

@@ -9,11 +9,11 @@ from django.conf import settings
 from cluster import selectors as cluster
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3 import authentication, authorization
+from rs3gw.s3 import authentication, authorization, ignored_headers
 from rs3gw.s3.accounts import cache, sessions
 from rs3gw.s3.accounts.sessions import Session
 from rs3gw.s3.body import read_document
-from rs3gw.s3.core import signature_v4, xml
+from rs3gw.s3.core import known_headers, signature_v4, xml
 from rs3gw.s3.core.policies.model import Principal
 from rs3gw.s3.models import S3Group, S3Policy
 from rs3gw.s3.objects.form_upload import unauthenticated_slot
@@ -62,6 +62,7 @@ def answer(request: S3Request) -> tuple[str, Answer]:
         error = protocol.as_sts_error(cause)
         request.error_code = error.code
         return action, Answer(protocol.error_xml(error, request.request_id), error.status, headers)
+    ignored_headers.count(known_headers.check(action, request.headers, is_read=True))
     return action, Answer(content, headers=headers)
 
 

@@ -22,6 +22,7 @@ from tests.servers import (
 
 ROOT = Path(__file__).resolve().parents[3]
 ACCESS_KEY, SECRET_KEY = "RSTESTACCESSKEY", "test-secret-key-of-the-run"
+METRICS_TOKEN = "metrics-token-of-the-run"
 MANAGE = ROOT / "manage.py"
 
 
@@ -49,6 +50,7 @@ class Node:
             "RS3GW_BIND_ADDR": f"127.0.0.1:{self.port}",
             "RS3GW_INIT_ACCESS_KEY": ACCESS_KEY,
             "RS3GW_INIT_SECRET_KEY": SECRET_KEY,
+            "RS3GW_METRICS_TOKEN": METRICS_TOKEN,
             "RS3GW_S3_DOMAIN": "s3.localhost",
             "RS3GW_WEB_PROCESSES": "2",
             "PYTHONPATH": python_path(),

@@ -161,20 +161,6 @@ def test_the_same_requests_are_sound_without_these_members(s3, operation):
     ask(s3, operation, arguments)
 
 
-@pytest.mark.parametrize("operation", SERVED)
-def test_headers_that_are_described_as_heeded_are_understood(operation):
-    found = MODEL.operation_model(operation)
-    if found.http["method"] in READS or found.input_shape is None:
-        return
-    refused = {item.path[0] for item in s3_model.walk(operation, [])}
-    headers = {
-        member.serialization["name"].lower(): "x"
-        for name, member in found.input_shape.members.items()
-        if member.serialization.get("location") == "header" and name not in refused
-    }
-    routes.check_headers(operation, headers)
-
-
 def test_writes_take_version_ids_where_amazon_does():
     shapes = {name: MODEL.operation_model(name) for name in SERVED}
     writes = {name: found for name, found in shapes.items() if found.http["method"] not in READS}
@@ -221,17 +207,3 @@ def test_what_is_said_of_an_object_is_returned(s3, way):
     assert {name: found.get(name) for name in ABOUT} == ABOUT
     tags = s3.get_object_tagging(Bucket="asked", Key="new")["TagSet"]
     assert tags == [{"Key": "a", "Value": "b"}]
-
-
-@pytest.mark.parametrize("way", ["put", "parts"])
-def test_writes_of_the_sdk_for_cpp_are_accepted(s3, way):
-    s3.meta.events.register(
-        "before-sign.s3",
-        lambda request, **_: request.headers.add_header("x-amz-api-version", "2006-03-01"),
-    )
-    if way == "put":
-        s3.put_object(Bucket="asked", Key="new", Body=BODY)
-    else:
-        upload_in_parts(s3, Bucket="asked", Key="new")
-    assert s3.get_object(Bucket="asked", Key="new")["Body"].read() == BODY
-    s3.delete_object(Bucket="asked", Key="new")

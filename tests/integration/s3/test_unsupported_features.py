@@ -40,16 +40,17 @@ def test_an_event_hold_is_refused_unless_it_is_off(s3, bucket, key):
 @pytest.mark.parametrize(
     ("method", "headers"),
     [
-        ("PUT", {"x-amz-newest": "1"}),
+        ("PUT", {"x-amz-rename-source": "/{bucket}/other"}),
         ("PUT", {"x-amz-checksum-newest": "1"}),
-        ("PUT", {"content-range": "bytes 0-1/6"}),
+        ("PUT", {"content-range": "bytes 0-2/6"}),
+        ("PUT", {"content-range": "bytes 3-5/6"}),
         ("PUT", {"if-unmodified-since": "Wed, 12 Aug 2026 10:00:00 GMT"}),
         ("PUT", {"x-amz-copy-source": "/{bucket}/k", "x-amz-copy-source-range": "bytes=0-1"}),
         ("DELETE", {"x-amz-if-match-newest": "1"}),
         ("DELETE", {"if-unmodified-since": "Wed, 12 Aug 2026 10:00:00 GMT"}),
     ],
 )
-def test_a_write_with_a_header_that_is_not_understood_is_refused(
+def test_a_write_with_a_header_that_amazon_would_act_on_is_refused(
     node, bucket, key, method, headers
 ):
     headers = {name: value.format(bucket=bucket) for name, value in headers.items()}
@@ -92,7 +93,12 @@ def test_what_a_signed_url_says_of_the_object_is_done(node, s3, bucket):
 
 
 @pytest.mark.parametrize(
-    "query", [{"x-amz-write-offset-bytes": "6"}, {"x-amz-checksum-crc32": "AAAAAQ=="}]
+    "query",
+    [
+        {"x-amz-write-offset-bytes": "6"},
+        {"X-Amz-Grant-Newest": "id=a"},
+        {"x-amz-checksum-crc32": "AAAAAQ=="},
+    ],
 )
 def test_what_a_signed_url_asks_for_in_vain_is_refused(node, bucket, key, query):
     answer = send(node, Signed(f"/{bucket}/{key}", query=query, expires="60").sign(), b"new")

@@ -142,9 +142,24 @@ def test_an_unknown_sub_resource_never_reaches_the_plain_operation(method, key, 
 
 @pytest.mark.parametrize("method", ["PUT", "POST", "DELETE"])
 @pytest.mark.parametrize("key", ["", "k"])
-def test_a_write_with_an_unknown_parameter_is_refused(method, key):
+@pytest.mark.parametrize("name", ["position", "annotationName", "uploadid", "VersionID"])
+def test_a_write_with_a_parameter_of_another_operation_is_refused(method, key, name):
     with refused("NotImplemented"):
-        routes.operation_of(method, routes.Target("b", key), {"position": "6"}, is_copy=False)
+        routes.operation_of(method, routes.Target("b", key), {name: "6"}, is_copy=False)
+
+
+@pytest.mark.parametrize(
+    ("method", "query"),
+    [
+        ("DELETE", {"generation": "6"}),
+        ("DELETE", {"x-id": "AbortMultipartUpload"}),
+        ("PUT", {"x-id": "UploadPart"}),
+        ("PUT", {"x-id": "CopyObject"}),
+    ],
+)
+def test_a_write_that_may_mean_something_else_does_not_touch_the_object(method, query):
+    with refused("NotImplemented"):
+        routes.operation_of(method, routes.Target("b", "k"), query, is_copy=False)
 
 
 @pytest.mark.parametrize(
@@ -172,11 +187,15 @@ def test_an_operation_that_is_named_and_not_known_is_refused():
         ("PUT", {"X-Amz-Signature": "s", "x-id": "PutObject", "x-amz-acl": "private"}, True),
         ("PUT", {"AWSAccessKeyId": "a", "Expires": "1", "Signature": "s"}, True),
         ("PUT", {"x-my-trace": ""}, True),
+        ("PUT", {"response-content-type": "text/plain", "user": "ann", "session": "1"}, True),
         ("DELETE", {"versionId": "v"}, True),
+        ("DELETE", {"response-content-type": "text/plain", "_": "1"}, True),
+        ("GET", {"session": "1"}, False),
         ("GET", {"": "", "response-expires": "", "versionId": "v", "_": "1", "12": ""}, True),
         ("GET", {"utm_source": "mail", "fbclid": "x"}, True),
         # Refused later, for its signature.
         ("GET", {"x-id": "PutObject", "X-Amz-Signature": "s"}, True),
+        ("PUT", {"x-id": "GetObject", "X-Amz-Signature": "s"}, True),
         # As pages write it behind the address of a font.
         ("GET", {"lwzqpk": ""}, False),
     ],

@@ -95,32 +95,54 @@ def of_whole(
     declared_kind = headers.get("x-amz-checksum-type", "").upper()
     if declared_kind and kind and declared_kind != kind:
         raise S3Error("InvalidRequest", f"The upload was created with checksum type {kind}.")
-    values = [part.checksums.get(algorithm, "") for part in parts]
-    is_known = bool(algorithm) and all(values)
+    whole = _combined(algorithm, kind, parts)
     for name in checksums.ALGORITHMS:
-        declared = headers.get(f"{PREFIX}{name}")
-        if declared is not None:
-            _check_form(name, declared)
-            if name != algorithm or not is_known:
-                raise S3Error(
-                    "InvalidRequest",
-                    f"The {name.upper()} of the object cannot be checked, because its parts have "
-                    "none. Specify the algorithm when you create the upload.",
-                )
-    if not is_known:
-        return {}, ""
+        if (declared := headers.get(f"{PREFIX}{name}")) is None:
+            continue
+        _check_form(name, declared)
+        if name == algorithm and whole:
+            _compare(name, declared, [whole])
+        elif not algorithm and name in checksums.FIRST_ALGORITHMS:
+            _check_unannounced(name, declared, parts)
+        else:
+            raise S3Error(
+                "InvalidRequest",
+                f"The {name.upper()} of the object cannot be checked, because its parts have "
+                "none. Specify the algorithm when you create the upload.",
+            )
+    return ({algorithm: whole}, kind) if whole else ({}, "")
+
+
+def _combined(algorithm: str, kind: str, parts: Sequence[PartInfo]) -> str:
+    """Return the checksum of an object; "" if one of its parts has none."""
+    values = [part.checksums.get(algorithm, "") for part in parts]
+    if not algorithm or not all(values):
+        return ""
     if kind == FULL_OBJECT:
         sizes = [part.size_bytes for part in parts]
-        whole = checksums.combine_all(algorithm, zip(values, sizes, strict=True))
-    else:
-        joined = b"".join(map(base64.b64decode, values))
-        whole = f"{checksums.checksum_of(algorithm, joined)}-{len(values)}"
-    declared = headers.get(f"{PREFIX}{algorithm}")
-    if declared is not None and declared not in (whole, whole.partition("-")[0]):
+        return checksums.combine_all(algorithm, zip(values, sizes, strict=True))
+    joined = b"".join(map(base64.b64decode, values))
+    return f"{checksums.checksum_of(algorithm, joined)}-{len(values)}"
+
+
+def _check_unannounced(algorithm: str, declared: str, parts: Sequence[PartInfo]) -> None:
+    """Check the checksum of an upload that was created without an algorithm, if that is possible.
+
+    Amazon demands an announcement only for its newer algorithms. The type is unknown, and the SHA
+    of a full object cannot be computed from those of its parts.
+    """
+    composite = _combined(algorithm, COMPOSITE, parts)
+    if composite and "-" in declared:
+        _compare(algorithm, declared, [composite])
+    elif composite and algorithm in checksums.CRC_ALGORITHMS:
+        _compare(algorithm, declared, [composite, _combined(algorithm, FULL_OBJECT, parts)])
+
+
+def _compare(algorithm: str, declared: str, candidates: Sequence[str]) -> None:
+    if not any(declared in (whole, whole.partition("-")[0]) for whole in candidates):
         raise S3Error(
             "BadDigest", f"The {algorithm.upper()} you specified did not match what we received."
         )
-    return {algorithm: whole}, kind
 
 
 def _check_form(algorithm: str, declared: str) -> None:
