@@ -11,19 +11,17 @@ import subprocess
 import sys
 import tempfile
 import time
-from dataclasses import astuple, dataclass, field
+from dataclasses import dataclass, field
 from pathlib import Path
 
-from rs3gw.server.devcluster import certificates
 from tests.clients import report
 from tests.clients.node import ACCESS_KEY, SECRET_KEY, Node
 from tests.clients.roster import ROOT, ROSTER
 from tests.clients.step_names import STEP_NAMES
 from tests.guard.plugin import refused_calls
-from tests.servers import python_path
+from tests.servers import patience, python_path
 
 CLIENT_SECONDS = 150
-RUN_SECONDS = 540
 REGION = "us-east-1"
 
 
@@ -44,6 +42,7 @@ class Result:
     seconds: float = 0.0
     error: str = ""
     remark: str = ""
+    stderr: str = ""
 
     @property
     def failed(self):
@@ -62,15 +61,18 @@ def _task(entry, node, directory):
         "ca_file": node.ca_file,
         "directory": str(directory),
     }
-    return {"module": entry.module, "class": entry.kind, "bucket": bucket, "endpoint": endpoint}
+    return {"driver": entry.driver, "bucket": bucket, "endpoint": endpoint}
 
 
-def _environment(directory):
+def _environment(directory, node):
     inherited = {name: text for name, text in os.environ.items() if not name.startswith("AWS_")}
     # No credentials, settings or proxies of the caller; nothing asks for a cloud's metadata.
     for name in ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"):
         inherited.pop(name, None)
         inherited.pop(name.lower(), None)
+    if node.ca_file:
+        # Polars and pyiceberg have no option for a private authority.
+        inherited["SSL_CERT_FILE"] = node.ca_file
     return inherited | {
         "HOME": str(directory),
         "AWS_EC2_METADATA_DISABLED": "true",
@@ -88,24 +90,21 @@ def take(result, line):
         result.steps[said["step"]] = said["outcome"], said["detail"]
 
 
-def run_client(entry, node, transport, deadline, verbose=False):
+def run_client(entry, node):
     """Run one client in a process of its own, with a time limit."""
-    result = Result(entry.name, transport)
+    result = Result(entry.name, node.transport)
     if missing := entry.missing():
-        result.error = f"not installed here: {missing}"
+        result.error = f"{missing} is missing: `make s3-clients` installs it"
         return result
-    seconds = min(CLIENT_SECONDS, deadline - time.monotonic())
-    if seconds <= 0:
-        result.error = f"the run's {RUN_SECONDS} s were over before this client"
-        return result
+    seconds, errors_before = CLIENT_SECONDS * patience(), node.server_errors()
     with tempfile.TemporaryDirectory(prefix="rs3gw-client-") as name:
         directory = Path(name)
         task = json.dumps(_task(entry, node, directory))
         before = time.monotonic()
         with subprocess.Popen(
-            [str(entry.python), "-m", "tests.clients.one", task],
+            [str(entry.source.python), "-m", "tests.clients.one", task],
             cwd=ROOT,
-            env=_environment(directory),
+            env=_environment(directory, node),
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             start_new_session=True,
@@ -119,19 +118,13 @@ def run_client(entry, node, transport, deadline, verbose=False):
         result.seconds = time.monotonic() - before
         for line in out.splitlines():
             take(result, line)
-        said = err.decode(errors="replace")
+        result.stderr = err.decode(errors="replace")
         if process.returncode and not result.error:
-            result.error = said.strip()[-600:]
+            result.error = result.stderr.strip()[-600:]
         if calls := refused_calls():
             result.error = f"{result.error} It tried to leave this machine: {calls}".strip()
-        if verbose:
-            sys.stderr.write(said)
+    note_server_errors(result, node.server_errors() - errors_before)
     return result
-
-
-def _speaks_tls():
-    # Until the server reads this setting, there is nothing to be tried.
-    return "RS3GW_TLS_CERT" in (ROOT / "rs3gw" / "settings.py").read_text()
 
 
 def note_server_errors(result, counts):
@@ -143,28 +136,18 @@ def note_server_errors(result, counts):
         result.error = f"{result.error} The server answered {told}.".strip()
 
 
-def run_transport(entries, transport, options, deadline):
+def run_transport(entries, transport, verbose):
     """Start a node and run the clients one after another."""
-    if transport == "TLS" and not _speaks_tls():
-        say("TLS: left out, the server of this version does not speak it")
-        return []
-    with tempfile.TemporaryDirectory(prefix="rs3gw-tls-") as name:
-        pems = astuple(certificates.make(Path(name))) if transport == "TLS" else None
-        node = Node(options.server_python, pems)
-        results = []
-        try:
-            node.start()
-            for entry in entries:
-                before = node.server_errors()
-                result = run_client(entry, node, transport, deadline, verbose=options.verbose)
-                note_server_errors(result, node.server_errors() - before)
-                results.append(result)
-                say(report.line(result))
-        finally:
-            if options.verbose:
-                sys.stderr.write(node.log()[-20_000:])
-            node.stop()
-        return results
+    results = []
+    with Node(transport) as node:
+        for entry in entries:
+            results.append(run_client(entry, node))
+            say(report.line(results[-1]))
+            if verbose:
+                sys.stderr.write(results[-1].stderr)
+        if verbose:
+            sys.stderr.write(node.log()[-20_000:])
+    return results
 
 
 def parse(arguments):
@@ -175,11 +158,12 @@ def parse(arguments):
     parser.add_argument("--plain", action="store_true", help="only over plain HTTP")
     parser.add_argument("--write-docs", action="store_true", help="write docs/s3-clients.md")
     parser.add_argument("--verbose", action="store_true", help="show tracebacks and server log")
-    parser.add_argument("--server-python", default=sys.executable, help="Python of the server")
     options = parser.parse_args(arguments)
     known = [entry.name for entry in ROSTER]
     if unknown := set(options.client or []) - set(known):
         parser.error(f"no client {sorted(unknown)}; there are {', '.join(known)}")
+    if options.write_docs and (options.client or options.tls or options.plain):
+        parser.error("--write-docs needs all clients over both transports")
     return options
 
 
@@ -188,12 +172,12 @@ def main():
     options = parse(sys.argv[1:])
     entries = [entry for entry in ROSTER if not options.client or entry.name in options.client]
     transports = ["HTTP"] * (not options.tls) + ["TLS"] * (not options.plain)
-    results, deadline = [], time.monotonic() + RUN_SECONDS
+    results = []
     for transport in transports:
-        results += run_transport(entries, transport, options, deadline)
+        results += run_transport(entries, transport, options.verbose)
     say("\n" + report.table(results))
     if options.write_docs:
-        (ROOT / "docs" / "s3-clients.md").write_text(report.document(results), encoding="utf-8")
+        report.DOCUMENT.write_text(report.document(results), encoding="utf-8")
     failed = [f"{each.name} ({each.transport})" for each in results if each.failed]
     say(f"\nFailed: {', '.join(failed)}" if failed else "\nNothing failed.")
     return 1 if failed else 0

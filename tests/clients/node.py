@@ -7,13 +7,20 @@ import shutil
 import signal
 import ssl
 import subprocess
-import tempfile
+import sys
 import urllib.error
 import urllib.request
 from collections import Counter
 from pathlib import Path
 
-from tests.servers import ENDS_WITH_US, free_port, wait_until
+from rs3gw.server.devcluster import certificates
+from tests.servers import (
+    ENDS_WITH_US,
+    free_port,
+    scratch_directory,
+    wait_until,
+    write_empty_database,
+)
 
 ROOT = Path(__file__).resolve().parents[2]
 ACCESS_KEY, SECRET_KEY = "RSTESTACCESSKEY", "test-secret-key-of-the-run"
@@ -26,16 +33,15 @@ SERVER_ERROR = re.compile(
 
 
 class Node:
-    """A node with a directory and a port of its own; `certificate` is (CA, cert, key) or None."""
+    """A node with a directory and a port of its own; `transport` is "HTTP" or "TLS"."""
 
-    def __init__(self, python, certificate=None):
-        self.directory = Path(tempfile.mkdtemp(prefix="rs3gw-clients-"))
+    def __init__(self, transport):
+        self.transport = transport
+        self.directory = scratch_directory("rs3gw-clients-")
         self.port = free_port()
-        self.ca_file = str(certificate[0]) if certificate else None
-        self.url = f"{'https' if certificate else 'http'}://localhost:{self.port}"
-        self._python = str(python)
-        self._certificate = certificate
-        self._process = None
+        self._certificate = certificates.make(self.directory) if transport == "TLS" else None
+        self.ca_file = str(self._certificate.ca) if self._certificate else None
+        self.url = f"{'https' if self._certificate else 'http'}://localhost:{self.port}"
 
     def _environment(self):
         env = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
@@ -45,30 +51,30 @@ class Node:
             "RS3GW_BIND_ADDR": f"127.0.0.1:{self.port}",
             "RS3GW_INIT_ACCESS_KEY": ACCESS_KEY,
             "RS3GW_INIT_SECRET_KEY": SECRET_KEY,
+            "RS3GW_WEB_PROCESSES": "1",
             "RS3GW_S3_DOMAIN": DOMAIN,
             "RS3GW_METRICS_TOKEN": METRICS_TOKEN,
         }
         if self._certificate:
-            _, cert, key = self._certificate
+            cert, key = self._certificate.cert, self._certificate.key
             env |= {"RS3GW_TLS_CERT": str(cert), "RS3GW_TLS_KEY": str(key)}
         return env
 
-    def start(self):
-        """Start the process and wait until it answers."""
-        env = self._environment()
-        (self.directory / "data").mkdir()
-        manage = [self._python, str(ROOT / "manage.py")]
+    def __enter__(self):
+        write_empty_database(self.directory / "data" / "rs3gw.sqlite3")
         with (self.directory / "log").open("ab") as log:
-            migrate = [*manage, "migrate", "-v0"]
-            done = subprocess.run(migrate, env=env, stdout=log, stderr=log, timeout=120)
-            assert done.returncode == 0, self.log()
             self._process = subprocess.Popen(
-                [*ENDS_WITH_US, *manage, "serve", "--init"],
-                env=env,
+                [*ENDS_WITH_US, sys.executable, str(ROOT / "manage.py"), "serve", "--init"],
+                env=self._environment(),
                 stdout=log,
                 stderr=subprocess.STDOUT,
             )
-        wait_until(self._is_live, seconds=60, what="the node answers")
+        try:
+            wait_until(self._is_live, seconds=60, what="the node answers")
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
 
     def _is_live(self):
         assert self._process.poll() is None, self.log()
@@ -89,7 +95,7 @@ class Node:
         trust = ssl.create_default_context(cafile=self.ca_file)
         headers = {"Authorization": f"Bearer {METRICS_TOKEN}"}
         request = urllib.request.Request(f"{self.url}/metrics", headers=headers)
-        with urllib.request.urlopen(request, timeout=10, context=trust) as answer:
+        with urllib.request.urlopen(request, timeout=60, context=trust) as answer:
             found = SERVER_ERROR.findall(answer.read().decode())
         counts = Counter()
         for status, count in found:
@@ -100,9 +106,7 @@ class Node:
         """Return what the server has written."""
         return (self.directory / "log").read_text(errors="replace")
 
-    def stop(self):
-        """Stop the process and remove its directory."""
-        if self._process:
-            self._process.send_signal(signal.SIGTERM)
-            self._process.wait(timeout=20)
+    def __exit__(self, *_):
+        self._process.send_signal(signal.SIGTERM)
+        self._process.wait(timeout=60)
         shutil.rmtree(self.directory, ignore_errors=True)

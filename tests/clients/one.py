@@ -32,12 +32,12 @@ def try_step(step, steps):
 
 
 def main():
-    """Read the task from the arguments: module, class and endpoint as JSON."""
+    """Read the task from the arguments: driver, bucket and endpoint as JSON."""
     loopback.install()
     task = json.loads(sys.argv[1])
     endpoint = Endpoint(**{**task["endpoint"], "directory": Path(task["endpoint"]["directory"])})
-    module = importlib.import_module(f"tests.clients.drivers.{task['module']}")
-    client = getattr(module, task["class"])(endpoint)
+    module, kind = task["driver"].split(".")
+    client = getattr(importlib.import_module(f"tests.clients.drivers.{module}"), kind)(endpoint)
     tell(version=client.version())
     witness, bucket = Witness(endpoint), task["bucket"]
     steps = Steps(client, witness, endpoint, bucket)

@@ -1,12 +1,13 @@
 """The results as lines, as a table for a terminal, and as a document."""
 
-import datetime
 from pathlib import Path
 
 from tests.clients.step_names import STEP_NAMES
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = Path(__file__).with_name("page.md")
+TEMPLATE = Path(__file__).with_name("page.md")
+DOCUMENT = ROOT / "docs" / "s3-clients.md"
+OUT_OF_DATE = "docs/s3-clients.md is out of date: `make s3-clients` rewrites it"
 
 
 def _one_line(text, limit=160):
@@ -90,11 +91,20 @@ def document(results):
     head = ["Client", "Version", *(step[0].upper() + step[1:] for step in STEP_NAMES)]
     lines = ["| " + " | ".join(head) + " |", "|" + "---|" * len(head)]
     lines += ["| " + " | ".join(row) + " |" for row in rows]
-    transports = ", ".join(dict.fromkeys(each.transport for each in results))
-    day = datetime.datetime.now(datetime.UTC).date()
-    return PAGE.read_text(encoding="utf-8").format(
-        day=day,
-        transports=transports,
-        results="\n".join(lines),
-        remarks="\n".join(_remarks(results)) or "None.",
+    return TEMPLATE.read_text(encoding="utf-8").format(
+        results="\n".join(lines), remarks="\n".join(_remarks(results)) or "None."
     )
+
+
+def rows_of(page):
+    """Return the cells of each row of a page's table of clients."""
+    table = page[page.index("| Client |") :].partition("\n\n")[0]
+    return [row.strip("| ").split(" | ") for row in table.splitlines()[2:]]
+
+
+def claims(page, entry):
+    """Return what a page says of one client, without its version unless that is pinned."""
+    first = 1 if entry.pinned_version else 2
+    cells = [cell for row in rows_of(page) if row[0] == entry.name for cell in row[first:]]
+    starts = (f"- {entry.name}: ", f"- {entry.name} (")
+    return cells + [remark for remark in page.splitlines() if remark.startswith(starts)]

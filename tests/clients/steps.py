@@ -59,7 +59,7 @@ class Steps:
         body = body_of("large", LARGE_BYTES)
         source.write_bytes(body)
         self._client.upload(self._bucket, LARGE_KEY, source)
-        remark = "in packs of its own" if self._opaque else self._parts_of_large(body)
+        remark = "in a format of its own" if self._opaque else self._parts_of_large(body)
         same(self._witness.open_uploads(self._bucket), [], "uploads left open")
         self._client.download(self._bucket, LARGE_KEY, target)
         same(target.read_bytes(), body, "the file that came back")

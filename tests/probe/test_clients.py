@@ -193,7 +193,15 @@ class Boto3:
         self._s3.delete_bucket(Bucket=bucket)
 
 
-@pytest.mark.parametrize("program", [Boto3, AwsCli, Rclone, S3cmd])
+@pytest.mark.parametrize(
+    "program",
+    [
+        Boto3,
+        AwsCli,
+        pytest.param(Rclone, marks=pytest.mark.needs("rclone")),
+        pytest.param(S3cmd, marks=pytest.mark.needs("s3cmd")),
+    ],
+)
 def test_a_program_writes_lists_reads_and_deletes(program, cluster, east, tmp_path):
     node, other = east[0], cluster.s3(east[1])
     client = program(node, cluster.report, tmp_path)
@@ -220,6 +228,7 @@ def test_a_program_writes_lists_reads_and_deletes(program, cluster, east, tmp_pa
     assert bucket not in names
 
 
+@pytest.mark.needs("rclone")
 def test_every_s3_port_takes_a_program(cluster, tmp_path):
     (tmp_path / "source").mkdir()
     (tmp_path / "source" / "hello.txt").write_bytes(b"hello from anywhere")

@@ -20,7 +20,7 @@ class DuckDb:
     style = "path"
 
     def __init__(self, endpoint):
-        self._sql = duckdb.connect()
+        self._sql = duckdb.connect(config={"autoinstall_known_extensions": False})
         place = Path(duckdb_extension_httpfs.__file__).parent / "extensions"
         extension = next(place.rglob("httpfs.duckdb_extension"))
         self._sql.execute(f"LOAD {_quoted(extension)}")
@@ -59,7 +59,10 @@ class DuckDb:
         raise CannotDo("its files have none")
 
     def upload(self, bucket, key, path):
-        self._write(bucket, key, path.read_bytes())
+        source, place = _quoted(path), _quoted(f"s3://{bucket}/{key}")
+        self._sql.execute(
+            f"COPY (SELECT content FROM read_blob({source})) TO {place} (FORMAT blob)"
+        )
 
     def download(self, bucket, key, path):
         path.write_bytes(self.get(bucket, key))

@@ -7,9 +7,9 @@ import subprocess
 from pathlib import Path
 
 from tests.clients.protocol import COMMAND_SECONDS, Listing
+from tests.clients.roster import NODE_MODULES
 
 SCRIPTS = Path(__file__).resolve().parents[1] / "js"
-MODULES = Path(__file__).resolve().parents[3] / ".clients" / "node_modules"
 
 
 class _Node:
@@ -19,7 +19,7 @@ class _Node:
     virtual = False
 
     def __init__(self, endpoint):
-        self._env = os.environ | {"CLIENT_MODULES": f"{MODULES}/"}
+        self._env = os.environ | {"CLIENT_MODULES": f"{NODE_MODULES}/"}
         if endpoint.ca_file:
             self._env["NODE_EXTRA_CA_CERTS"] = endpoint.ca_file
         self._endpoint = {

@@ -1,16 +1,15 @@
 """rclone."""
 
 import json
-import sys
-from pathlib import Path
 
 from tests.clients.protocol import CannotDo, Listing, Program
+from tests.programs import INSTALLED
 
 
 class Rclone:
-    """The one of PyPI, in this environment."""
+    """The one of conda-forge."""
 
-    program = str(Path(sys.executable).parent / "rclone")
+    program = str(INSTALLED / "rclone")
 
     def __init__(self, endpoint):
         config = endpoint.directory / "rclone.conf"
@@ -32,7 +31,7 @@ class Rclone:
         return self._program.run([*self._command, *words], stdin)
 
     def version(self):
-        return self._rclone("version").decode().split()[1].removeprefix("v")
+        return self._rclone("version").decode().split()[1].removeprefix("v").removesuffix("-DEV")
 
     def create_bucket(self, bucket):
         self._rclone("mkdir", f"node:{bucket}")

@@ -1,16 +1,15 @@
-"""s5cmd, the binary in the wheel of the same name."""
+"""s5cmd, from conda-forge."""
 
 import json
-import sys
-from pathlib import Path
 
 from tests.clients.protocol import CannotDo, Listing, Program
+from tests.programs import INSTALLED
 
 
 class S5cmd:
     """The AWS SDK for Go version 1 below."""
 
-    program = str(Path(sys.executable).parent / "s5cmd")
+    program = str(INSTALLED / "s5cmd")
 
     def __init__(self, endpoint):
         env = {
@@ -28,7 +27,9 @@ class S5cmd:
         return self._program.run([*self._command, *words], stdin)
 
     def version(self):
-        return self._s5cmd("version").decode().strip().removeprefix("v")
+        # This build calls itself 0.0.0-dev; the record of its package has the version.
+        [record] = (INSTALLED.parent / "conda-meta").glob("s5cmd-*.json")
+        return json.loads(record.read_text(encoding="utf-8"))["version"]
 
     def create_bucket(self, bucket):
         self._s5cmd("mb", f"s3://{bucket}")

@@ -2,10 +2,9 @@
 
 import json
 import ssl
-import sys
 from collections import Counter
-from dataclasses import astuple
-from pathlib import Path
+from dataclasses import astuple, replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -14,7 +13,7 @@ from tests.clients import matrix, report
 from tests.clients.compare import same
 from tests.clients.matrix import Result
 from tests.clients.node import SERVER_ERROR
-from tests.clients.roster import Entry
+from tests.clients.roster import ROSTER, SYSTEM, Entry
 from tests.clients.step_names import STEP_NAMES
 
 ALL_PASS = dict.fromkeys(STEP_NAMES, ("pass", ""))
@@ -28,17 +27,50 @@ def test_a_run_fails_by_a_failed_step_by_an_error_and_by_a_step_that_did_not_run
     assert Result("one", "HTTP", steps={"list": ("pass", "")}).failed
 
 
-def test_a_client_that_is_not_installed_fails_the_run():
-    entry = Entry("none", "none", "None", python=matrix.ROOT / "no-such-python")
-    result = matrix.run_client(entry, node=None, transport="HTTP", deadline=0)
+def test_a_client_that_is_not_installed_fails_the_run(tmp_path):
+    entry = Entry("none", "none.None", SYSTEM, "none", tmp_path / "no-such-program")
+    result = matrix.run_client(entry, SimpleNamespace(transport="HTTP"))
     assert result.failed
-    assert "no-such-python" in result.error
+    assert "no-such-program" in result.error
 
 
-def test_a_client_after_the_end_of_the_run_fails():
-    entry = Entry("none", "none", "None", python=Path(sys.executable))
-    result = matrix.run_client(entry, node=None, transport="HTTP", deadline=0)
-    assert "were over" in result.error
+def test_the_page_has_one_row_for_each_client_and_no_other():
+    rows = report.rows_of(report.DOCUMENT.read_text(encoding="utf-8"))
+    assert [row[0] for row in rows] == [entry.name for entry in ROSTER], report.OUT_OF_DATE
+
+
+def test_the_page_shows_the_pinned_versions():
+    rows = report.rows_of(report.DOCUMENT.read_text(encoding="utf-8"))
+    shown = {row[0]: row[1].split()[-1] for row in rows}
+    pinned = {entry.name: entry.pinned_version for entry in ROSTER if entry.pinned_version}
+    assert {name: shown.get(name) for name in pinned} == pinned, report.OUT_OF_DATE
+
+
+def test_the_page_is_the_template_with_rows_and_remarks_of_known_clients():
+    page = report.DOCUMENT.read_text(encoding="utf-8")
+    of_clients = {line for entry in ROSTER for line in report.claims(page, entry)}
+    rows = tuple(f"| {entry.name} |" for entry in ROSTER)
+    rest = [
+        line for line in page.splitlines() if line not in of_clients and not line.startswith(rows)
+    ]
+    assert rest == report.document([]).replace("None.\n", "").splitlines(), report.OUT_OF_DATE
+
+
+@pytest.mark.parametrize(
+    ("name", "change", "is_noticed"),
+    [
+        ("boto3", {"version": "2"}, True),
+        ("restic", {"version": "2"}, False),
+        ("restic", {"steps": ALL_PASS | {"copy": ("cannot do", "")}}, True),
+        ("restic", {"steps": ALL_PASS | {"copy": ("pass", "slowly")}}, True),
+        ("restic", {"remark": "2 requests"}, True),
+    ],
+)
+def test_every_difference_from_the_page_counts_but_an_unpinned_version(name, change, is_noticed):
+    [entry] = [entry for entry in ROSTER if entry.name == name]
+    result = Result(name, "HTTP", "1", ALL_PASS)
+    before, after = (report.document([each]) for each in (result, replace(result, **change)))
+    assert (report.claims(before, entry) != report.claims(after, entry)) == is_noticed
 
 
 def test_server_errors_fail_a_client_and_what_is_not_built_is_a_remark():

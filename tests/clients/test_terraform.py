@@ -1,54 +1,65 @@
 """The AWS provider against a real node: what is applied reads back without a difference.
 
 The example of docs/terraform.md is applied, then `terraform.tf` with more settings, between regions
-that are paired. `make terraform` installs OpenTofu and the provider.
+that are paired.
 """
 
 import os
 import re
 import subprocess
-import sys
-import tempfile
 from pathlib import Path
+
+import pytest
 
 from tests.probe.cluster import ROOT, DevCluster
 from tests.programs import INSTALLED, program
+
+pytestmark = [
+    pytest.mark.clients,
+    pytest.mark.needs("opentofu", "terraform-provider-aws"),
+    pytest.mark.timeout(1800),
+]
 
 PROVIDERS = INSTALLED.parent / "plugins/registry.terraform.io/hashicorp/aws"
 EXAMPLE = re.compile(r"```hcl\n(.*?)```", re.DOTALL)
 STEP_SECONDS = 900
 STEPS = (
-    ("validate",),
+    ("init", "-input=false"),
     ("apply", "-auto-approve"),
     ("plan", "-detailed-exitcode"),
     ("destroy", "-auto-approve"),
 )
 
 
-def main():
-    """Run both; the process ends with the first step that fails."""
+@pytest.fixture(scope="module")
+def cluster():
+    settings = {"RS3GW_WEB_PROCESSES": "1"}
+    with DevCluster(topology="us-east-1:1,eu-west-1:1", settings=settings) as running:
+        yield running
+
+
+def configuration(name):
+    """Return the example of the page, or its provider with the resources of terraform.tf."""
     [example] = EXAMPLE.findall((ROOT / "docs/terraform.md").read_text(encoding="utf-8"))
+    if name == "example":
+        return example
     provider = example[: example.index('resource "')]
-    more = provider + Path(__file__).with_suffix(".tf").read_text(encoding="utf-8")
-    with (
-        DevCluster(topology="us-east-1:1,eu-west-1:1") as cluster,
-        tempfile.TemporaryDirectory(prefix="rs3gw-terraform-") as folder,
-    ):
-        for name, text in {"docs/terraform.md": example, "terraform.tf": more}.items():
-            place = Path(folder) / Path(name).name
-            place.mkdir()
-            (place / "main.tf").write_text(text, encoding="utf-8")
-            run = runner(place, cluster.report)
-            run("init", "-input=false")
-            for step in STEPS:
-                run(*step)
-                sys.stdout.write(f"{name}: {step[0]} ok\n")
-                sys.stdout.flush()
+    return provider + Path(__file__).with_name(name).read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize("name", ["example", "terraform.tf"])
+def test_what_is_applied_has_no_difference_and_is_destroyed(name, cluster, tmp_path):
+    (tmp_path / "main.tf").write_text(configuration(name), encoding="utf-8")
+    run = runner(tmp_path, cluster.report)
+    for step in STEPS:
+        done = run(*step)
+        assert done.returncode == 0, f"tofu {step[0]}:\n{done.stdout}"
 
 
 def runner(place, report):
     """Return a function that runs OpenTofu in a folder, against the first node."""
-    [binary] = PROVIDERS.glob("*/*/terraform-provider-aws*")
+    binary = next(PROVIDERS.glob("*/*/terraform-provider-aws*"), None)
+    assert binary, "The AWS provider is missing: `make terraform` installs it"
     mirror = place / "mirror/registry.opentofu.org/hashicorp/aws" / binary.parent.parent.name
     mirror.mkdir(parents=True)
     (mirror / binary.parent.name).symlink_to(binary.parent)
@@ -62,14 +73,14 @@ def runner(place, report):
         "AWS_EC2_METADATA_DISABLED": "true",
         "TF_CLI_CONFIG_FILE": str(settings),
         "TF_VAR_endpoint": report["nodes"][0]["s3_url"],
-        # Nobody answers there: what is not for this machine leaves it not.
+        # Nobody answers there, so a request for any other machine fails.
         "HTTP_PROXY": "http://127.0.0.1:9",
         "HTTPS_PROXY": "http://127.0.0.1:9",
         "NO_PROXY": "127.0.0.1",
     }
 
     def run(*words):
-        done = subprocess.run(
+        return subprocess.run(
             [program("tofu"), *words, "-no-color"],
             cwd=place,
             env=env,
@@ -80,11 +91,5 @@ def runner(place, report):
             timeout=STEP_SECONDS,
             check=False,
         )
-        if done.returncode:
-            sys.exit(f"{done.stdout}\ntofu {words[0]} ended with {done.returncode}")
 
     return run
-
-
-if __name__ == "__main__":
-    main()
