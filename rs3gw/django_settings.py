@@ -181,7 +181,7 @@ REST_FRAMEWORK = {
     "DEFAULT_SCHEMA_CLASS": "drf_spectacular.openapi.AutoSchema",
     "DEFAULT_PAGINATION_CLASS": "rs3gw.console.api.pagination.BoundedPagination",
     "EXCEPTION_HANDLER": "rs3gw.console.api.problems.handle",
-    "DEFAULT_FILTER_BACKENDS": ["django_filters.rest_framework.DjangoFilterBackend"],
+    "DEFAULT_FILTER_BACKENDS": ["rs3gw.console.api.filters.FilterBackend"],
     "PAGE_SIZE": 100,
     "DEFAULT_PARSER_CLASSES": [
         "rs3gw.console.api.parsers.BoundedJsonParser",
@@ -193,7 +193,15 @@ REST_FRAMEWORK = {
 }
 SPECTACULAR_SETTINGS = {
     "TITLE": "rs3gw",
-    "DESCRIPTION": "Control plane of one rs3gw node: cluster, buckets, regions, rules, keys.",
+    "DESCRIPTION": (
+        "Control plane of one rs3gw node: cluster, buckets, regions, rules, keys. Requests may "
+        'give numbers and booleans as text, such as "100 GiB", "7d", "20,000" or "yes"; answers '
+        "have numbers and booleans."
+    ),
+    "POSTPROCESSING_HOOKS": [
+        "drf_spectacular.hooks.postprocess_schema_enums",
+        "rs3gw.console.api.schema_units.allow_text",
+    ],
     "VERSION": VERSION,
     "SERVE_INCLUDE_SCHEMA": False,
     "ENUM_NAME_OVERRIDES": {

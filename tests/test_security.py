@@ -6,7 +6,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common.units import parse_size
+from rs3gw.common import typed_values
 from tests import audit
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -34,7 +34,7 @@ def test_every_limit_is_as_it_is_documented():
     wrong = [
         (name, told, value_of(name))
         for told, name in limits
-        if parse_size(told.removesuffix(" s")) != value_of(name)
+        if typed_values.size(told.removesuffix(" s")) != value_of(name)
     ]
     assert wrong == []
 

@@ -1,4 +1,4 @@
-"""Read numbers, sizes, rates, durations and moments as people in any country type them.
+"""Read booleans, numbers, sizes, rates, durations and moments as people anywhere type them.
 
 Text with two possible meanings, such as `1.500 GB` or `03/04/2027`, is refused and never guessed.
 """
@@ -26,6 +26,8 @@ _SECONDS = {
     }.items()
     for name in names.split()
 }
+TRUE_WORDS = frozenset({"true", "t", "yes", "y", "on", "1"})
+FALSE_WORDS = frozenset({"false", "f", "no", "n", "off", "0"})
 _MONTHS = "january february march april may june july august september october november december"
 TIME_OF_DAY = r"\d{1,2}(?:[:.h]\d\d){0,2} ?(?:[ap]\.?m\.?|h|uhr)?"
 _MOMENT_HINT = "Write a time like this: 2027-03-31 18:00, 31.03.2027 18:00 or tomorrow 06:00."
@@ -40,6 +42,14 @@ def plain(text: str) -> str:
     text = unicodedata.normalize("NFKC", text).translate(_SIGNS)
     visible = (str(unicodedata.decimal(c, c)) for c in text if unicodedata.category(c) != "Cf")
     return " ".join("".join(visible).split())
+
+
+def boolean(text: str) -> bool:
+    """Read `true`, `yes`, `on` or `1` and their opposites, in any case."""
+    word = plain(text).lower()
+    if word not in TRUE_WORDS | FALSE_WORDS:
+        raise Unreadable("Write true or false; yes, no, on, off, 1 and 0 work too.")
+    return word in TRUE_WORDS
 
 
 def count(text: str) -> int:
@@ -69,7 +79,7 @@ def number(text: str) -> Decimal:
 
 
 def size(text: str) -> int:
-    """Read bytes. As in settings, `1 GB` and `1 GiB` both mean 1024 MiB."""
+    """Read bytes. `1 GB` and `1 GiB` both mean 1024 MiB."""
     match = re.fullmatch(rf"({_NUMBER}) ?(?:([kmgtp])i?)?(?:b|o|bytes?)?", plain(text).lower())
     if not match:
         raise Unreadable("Write a size such as 500 GiB or 1.5 TiB.")
@@ -83,25 +93,30 @@ def rate(text: str) -> int:
     text = plain(text)
     if text.lower() in {"no limit", "unlimited", "none"}:
         return 0
-    amount = re.sub(r"(?i: ?(/ ?s(ec)?|per second))$|(?<=B)ps$", "", text)
-    if bits := re.fullmatch(rf"({_NUMBER}) ?([kmg])(?:bits?|bps)", amount.lower()):
+    volume = re.sub(r"(?i: ?(/ ?s(ec)?|per second))$|(?<=B)ps$", "", text)
+    if bits := re.fullmatch(rf"({_NUMBER}) ?([kmg])(?:bits?|bps)", volume.lower()):
         return int(number(bits[1]) * 1000 ** ("kmg".index(bits[2]) + 1) / 8)
     # "Mb/s" means bits to some people and bytes to others.
-    if not re.fullmatch(rf"{_NUMBER} ?(?![KMG]b$)(?i:([kmgt]i?)?(b|o|bytes?)?)", amount):
+    if not re.fullmatch(rf"{_NUMBER} ?(?![KMG]b$)(?i:([kmgt]i?)?(b|o|bytes?)?)", volume):
         raise Unreadable("Write a rate such as 10 MB/s or 100 Mbit/s.")
-    return size(amount)
+    return size(volume)
 
 
-def duration(text: str) -> float:
-    """Read seconds from `90`, `5 min`, `1,5 h` or `1 h 30 min`."""
+def duration(text: str, *, unit_seconds: int = 1) -> float:
+    """Read seconds from `5 min`, `1,5 h`, `1 h 30 min`, or a bare number of `unit_seconds`."""
     text = plain(text).lower()
     if re.fullmatch(_NUMBER, text):
-        return float(number(text))
+        return float(number(text) * unit_seconds)
     part = rf"({_NUMBER}) ?([a-z]+)"
     parts = re.findall(part, text)
     if not parts or re.sub(part, "", text) or any(unit not in _SECONDS for _, unit in parts):
         raise Unreadable("Write a duration such as 90 s, 5 min, 4 h or 2 days.")
-    return float(sum(number(amount) * _SECONDS[unit] for amount, unit in parts))
+    return float(sum(number(digits) * _SECONDS[unit] for digits, unit in parts))
+
+
+def amount(text: str) -> float:
+    """Read a number, a percentage, or a duration as seconds."""
+    return duration(text.strip().removesuffix("%"))
 
 
 def time_of_day(text: str) -> time:

@@ -1,12 +1,9 @@
-"""Sizes, rates and durations as people read and write them."""
+"""Sizes, rates and durations as people read them; `typed_values` reads what they type."""
 
 import re
 
 _SIZE_STEPS = ("B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB")
-# Three digits behind a comma or point may be thousands: such a number is refused.
-_SIZE = re.compile(r"([0-9]{1,19})(?:[.,]([0-9]{1,2}))?\s*([kmgtp]?)(?:i?b)?")
 _COUNT = re.compile(r"[0-9]{1,18}")
-_SIZE_LETTERS = {"": 1, "k": 2**10, "m": 2**20, "g": 2**30, "t": 2**40, "p": 2**50}
 
 
 def parse_count(text: str) -> int | None:
@@ -17,18 +14,8 @@ def parse_count(text: str) -> int | None:
     return int(text) if _COUNT.fullmatch(text) else None
 
 
-def parse_size(text: str) -> int | None:
-    """Return the bytes of a number with KiB, MiB, GiB, TiB, PiB or nothing after it; else None."""
-    match = _SIZE.fullmatch(text.strip().lower())
-    if not match or (match[2] and not match[3]):
-        return None
-    return (
-        int(float(f"0.{match[2] or 0}") * (unit := _SIZE_LETTERS[match[3]])) + int(match[1]) * unit
-    )
-
-
 def exact_size(size_bytes: int) -> str:
-    """Return a size that `parse_size` reads back without loss, such as `5 MiB` or `1500`."""
+    """Return a size that a form reads back without loss, such as `5 MiB` or `1500`."""
     for step, unit in reversed(list(enumerate(_SIZE_STEPS[1:5], start=1))):
         if size_bytes and size_bytes % 1024**step == 0:
             return f"{size_bytes // 1024**step} {unit}"

@@ -16,7 +16,7 @@ from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.common.web.api_paths import api_path
 from rs3gw.config import services
 from rs3gw.config.core.plan import Action, Plan
-from rs3gw.config.yaml_text import read_yaml, write_yaml
+from rs3gw.config.yaml_text import write_yaml
 from rs3gw.people.access import has_right
 
 
@@ -108,8 +108,8 @@ class ApplyView(APIView):
 
 def _plan(data: Data) -> Plan:
     given = data["configuration"]
-    document = read_yaml(given) if isinstance(given, str) else given
-    return services.plan(document, is_pruning=data["prune"])
+    plan = services.plan_file if isinstance(given, str) else services.plan
+    return plan(given, is_pruning=data["prune"])
 
 
 urlpatterns = [

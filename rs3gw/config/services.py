@@ -13,10 +13,17 @@ from django.core.exceptions import ObjectDoesNotExist
 
 from replication.log.errors import ControlError
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.config.core.document import BadConfiguration, Fields, read_document, write_document
+from rs3gw.config.core.document import (
+    BadConfiguration,
+    Fields,
+    Problem,
+    read_document,
+    write_document,
+)
 from rs3gw.config.core.plan import Action, Change, Plan, make_plan
 from rs3gw.config.sections import SECTIONS
 from rs3gw.config.sections.section import SECRET
+from rs3gw.config.yaml_text import read_yaml, with_positions
 
 KINDS = tuple(section.kind for section in SECTIONS)
 REGION = "region"
@@ -55,16 +62,25 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
                 f"This is the configuration of {region}, and this node is in "
                 f"{settings.RS3GW_REGION}. Remove the line `region` to use it here."
             )
-            raise BadConfiguration([problem])
+            raise BadConfiguration([Problem(problem, (REGION,))])
     wanted = read_document(given, KINDS)
     homes = {name: section.homes() for name, section in _SECTIONS.items()}
     result = make_plan(_current(), wanted, KINDS, is_pruning=is_pruning, homes=homes)
     if incomplete := [change for change in result.changes if _lacks_secret_name(change)]:
         raise BadConfiguration(
-            f"{change}: it is new and needs {SECRET}, the name of a variable with its secret."
+            change.problem(f"it is new and needs {SECRET}, the name of a variable with its secret.")
             for change in incomplete
         )
     return result
+
+
+def plan_file(text: str, *, is_pruning: bool = False) -> Plan:
+    """Return the plan for YAML or JSON text; each reason of an error names its line and column."""
+    document = read_yaml(text)
+    try:
+        return plan(document, is_pruning=is_pruning)
+    except BadConfiguration as error:
+        raise BadConfiguration(with_positions(error.problems, text)) from None
 
 
 def rights_for(wanted: Plan) -> dict[str, str]:

@@ -2,18 +2,23 @@
 
 The input is untrusted, so its length and depth are limited. Aliases are refused, because a few
 lines can expand to gigabytes; so are duplicate keys. Unquoted values follow JSON: `no`,
-`2012-10-17` and `22:00` are strings, not a boolean, a date and a number.
+`2012-10-17` and `22:00` are strings, not a boolean, a date and a number. The field
+decides what a string means: `is_enabled: no` is false, `display_name: no` is text.
 """
 
 import re
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 import yaml
 from yaml.composer import ComposerError
 from yaml.events import AliasEvent
-from yaml.nodes import MappingNode, Node, ScalarNode
+from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
+from yaml.reader import ReaderError
 
-from rs3gw.config.core.document import BadConfiguration
+from rs3gw.common.json_text import Path
+from rs3gw.common.text_files import MARK, position
+from rs3gw.config.core.document import PROBLEMS_MAX, BadConfiguration, Problem
 
 TEXT_CHARS_MAX = 2**20
 DEPTH_MAX = 40
@@ -70,6 +75,14 @@ class _Loader(yaml.SafeLoader):
             names.add(key.value)
         return node
 
+    def construct_object(self, node: Node, deep: bool = False) -> Any:  # noqa: FBT001, FBT002
+        """Return the value of a node; refuse one that does not fit its tag, such as `!!int x`."""
+        try:
+            return super().construct_object(node, deep)
+        except (ValueError, LookupError):
+            problem = "this is not valid YAML: the value does not fit its tag"
+            raise ComposerError(None, None, problem, node.start_mark) from None
+
 
 for _kind, (_pattern, _first_chars) in _PLAIN.items():
     _Loader.add_implicit_resolver(_TAG + _kind, re.compile(rf"(?:{_pattern})\Z"), _first_chars)
@@ -92,14 +105,65 @@ def read_yaml(text: str) -> Any:
     """Parse YAML; raise `BadConfiguration` with the line and column of an error."""
     if len(text) > TEXT_CHARS_MAX:
         raise BadConfiguration([f"A configuration has at most {TEXT_CHARS_MAX} characters."])
+    text = _without_json_tabs(text)
     try:
         return yaml.load(text, Loader=_Loader)  # noqa: S506  (a safe loader, made narrower)
     except yaml.MarkedYAMLError as error:
-        mark = error.problem_mark
-        where = f"line {mark.line + 1}, column {mark.column + 1}: " if mark else ""
-        raise BadConfiguration([f"{where}{error.problem}"]) from None
+        raise BadConfiguration([_describe(error, text)]) from None
+    except ReaderError as error:
+        problem = f"this is not valid YAML: remove the character U+{error.character:04X}"
+        raise BadConfiguration([f"{position(text, error.position)}: {problem}"]) from None
     except (yaml.YAMLError, ValueError) as error:
         raise BadConfiguration([f"This is not valid YAML: {error}"]) from None
+
+
+def _without_json_tabs(text: str) -> str:
+    """Return JSON with spaces for the tabs that indent it, which PyYAML refuses."""
+    if not text.lstrip(MARK).lstrip().startswith("{"):
+        return text
+    return re.sub(
+        r'"(?:[^"\\\n]|\\.)*"?|\t', lambda found: " " if found[0] == "\t" else found[0], text
+    )
+
+
+def _describe(error: yaml.MarkedYAMLError, text: str) -> str:
+    mark, began, problem = error.problem_mark, error.context_mark, error.problem
+    if mark is None:
+        return str(problem)
+    if text[mark.index : mark.index + 1] == "\t":
+        problem = "YAML does not allow a tab here; use spaces"
+    elif began is not None and began.line != mark.line:
+        problem = f"{problem} ({error.context} at {_position(began)})"
+    return f"{_position(mark)}: {problem}"
+
+
+def _position(mark: Any) -> str:
+    return f"line {mark.line + 1}, column {mark.column + 1}"
+
+
+def with_positions(problems: Iterable[Problem], text: str) -> Iterator[Problem]:
+    """Put the line and column in valid YAML before each problem that has a place in it."""
+    root = yaml.compose(_without_json_tabs(text), Loader=_Loader)
+    for number, problem in enumerate(problems):
+        mark = _mark_of(root, problem.path) if number < PROBLEMS_MAX else None
+        yield problem._replace(text=f"{_position(mark)}: {problem.text}") if mark else problem
+
+
+def _mark_of(node: Node, path: Path) -> Any:
+    """Return where a value's name is, or its closest parent's; None if its object is missing."""
+    marks = []
+    for step in path:
+        members: dict[str | int, tuple[Node, Node]] = {}
+        if isinstance(node, MappingNode):
+            members = {key.value: (key, value) for key, value in node.value}
+        elif isinstance(node, SequenceNode):
+            members = {index: (item, item) for index, item in enumerate(node.value)}
+        if step not in members:
+            break
+        name, node = members[step]
+        marks.append(name.start_mark)
+    # A path begins with the section and the name of an object.
+    return marks[-1] if marks and len(marks) >= len(path[:2]) else None
 
 
 def write_yaml(value: Any) -> str:

@@ -7,25 +7,30 @@ import platform
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, BinaryIO, TextIO
+from typing import Any, BinaryIO, cast
 from urllib.parse import parse_qsl, quote, urlsplit
 
 import click
 from click.shell_completion import get_completion_class
 
 import rs3gw
+from rs3gw.common import typed_fields
 from rs3gw.common.environment import env
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.json_text import read_json
 from rs3gw.common.private_file import write_durably
+from rs3gw.common.text_files import MARK, UnreadableFile, read_text, text_of
 from rs3gw.remote import printing
 from rs3gw.remote.client import Client, RemoteError
 from rs3gw.remote.operations import COMPLETING, OPERATIONS, URL, Operation
+from rs3gw.remote.spelling import Step, Steps, Switch
 
 ROWS = 1000
-TEXT_CHARS_MAX = 2**20
 LABEL_CHARS_MAX = 100
 DIFFERS_STATUS = 2
 METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")
+TIMEOUT_SECONDS_MAX = 3600
+_YES = click.Option(["--yes"], is_flag=True, help="Do not ask for confirmation.")
 
 
 class _Commands(click.Group):
@@ -78,6 +83,17 @@ def _store_option(ctx: click.Context, param: click.Parameter, value: Any) -> Non
         ctx.find_root().ensure_object(dict)[param.name] = value
 
 
+def _count(text: str) -> int:
+    return max(1, typed_fields.COUNT.whole_number(text))
+
+
+def _timeout(text: str) -> float:
+    seconds = typed_fields.SECONDS.number(text)
+    if not 1 <= seconds <= TIMEOUT_SECONDS_MAX:
+        raise ValueError("Write a duration from 1 s to 1 h.")
+    return seconds
+
+
 def _common_options(*, hidden: bool) -> list[click.Parameter]:
     def option(name: str, text: str, **more: Any) -> click.Option:
         return click.Option(
@@ -89,7 +105,7 @@ def _common_options(*, hidden: bool) -> list[click.Parameter]:
         option("--token", "API token. Prefer RS3GW_TOKEN: other users can see command lines."),
         option("--token-file", "A file with the token; default: RS3GW_TOKEN_FILE."),
         option("--ca-file", "CA certificate to trust, if the node's is not from a public CA."),
-        option("--timeout", "Seconds to wait for an answer.", type=click.FloatRange(1, 3600)),
+        option("--timeout", "How long to wait, such as 90s or 5m.", type=_timeout, metavar="TIME"),
         click.Option(
             ["--json"], is_flag=True, help="Print JSON.", expose_value=False, callback=_store_option
         ),
@@ -117,7 +133,7 @@ def _client(*, needs_token: bool = True, seconds: float = 60) -> Client:
 def _token_in_file() -> str:
     file = _options().get("token_file")
     try:
-        return Path(file).read_text(encoding="utf-8").strip() if file else ""
+        return text_of(Path(file).read_bytes()).strip() if file else ""
     except (OSError, UnicodeDecodeError) as error:
         raise RemoteError(f"The token file cannot be read: {error}") from None
 
@@ -129,31 +145,63 @@ def _print(answer: Any, lines: Callable[[Any], Iterable[str]]) -> None:
         click.echo("\n".join(lines(answer)))
 
 
-def _all_pages(client: Client, operation: Operation) -> Any:
-    query: Mapping[str, Any] = {"limit": ROWS}
+def _all_pages(client: Client, operation: Operation, filters: Mapping[str, Any]) -> Any:
+    """Return the rows of a list; with a `limit`, only that many."""
+    query: Mapping[str, Any] = {"limit": ROWS, **filters}
     answer = client.ask("GET", operation.path, query=query)
     if not isinstance(answer, Mapping) or "next" not in answer:
         return answer
-    rows = answer["results"]
-    while answer["next"]:
+    rows, limit = answer["results"], filters.get("limit")
+    while answer["next"] and (limit is None or len(rows) < limit):
         query = dict(parse_qsl(urlsplit(answer["next"]).query))
         answer = client.ask("GET", operation.path, query=query)
         rows += answer["results"]
-    return rows
+    return rows[:limit]
 
 
-def _run(operation: Operation, given: Mapping[str, Any]) -> None:
+def _fields(operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of a request. The node reads text such as `7d` or `yes` in them."""
+    names = operation.options()
+    fields = {names.get(name, name): value for name, value in given.items() if value is not None}
+    for name in fields.keys() & operation.switches.split():
+        fields[name] = fields[name] or True
+    for name in fields.keys() & operation.files.split():
+        file = fields.pop(name)
+        if name.endswith("_file"):
+            fields[name.removesuffix("_file")] = _text_of(file).strip()
+        else:
+            fields[name] = base64.b64encode(file.read()).decode()
+    if "policy" in fields:
+        fields["policy"] = _policy_in(fields["policy"])
+    return {**fields, **operation.fixed}
+
+
+def _policy_in(given: str) -> str:
+    """Return a policy that is given as JSON, as the name of a file, or as `-` for stdin."""
+    text = given.removeprefix(MARK)
+    name = text.removeprefix("file://")
+    if not text.strip() or "{" in text:
+        return text
+    try:
+        with click.open_file(name, "rb") as file:
+            return _text_of(cast("BinaryIO", file))
+    except OSError as error:
+        raise RemoteError(f"Give the policy as JSON or as a file: {error}") from None
+
+
+def _run(operation: Operation, given: dict[str, Any]) -> None:
     client = _client(seconds=operation.seconds)
+    is_confirmed = given.pop("yes", False)
+    # Only the node's spelling asks, as it does there. Scripts say `--force true` and never did.
+    is_asked = given.get("force") == "" and not is_confirmed and sys.stdin.isatty()
+    if is_asked and not click.confirm("Writes may be lost. Force the fail-over?", err=True):
+        raise RemoteError("Nothing was changed.")
+    fields = _fields(operation, given)
     if operation.columns:
         columns = operation.columns.split()
-        answer = _all_pages(client, operation)
+        answer = _all_pages(client, operation, fields)
         _print(answer, lambda rows: printing.table(_rows_in(rows, operation.rows), columns))
         return
-    fields = {name: value for name, value in given.items() if value is not None}
-    for name in fields.keys() & operation.files.split():
-        data = fields.pop(name).read()
-        data = data.strip() if name.endswith("_file") else base64.b64encode(data)
-        fields[name.removesuffix("_file")] = data.decode("utf-8-sig", "replace")
     path = operation.path
     for name in operation.in_path():
         path = path.replace(f"{{{name}}}", quote(fields.pop(name), safe=""))
@@ -176,7 +224,13 @@ def _command(operation: Operation, name: str) -> click.Command:
     """Return the command of an operation, or a group if other commands begin with it."""
     params = [
         *(click.Argument([field]) for field in [*operation.in_path(), *operation.needs.split()]),
-        *(click.Option([_flag(field)]) for field in operation.takes.split()),
+        *(click.Argument([field], required=False) for field in operation.optional.split()),
+        *(
+            click.Option([_flag(option)], type=_count if option == "limit" else None)
+            for option in operation.options()
+        ),
+        *(Switch([_flag(field)], metavar="[yes|no]") for field in operation.switches.split()),
+        *([_YES] if "force" in operation.switches else []),
         *(click.Option([_flag(field)], type=click.File("rb")) for field in operation.files.split()),
         *_common_options(hidden=True),
     ]
@@ -187,8 +241,8 @@ def _command(operation: Operation, name: str) -> click.Command:
 
     more: dict[str, Any] = {"callback": run, "params": params, "help": operation.help}
     if any(other.command.startswith(f"{operation.command} ") for other in OPERATIONS):
-        return click.Group(name, invoke_without_command=True, **more)
-    return click.Command(name, **more)
+        return Steps(name, invoke_without_command=True, **more)
+    return Step(name, **more)
 
 
 def _add_to(parent: click.Group, *params: click.Parameter) -> Callable[[Callable[..., None]], None]:
@@ -215,9 +269,33 @@ for _operation in OPERATIONS:
     assert isinstance(_parent, click.Group)
     _parent.add_command(_command(_operation, _step))
 
+
+@_add_to(
+    cast("click.Group", remote.commands["conflicts"]),
+    click.Argument(["conflict"], default=""),
+    click.Option(["--keep"], default="newest", help="A write, or a rule such as largest."),
+    click.Option(["--others-to"], default="", help="An unused key for the other version."),
+    click.Option(["--bucket"], default="", help="All conflicts in this bucket that wait."),
+    click.Option(["--prefix"], default="", help="Only keys with this prefix."),
+    click.Option(["--limit"], default="100", help="Maximum number to decide."),
+)
+def _resolve(conflict: str, keep: str, others_to: str, **many: str) -> None:
+    """Decide one conflict, or many in a bucket."""
+    if bool(conflict) == bool(many["bucket"]):
+        raise click.UsageError("Name one conflict, or a bucket with --bucket.")
+    if conflict:
+        path, body = f"{quote(conflict, safe='')}/keep", {"write": keep, "others_to": others_to}
+    else:
+        path, body = "settle", {**many, "rule": keep}
+    answer = _client().ask("POST", f"/api/conflicts/{path}/", body=body)
+    _print(answer, printing.facts)
+    if answer.get("failed"):
+        click.get_current_context().exit(1)
+
+
 config = click.Group("config", help="Keep the region's configuration in a file.")
 remote.add_command(config)
-_FILE = click.Argument(["file"], type=click.File(encoding="utf-8"))
+_FILE = click.Argument(["file"], type=click.File("rb"))
 _PRUNE = click.Option(["--prune"], is_flag=True, help="Remove what the file does not list.")
 
 
@@ -233,7 +311,7 @@ def _export(output: str | None) -> None:
 
 
 @_add_to(config, _FILE, _PRUNE)
-def _plan(file: TextIO, *, prune: bool) -> None:
+def _plan(file: BinaryIO, *, prune: bool) -> None:
     """Show what a file would change; the exit status is 2 if there are changes."""
     wanted = {"configuration": _text_of(file), "prune": prune}
     answer = _client().ask("POST", "/api/config/plan/", body=wanted)
@@ -242,13 +320,8 @@ def _plan(file: TextIO, *, prune: bool) -> None:
         click.get_current_context().exit(DIFFERS_STATUS)
 
 
-@_add_to(
-    config,
-    _FILE,
-    _PRUNE,
-    click.Option(["--yes"], is_flag=True, help="Do not ask for confirmation."),
-)
-def _apply(file: TextIO, *, prune: bool, yes: bool) -> None:
+@_add_to(config, _FILE, _PRUNE, _YES)
+def _apply(file: BinaryIO, *, prune: bool, yes: bool) -> None:
     """Show what a file would change, ask, and apply it."""
     client = _client()
     wanted = {"configuration": _text_of(file), "prune": prune}
@@ -256,7 +329,7 @@ def _apply(file: TextIO, *, prune: bool, yes: bool) -> None:
     if not _is_json():
         _print(plan, printing.plan)
     if plan["changes"] and not yes:
-        if _is_json() or file is sys.stdin or not sys.stdin.isatty():
+        if _is_json() or file is sys.stdin.buffer or not sys.stdin.isatty():
             raise RemoteError("Cannot ask for confirmation. Check `config plan`, then add --yes.")
         if not click.confirm(f"Make these changes at {client.url}?"):
             raise RemoteError("Nothing was changed.")
@@ -346,10 +419,10 @@ def _completion(shell: str) -> None:
     click.echo(completion(remote, {}, "rs3gw", COMPLETING).source())
 
 
-def _text_of(file: TextIO) -> str:
+def _text_of(file: BinaryIO) -> str:
     try:
-        return file.read(TEXT_CHARS_MAX + 1)
-    except UnicodeDecodeError as error:
+        return read_text(file)
+    except UnreadableFile as error:
         raise RemoteError(f"{file.name} cannot be read: {error}") from None
 
 
@@ -361,9 +434,10 @@ def _pair(field: str) -> tuple[str, Any]:
     if not name.endswith(":"):
         return name, text
     try:
-        return name[:-1], json.loads(text)
-    except ValueError:
-        raise click.UsageError(f"{text!r} is not JSON; FIELD=TEXT takes any text.") from None
+        return name[:-1], read_json(text)
+    except ValueError as error:
+        problem = f"The value of {name[:-1]} is not JSON: {error}. FIELD=TEXT takes any text."
+        raise click.UsageError(problem) from None
 
 
 def run(args: Sequence[str]) -> None:

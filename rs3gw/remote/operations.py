@@ -6,7 +6,7 @@ OpenAPI description instead.
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 _IN_PATH = re.compile(r"{(\w+)}")
 
@@ -19,7 +19,10 @@ class Operation:
         command: What is typed, such as `rules pause`.
         path: Its path; names in braces are arguments of the command.
         needs: Required fields, as arguments.
-        takes: Optional fields, as options.
+        takes: Optional fields, as options; `option=field` where their names differ.
+        switches: Optional boolean fields, as options that need no value.
+        optional: An optional field, as the last argument.
+        fixed: Fields that always have these values.
         files: Fields that options read from files, in base64; `NAME_file` sends NAME as text.
         columns: Fields that a table shows; if empty, all fields of the answer are shown.
         rows: The field of the answer that contains the rows.
@@ -32,6 +35,9 @@ class Operation:
     help: str
     needs: str = ""
     takes: str = ""
+    switches: str = ""
+    optional: str = ""
+    fixed: Mapping[str, object] = field(default_factory=dict)
     files: str = ""
     columns: str = ""
     rows: str = "results"
@@ -39,6 +45,10 @@ class Operation:
 
     def in_path(self) -> list[str]:
         return _IN_PATH.findall(self.path)
+
+    def options(self) -> dict[str, str]:
+        """Return the field of each option of `takes`."""
+        return {one.partition("=")[0]: one.rpartition("=")[2] for one in self.takes.split()}
 
 
 def _steps(command: str, path: str, steps: Mapping[str, str]) -> list[Operation]:
@@ -50,6 +60,7 @@ def _steps(command: str, path: str, steps: Mapping[str, str]) -> list[Operation]
 
 _JOB = "name state percent seconds_left sent_objects sent_bytes differing last_error"
 _RULE = "name bucket region destination_bucket is_enabled is_paused waiting"
+_CONFLICT = "identity bucket key state strategy"
 _REGION = "name kind endpoints is_enabled"
 _TARGET = "/api/notification-targets/{name}/"
 _POLICY, _GROUP = "/api/s3-policies/{name}/", "/api/s3-groups/{name}/"
@@ -91,11 +102,12 @@ OPERATIONS: Sequence[Operation] = (
     Operation(
         "buckets keep-history", "PUT", "/api/buckets/{name}/history/", "Protect old versions.",
         needs="days",
-        takes="delete_older",
+        switches="delete_older",
     ),
     Operation(
         "buckets restore", "POST", "/api/buckets/{name}/restore/", "Restore an earlier state.",
-        takes="as_of since prefix delete_newer",
+        takes="as_of since prefix",
+        switches="delete_newer",
     ),
     Operation(
         "buckets health", "GET", "/api/cluster/bucket-health", "Show what load balancers see.",
@@ -107,7 +119,8 @@ OPERATIONS: Sequence[Operation] = (
     Operation(
         "rules create", "POST", "/api/rules/", "Copy a bucket to another region.",
         needs="name bucket region",
-        takes="destination_bucket priority read_through",
+        takes="destination_bucket priority",
+        switches="read_through",
     ),
     Operation("rules delete", "DELETE", "/api/rules/{name}/", "Delete a rule; copies stay."),
     *_steps("rules", "/api/rules/{name}/", _PAUSE),
@@ -124,12 +137,13 @@ OPERATIONS: Sequence[Operation] = (
     Operation("regions resume", "POST", "/api/regions/{name}/resume/", _PAUSE["resume"]),
     Operation(
         "failover", "GET", "/api/failover", "Show main sites, and what a fail-over would lose.",
-        takes="other_region",
+        takes="other_region buckets",
     ),
     Operation(
         "failover promote", "POST", "/api/failover/promote", "Make this region the main site.",
         needs="region",
-        takes="other_region buckets force hold_seconds",
+        takes="other_region buckets hold_seconds",
+        switches="force",
     ),
     *(
         Operation(command, "POST", f"/api/{path}", text, takes="other_region")
@@ -143,12 +157,13 @@ OPERATIONS: Sequence[Operation] = (
     ),
     Operation(
         "drill list", "GET", "/api/drills", "List the reports of drills.",
+        takes="other_region",
         columns="name other_region started_at state rpo_seconds rto_seconds problem",
         rows="drills",
     ),
     Operation("drill show", "GET", "/api/drills/{name}", "Show the report of a drill."),
     Operation(
-        "drill schedule", "PUT", "/api/drills/schedule", "Set how often drills run; 0: never.",
+        "drill schedule", "PUT", "/api/drills/schedule", "Run drills, such as every 7d; 0: never.",
         needs="interval_seconds",
         takes="other_region rpo_seconds rto_seconds",
     ),
@@ -164,7 +179,7 @@ OPERATIONS: Sequence[Operation] = (
     ),
     Operation(
         "storage-classes change", "PATCH", _CLASS, "Start or stop bringing objects back.",
-        takes="brings_back",
+        switches="brings_back",
     ),
     Operation("storage-classes delete", "DELETE", _CLASS, "Remove an empty storage class."),
     *_steps("storage-classes", _CLASS, {"confirm-restore": "Confirm the original node is gone."}),
@@ -188,7 +203,8 @@ OPERATIONS: Sequence[Operation] = (
         Operation(
             f"imports {command}", "POST", f"/api/minio/{path}/", help,
             needs="endpoint",
-            takes="access_key name prefix signing_region with_root_key bytes_per_second",
+            takes="access_key name prefix signing_region bytes_per_second",
+            switches="with_root_key",
             files="secret_key_file bucket_export iam_export",
             seconds=600,
         )
@@ -206,9 +222,11 @@ OPERATIONS: Sequence[Operation] = (
         columns="destination title count since fix",
         rows="failures",
     ),
+    Operation("conflicts", "GET", "/api/conflicts/", "List concurrent writes.", columns=_CONFLICT),
     Operation(
-        "conflicts", "GET", "/api/conflicts/", "List concurrent writes of one key.",
-        columns="identity bucket key state strategy",
+        "conflicts list", "GET", "/api/conflicts/", "List some of them, newest first.",
+        takes="bucket=bucket__name prefix=key__startswith state limit",
+        columns=_CONFLICT,
     ),
     Operation("conflicts show", "GET", "/api/conflicts/{identity}/", "Show a conflict."),
     Operation(
@@ -218,7 +236,8 @@ OPERATIONS: Sequence[Operation] = (
     Operation("targets show", "GET", _TARGET, "Show a target."),
     Operation(
         "targets set", "PUT", _TARGET, "Create or change a target.",
-        takes="endpoint topic exchange secret accounts is_enabled retention_days queue_limit",
+        takes="endpoint topic exchange secret accounts retention_days queue_limit",
+        switches="is_enabled",
     ),
     Operation("targets delete", "DELETE", _TARGET, "Delete a target and its waiting events."),
     *_steps(
@@ -231,9 +250,15 @@ OPERATIONS: Sequence[Operation] = (
         rows="rules",
     ),
     Operation(
-        "alerts mute", "POST", "/api/alerts/{name}/mute/", "Mute an alert rule.",
-        needs="seconds",
+        "alerts mute", "POST", "/api/alerts/{name}/mute/", "Mute a rule for a time; default 1h.",
+        takes="for=seconds",
+        optional="seconds",
     ),
+    Operation(
+        "alerts unmute", "POST", "/api/alerts/{name}/mute/", "Notify of a rule again.",
+        fixed={"seconds": 0},
+    ),
+    Operation("alerts test", "POST", "/api/alert-channels/{name}/test/", "Test a channel."),
     Operation(
         "users", "GET", "/api/s3-users/", "List S3 accounts and users.",
         columns="user_id account_id display_name email is_enabled",
@@ -250,7 +275,10 @@ OPERATIONS: Sequence[Operation] = (
     Operation("keys delete", "DELETE", "/api/access-keys/{access_key_id}/", "Delete a key."),
     Operation("policies", "GET", "/api/s3-policies/", "List named S3 policies.", columns="name"),
     Operation("policies show", "GET", _POLICY, "Show a policy."),
-    Operation("policies put", "PUT", _POLICY, "Create or replace a policy (JSON).", needs="policy"),
+    Operation(
+        "policies put", "PUT", _POLICY, "Create or replace a policy: JSON, a file, or - for stdin.",
+        needs="policy",
+    ),
     Operation("policies delete", "DELETE", _POLICY, "Delete a policy that is not attached."),
     Operation("policies attach", "POST", f"{_POLICY}attach/", "Attach it.", takes="user group"),
     Operation("policies detach", "POST", f"{_POLICY}detach/", "Detach it.", takes="user group"),
@@ -258,7 +286,7 @@ OPERATIONS: Sequence[Operation] = (
         "groups", "GET", "/api/s3-groups/", "List groups of S3 users.",
         columns="name attached_policies members is_enabled",
     ),
-    Operation("groups put", "PUT", _GROUP, "Create or change a group.", takes="is_enabled"),
+    Operation("groups put", "PUT", _GROUP, "Create or change a group.", switches="is_enabled"),
     Operation("groups delete", "DELETE", _GROUP, "Delete a group without members."),
     Operation("groups add", "POST", f"{_GROUP}add/", "Add a user to a group.", needs="user"),
     Operation("groups remove", "POST", f"{_GROUP}remove/", "Remove a member.", needs="user"),

@@ -11,8 +11,9 @@ from django.core.management.base import CommandError
 from cluster import authority
 from cluster.core import certificate_names
 from cluster.core.config import NODE_ID
-from rs3gw.common import clock
+from rs3gw.common import clock, typed_fields
 from rs3gw.common.management_command import ReportCommand, add_json, table
+from rs3gw.common.typed_arguments import Number
 
 DAYS = 365
 DAYS_MAX = 3650
@@ -109,7 +110,12 @@ def _add_issue(parser: argparse.ArgumentParser) -> None:
         default=[],
         help="host name or IP address at which other regions reach the node; can be repeated",
     )
-    parser.add_argument("--days", type=int, default=DAYS, help=f"validity in days; default {DAYS}")
+    parser.add_argument(
+        "--days",
+        type=Number(typed_fields.DAYS),
+        default=DAYS,
+        help=f"validity in days; default {DAYS}",
+    )
     parser.add_argument("--out", type=Path, help="directory for the node's files; default DIR/NODE")
 
 

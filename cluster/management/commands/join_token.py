@@ -3,12 +3,11 @@
 import argparse
 from typing import Any
 
-from django.core.management.base import CommandError
-
 from cluster.models import JoinToken
 from cluster.services import tokens
-from rs3gw.common.environment.env import parse_duration
 from rs3gw.common.management_command import ReportCommand, add_json, table
+from rs3gw.common.typed_arguments import Number
+from rs3gw.common.typed_fields import SETTING_SECONDS
 
 AUTHOR = "rs3gw join_token"
 COLUMNS = ("TOKEN", "STATE", "NODE", "ADDRESS", "FINGERPRINT", "EXPIRES", "MADE BY")
@@ -23,7 +22,12 @@ class Command(ReportCommand):
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
         create = actions.add_parser("create", help="create a token for one new node")
-        create.add_argument("--expires", default="24h", help="1m to 30d; default 24h")
+        create.add_argument(
+            "--expires",
+            type=Number(SETTING_SECONDS, is_whole=False),
+            default="24h",
+            help="1m to 30d; default 24h",
+        )
         create.add_argument(
             "--approved", action="store_true", help="let the node join without approval"
         )
@@ -50,11 +54,8 @@ class Command(ReportCommand):
             self.stdout.write(f"The token {row.token_id}{of_node} is {row.state}.")
 
     def _create(self, options: dict[str, Any]) -> None:
-        seconds = parse_duration(options["expires"])
-        if seconds is None:
-            raise CommandError("--expires must be a duration, such as 30m, 24h or 7d.")
         row, text = tokens.create(
-            lifetime_seconds=seconds, is_preapproved=options["approved"], author=AUTHOR
+            lifetime_seconds=options["expires"], is_preapproved=options["approved"], author=AUTHOR
         )
         lines = [
             f"token    {text}   (shown only now)",

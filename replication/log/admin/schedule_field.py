@@ -1,6 +1,5 @@
 """The form field of a bandwidth schedule: lines of text, a time zone, and a week to click on."""
 
-import json
 from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any, NamedTuple
@@ -13,6 +12,8 @@ from django.utils.safestring import SafeString
 from replication.core import schedule_text
 from replication.core.schedule import parse_schedule
 from rs3gw.common import clock, typed_values
+from rs3gw.common.json_text import NotJson, read_json
+from rs3gw.common.typed_fields import with_numbers
 from rs3gw.common.units import exact_rate
 from rs3gw.common.web.pages import page
 
@@ -60,9 +61,13 @@ class ScheduleField(forms.Field):
     def to_python(self, value: Any) -> list[dict[str, Any]]:
         try:
             if value.text.lstrip().startswith("["):
-                return [window.to_json() for window in parse_schedule(json.loads(value.text))]
+                windows = with_numbers("schedule", read_json(value.text))
+                return [window.to_json() for window in parse_schedule(windows)]
             return [window.to_json() for window in schedule_text.read(*value)]
-        except (json.JSONDecodeError, RecursionError):
+        except NotJson as error:
+            problem = f"This is not valid JSON: {error}. {schedule_text.HINT}"
+            raise forms.ValidationError(problem) from None
+        except RecursionError:
             raise forms.ValidationError(schedule_text.HINT) from None
         except ValueError as error:
             raise forms.ValidationError(str(error)) from None

@@ -9,7 +9,8 @@ from django.core.management.base import CommandError
 
 from replication.regions import conflicts
 from replication.regions.api.conflicts import ConflictSerializer
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, table
+from rs3gw.common.typed_arguments import Number, add_json_to_steps
 from rs3gw.storage.models import ConflictRecord, ConflictState
 from rs3gw.storage.selectors import get_bucket
 
@@ -21,12 +22,14 @@ class Command(ReportCommand):
     help = "List concurrent writes of one key, show what differs, and decide which one stays."
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        commands = parser.add_subparsers(dest="command", required=True)
+        commands = parser.add_subparsers(dest="command")
         listing = commands.add_parser("list", help="list conflicts, newest first")
         listing.add_argument("--bucket", default="", help="only conflicts in this bucket")
         listing.add_argument("--prefix", default="", help="only keys with this prefix")
         listing.add_argument("--state", default="", choices=["", *ConflictState.values])
-        listing.add_argument("--limit", type=int, default=100, help="maximum number to list")
+        listing.add_argument("--limit", type=Number(), default=100, help="maximum number to list")
+        # Without a step, the command lists.
+        parser.set_defaults(**vars(listing.parse_args([])))
         show = commands.add_parser("show", help="show all writes of one conflict")
         show.add_argument("conflict", help="the conflict's name, or its first characters")
         resolve = commands.add_parser("resolve", help="decide one conflict, or many in a bucket")
@@ -41,12 +44,11 @@ class Command(ReportCommand):
             "--bucket", default="", help="all conflicts in this bucket that wait for a decision"
         )
         resolve.add_argument("--prefix", default="", help="only keys with this prefix")
-        resolve.add_argument("--limit", type=int, default=100, help="maximum number to decide")
-        for command in (listing, show, resolve):
-            add_json(command)
+        resolve.add_argument("--limit", type=Number(), default=100, help="maximum number to decide")
+        add_json_to_steps(parser, (listing, show, resolve))
 
     def handle(self, *args: Any, **options: Any) -> None:
-        if options["command"] == "list":
+        if options["command"] in (None, "list"):
             self._list(options)
         elif options["command"] == "show":
             conflict = _as_json(record := _find(options["conflict"]))

@@ -11,6 +11,8 @@ from replication.regions.failover import drills, exchange
 from replication.regions.failover.drills import Drill
 from rs3gw.common import clock, typed_values
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, table
+from rs3gw.common.typed_arguments import Number
+from rs3gw.common.typed_fields import SECONDS
 
 MEASURES = {
     "rpo_seconds": "RPO, seconds",
@@ -44,9 +46,9 @@ class Command(ReportCommand):
         for target in ("rpo", "rto"):
             parser.add_argument(
                 f"--{target}-seconds",
-                type=int,
+                type=Number(SECONDS),
                 default=0,
-                help="for schedule: a drill fails if it exceeds this target",
+                help="for schedule: a drill fails if it exceeds this target, such as 5m",
             )
         add_json(parser)
 
@@ -75,7 +77,7 @@ class Command(ReportCommand):
 
     def _schedule(self, other: str, interval: str, targets: dict[str, int]) -> None:
         try:
-            seconds = math.ceil(typed_values.duration(interval))
+            seconds = math.ceil(SECONDS.number(interval))
         except typed_values.Unreadable as error:
             raise CommandError(str(error)) from None
         schedule = drills.DrillSchedule(interval_seconds=seconds, **targets)

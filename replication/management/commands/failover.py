@@ -17,6 +17,8 @@ from replication.regions.core.failover import (
 from replication.regions.failover import actions, decisions, exchange, plan
 from rs3gw.common import clock
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, confirm, table
+from rs3gw.common.typed_arguments import Number
+from rs3gw.common.typed_fields import SECONDS
 from rs3gw.common.units import format_bytes, format_duration
 
 HEAD = ("bucket", "main site", "missing here", "writes at risk", "estimated since", "missing there")
@@ -44,7 +46,10 @@ class Command(ReportCommand):
             help="switch immediately and accept that writes may be lost",
         )
         parser.add_argument(
-            "--hold-seconds", type=int, default=HOLD_SECONDS, help="longest time to hold writes"
+            "--hold-seconds",
+            type=Number(SECONDS),
+            default=HOLD_SECONDS,
+            help="longest time to hold writes",
         )
         parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
         add_json(parser)

@@ -13,7 +13,9 @@ from replication.regions.importing import imports
 from replication.regions.region_writes import S3Options, save_s3_region
 from rs3gw.common import clock
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, secret_in, table
-from rs3gw.common.units import format_bytes, format_duration, format_rate, parse_size
+from rs3gw.common.typed_arguments import Number
+from rs3gw.common.typed_fields import SETTING_RATE
+from rs3gw.common.units import format_bytes, format_duration, format_rate
 
 COLUMNS = ("BUCKET", "FROM", "STATE", "PHASE", "DONE", "RATE", "LEFT", "DIFFER", "PROBLEM")
 STEPS = {
@@ -47,7 +49,7 @@ class Command(ReportCommand):
         )
         start.add_argument("--versions", action="store_true", help="copy all versions")
         start.add_argument(
-            "--limit", default="0", metavar="SIZE", help="maximum bytes per second, such as 20MiB"
+            "--limit", type=Number(SETTING_RATE), default=0, metavar="RATE", help="such as 20MiB/s"
         )
         start.add_argument(
             "--no-read-through",
@@ -104,14 +106,11 @@ class Command(ReportCommand):
             save_s3_region(
                 name=options["region"], endpoints=options["endpoint"], options=keys, author=AUTHOR
             )
-        limit = parse_size(options["limit"])
-        if limit is None:
-            raise CommandError("--limit takes bytes per second, such as 20MiB.")
         wanted = Options(
             source=options["source_bucket"] or options["bucket"],
             has_versions=options["versions"],
             reads_through=not options["no_read_through"],
-            bytes_per_second=limit,
+            bytes_per_second=options["limit"],
         )
         imports.start(
             bucket=options["bucket"], region=options["region"], options=wanted, author=AUTHOR

@@ -1,14 +1,16 @@
-"""Show jobs, and pause, resume or cancel them."""
+"""Show jobs, and start, pause, resume or cancel them."""
 
 import argparse
 from typing import Any
 
 from django.core.management.base import CommandError
 
+from replication.core.jobs import Order
 from replication.jobs import controls
 from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob, Job, JobState
 from rs3gw.common import clock
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, table
+from rs3gw.common.typed_arguments import add_json_to_steps
 from rs3gw.common.units import format_bytes, format_duration
 
 COLUMNS = ("JOB", "STATE", "DONE", "LEFT", "SENT", "DIFFER", "UNSETTLED", "PROBLEM")
@@ -26,24 +28,62 @@ JSON_FIELDS = (
 class Command(ReportCommand):
     help = (
         "Show the jobs that copy and compare buckets between regions, and the open jobs of this "
-        "node; pause, resume or cancel one."
+        "node; start, pause, resume or cancel one."
     )
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        step = parser.add_mutually_exclusive_group()
+        actions = parser.add_subparsers(dest="action")
+        shorthand = parser.add_mutually_exclusive_group()
+        for name in ("show", *STEPS):
+            actions.add_parser(name, help=f"{name} a job").add_argument("name")
         for name in STEPS:
-            step.add_argument(f"--{name}", metavar="NAME", help=f"{name} this job")
-        add_json(parser)
+            shorthand.add_argument(f"--{name}", metavar="NAME", help=f"the same as `{name} NAME`")
+        start = actions.add_parser("start", help="start a job: backfill, verify or resync")
+        start.add_argument("kind")
+        start.add_argument("region")
+        start.add_argument("--bucket", default="", help="default: all buckets that have rules")
+        start.add_argument("--rule", default="", help="for a backfill: the name of the rule")
+        add_json_to_steps(parser, actions.choices.values())
 
     def handle(self, *args: Any, **options: Any) -> None:
+        action = options["action"]
+        if action == "start":
+            self._show_one(_start(options))
+            return
         jobs = {name_of(job): job for job in _jobs()}
+        if action:
+            job = _find(jobs, options["name"])
+            if action in STEPS:
+                STEPS[action](job, author=AUTHOR)
+                job.refresh_from_db()
+            self._show_one(job)
+            return
         for step, change in STEPS.items():
             if name := options[step]:
-                if name not in jobs:
-                    raise CommandError(f"There is no job {name!r}; `rs3gw jobs` lists them.")
-                change(jobs[name], author=AUTHOR)
+                change(_find(jobs, name), author=AUTHOR)
         rows = map(_cells, jobs.values())
         self.show([as_json(job) for job in jobs.values()], table(COLUMNS, rows))
+
+    def _show_one(self, job: Job) -> None:
+        self.show(as_json(job), table(COLUMNS, [_cells(job)]))
+
+
+def _find(jobs: dict[str, Job], name: str) -> Job:
+    if name not in jobs:
+        raise CommandError(f"There is no job {name!r}; `rs3gw jobs` lists them.")
+    return jobs[name]
+
+
+def _start(options: dict[str, Any]) -> Job:
+    # Imported here, because the other steps start faster without the REST API.
+    from replication.regions.api.jobs import OrderSerializer
+
+    form = OrderSerializer(
+        data={name: options[name] for name in ("kind", "region", "bucket", "rule")}
+    )
+    if not form.is_valid():
+        raise CommandError(" ".join(f"{name}: {why[0]}" for name, why in form.errors.items()))
+    return controls.start(Order(**form.validated_data), "asked for", author=AUTHOR)
 
 
 def _jobs() -> list[Job]:

@@ -7,6 +7,8 @@ from typing import Any
 from replication.regions.core.outage import Outage, RegionOutage
 from replication.regions.insight.outage import simulate
 from rs3gw.common.management_command import ReportCommand, add_json
+from rs3gw.common.typed_arguments import Number
+from rs3gw.common.typed_fields import MINUTES
 from rs3gw.common.units import format_bytes, format_duration
 
 
@@ -21,7 +23,10 @@ class Command(ReportCommand):
             "--region", action="append", default=[], help="assume that this region is unreachable"
         )
         parser.add_argument(
-            "--minutes", type=float, default=60.0, help="how long the regions are unreachable"
+            "--minutes",
+            type=Number(MINUTES, is_whole=False),
+            default=60.0,
+            help="how long the regions are unreachable",
         )
         add_json(parser)
 

@@ -6,6 +6,8 @@ from typing import Any
 from replication.regions import pairing
 from replication.regions.pairing import EXPIRES_SECONDS
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, secret_in
+from rs3gw.common.typed_arguments import Number
+from rs3gw.common.typed_fields import HOURS
 
 
 class Command(ReportCommand):
@@ -18,7 +20,9 @@ class Command(ReportCommand):
         parser.add_argument(
             "token", nargs="?", help="the token from the other region; - for standard input"
         )
-        parser.add_argument("--expires-hours", type=float, default=EXPIRES_SECONDS / 3600)
+        parser.add_argument(
+            "--expires-hours", type=Number(HOURS, is_whole=False), default=EXPIRES_SECONDS / 3600
+        )
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:

@@ -1,7 +1,6 @@
 """`rs3gw what_if`: previews a rule without saving it."""
 
 import argparse
-import json
 from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
@@ -13,7 +12,10 @@ from replication.core.rules import Rule
 from replication.log.errors import ControlError
 from replication.models import ReplicationRegion
 from replication.regions.insight.preview import Preview, preview
+from rs3gw.common.json_text import read_json
 from rs3gw.common.management_command import ReportCommand, add_json
+from rs3gw.common.typed_arguments import Number
+from rs3gw.common.typed_fields import RATE, with_numbers
 from rs3gw.common.units import format_bytes, format_duration
 
 
@@ -24,7 +26,7 @@ class Command(ReportCommand):
         parser.add_argument("bucket")
         parser.add_argument("region")
         parser.add_argument("--filter", default="{}", help='such as {"prefix": "logs/"}')
-        parser.add_argument("--limit", type=int, default=0, help="bytes per second")
+        parser.add_argument("--limit", type=Number(RATE), default=0, help="such as 10MB/s")
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -38,7 +40,9 @@ class Command(ReportCommand):
                 name="",
                 bucket=options["bucket"],
                 region=options["region"],
-                filter=ReplicationFilter.from_json(json.loads(options["filter"])),
+                filter=ReplicationFilter.from_json(
+                    with_numbers("filter", read_json(options["filter"]))
+                ),
                 bandwidth_bytes_per_second=options["limit"],
             )
             result = preview(rule)

@@ -24,6 +24,8 @@ from replication.regions.core.conditions import (
     conditions_of,
     filter_of,
 )
+from rs3gw.common.json_text import NotJson, read_json
+from rs3gw.common.typed_fields import with_numbers
 
 TEXT_CHARS_MAX = 100_000
 
@@ -82,7 +84,9 @@ def editors_context(value: Any) -> dict[str, Any]:
 
 def _as_list(text: str) -> Conditions | None:
     try:
-        return conditions_of(ReplicationFilter.from_json(json.loads(text or "{}")))
+        return conditions_of(
+            ReplicationFilter.from_json(with_numbers("filter", read_json(text or "{}")))
+        )
     except (ValueError, TypeError, AttributeError, RecursionError):
         return None
 
@@ -108,11 +112,11 @@ class FilterField(forms.Field):
                 raise ValueError("it is too long")
             if isinstance(value, str) and "\\u0000" in value:
                 raise ValueError("it contains a NUL character")
-            given = json.loads(value or "{}") if isinstance(value, str) else value or {}
-            return ReplicationFilter.from_json(given).to_json()
+            given = read_json(value or "{}") if isinstance(value, str) else value or {}
+            return ReplicationFilter.from_json(with_numbers("filter", given)).to_json()
         except BadCondition as error:
             raise ValidationError(str(error)) from None
-        except json.JSONDecodeError as error:
+        except NotJson as error:
             raise ValidationError(f"This is not valid JSON: {error}.") from None
         except (ValueError, TypeError, AttributeError, RecursionError) as error:
             raise ValidationError(f"This filter is invalid: {error}.") from None

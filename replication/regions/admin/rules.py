@@ -33,7 +33,7 @@ from replication.regions.insight.rule_states import states
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.admin import AdminMixin, ServiceModelAdmin, badge, long_text
-from rs3gw.common.web.form_fields import DurationField, RateField
+from rs3gw.common.web.form_fields import DurationField, JsonField, RateField
 from rs3gw.common.web.pages import redirect_back
 from rs3gw.common.web.undo import Undo, show_success
 from rs3gw.storage import selectors
@@ -175,6 +175,7 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
     class Meta:
         model = BucketReplicationConfig
         fields = ["name", "bucket", "region", *OPTION_NAMES]
+        field_classes = {"transforms": JsonField}
         widgets = {"transforms": forms.Textarea(attrs={"rows": 3, "spellcheck": "false"})}
         help_texts = {
             "transforms": 'Such as [{"kind": "recompress", "encoding": "zstd"}]; [] for none.',

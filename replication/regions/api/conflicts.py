@@ -78,7 +78,9 @@ class ConflictSerializer(ModelSerializer):
 class KeepSerializer(Serializer):
     """Which write of a conflict to keep."""
 
-    write = serializers.CharField(help_text="Name of the write, as the conflict lists it.")
+    write = serializers.CharField(
+        help_text="Name of the write, as the conflict lists it, or a rule such as largest."
+    )
     others_to = serializers.CharField(
         default="",
         allow_blank=True,
@@ -141,7 +143,7 @@ class ConflictViewSet(ReadOnlyViewSet):
     serializer_class = ConflictSerializer
     pagination_class = NewestFirst
     lookup_field = "identity"
-    lookup_value_regex = "[0-9a-f]{32}"
+    lookup_value_regex = "[0-9a-f]{1,32}"
     filterset_fields = {
         "bucket__name": ["exact"],
         "key": ["exact", "startswith"],
@@ -150,6 +152,15 @@ class ConflictViewSet(ReadOnlyViewSet):
         "is_standing": ["exact"],
     }
 
+    def get_object(self) -> Any:
+        """Return the conflict whose identity is, or alone begins with, the one in the path."""
+        found = self.get_queryset().filter(identity__startswith=self.kwargs["identity"])[:2]
+        if len(found) > 1:
+            raise ControlError(f"Several conflicts begin with {self.kwargs['identity']!r}.")
+        if found:
+            self.kwargs["identity"] = found[0].identity
+        return super().get_object()
+
     @operation(body=KeepSerializer, answer=ConflictSerializer)
     @action(detail=True, methods=["post"])
     def keep(self, request: Request, data: Data, identity: str) -> Any:
@@ -157,7 +168,7 @@ class ConflictViewSet(ReadOnlyViewSet):
         record = self.get_object()
         conflicts.keep_value(
             record=record,
-            value=conflicts.find_value(record, data["write"]),
+            value=conflicts.choose_value(record, data["write"]),
             others_to=data["others_to"],
             author=request.user.get_username(),
         )

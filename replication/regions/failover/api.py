@@ -51,8 +51,21 @@ class OtherRegionSerializer(Serializer):
 
 class NamesField(serializers.ListField):
     def to_internal_value(self, data: Any) -> list[Any]:
-        # The command line sends a text.
-        return super().to_internal_value(data.split(",") if isinstance(data, str) else data)
+        # The command line sends `a,b`.
+        texts = super().to_internal_value([data] if isinstance(data, str) else data)
+        return [name.strip() for text in texts for name in text.split(",")]
+
+
+class PlanQuerySerializer(OtherRegionSerializer):
+    """Which buckets to show."""
+
+    buckets = NamesField(child=serializers.CharField(), default=list, help_text="Default: all.")
+
+
+class DrillsQuerySerializer(Serializer):
+    """Which drills to list."""
+
+    other_region = serializers.CharField(default="", help_text="Only drills with this region.")
 
 
 class PromotionSerializer(OtherRegionSerializer):
@@ -86,10 +99,10 @@ class DrillsSerializer(Serializer):
 
 
 class PlanView(APIView):
-    @operation("failover_plan", query=OtherRegionSerializer, answer=PlanSerializer)
+    @operation("failover_plan", query=PlanQuerySerializer, answer=PlanSerializer)
     def get(self, request: Request, data: Data) -> object:
         """Show the main site of each bucket, and what a fail-over to this region would lose."""
-        return plan.make(data["other_region"])
+        return plan.make(data["other_region"], data["buckets"])
 
 
 class PromoteView(APIView):
@@ -115,10 +128,10 @@ def _step_view(name: str) -> type[APIView]:
 
 
 class DrillsView(APIView):
-    @operation("drills_list", answer=DrillsSerializer)
-    def get(self, request: Request) -> object:
+    @operation("drills_list", query=DrillsQuerySerializer, answer=DrillsSerializer)
+    def get(self, request: Request, data: Data) -> object:
         """List the reports of drills."""
-        return {"drills": drills.history()}
+        return {"drills": drills.history(data["other_region"])}
 
     @operation("drills_start", body=OtherRegionSerializer, answer=DrillSerializer, status=202)
     def post(self, request: Request, data: Data) -> object:

@@ -20,7 +20,7 @@ class AmountField(NumberField):
     """A number, a percentage or a duration."""
 
     widget = forms.TextInput()
-    read = staticmethod(lambda text: typed_values.duration(text.strip().removesuffix("%")))
+    read = staticmethod(typed_values.amount)
 
 
 class RuleForm(forms.Form):

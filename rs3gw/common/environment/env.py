@@ -14,20 +14,17 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Concatenate, ParamSpec, TypeVar
 
+from rs3gw.common import typed_fields, typed_values
 from rs3gw.common.errors import SettingError
 from rs3gw.common.text_files import MARK, text_of
-from rs3gw.common.units import parse_size
 
-TRUE_WORDS = frozenset({"1", "true", "yes", "on"})
-FALSE_WORDS = frozenset({"0", "false", "no", "off"})
-DURATION_UNITS_SECONDS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 # Variables of the remote command line.
 _CLIENT_VARIABLES = ("RS3GW_URL", "RS3GW_TOKEN")
 _KUBERNETES_SERVICE = re.compile(r"_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP)")
-_DURATION = re.compile(r"^(\d+(?:\.\d+)?)\s*(ms|s|m|h|d)?$")
 
 Asked = ParamSpec("Asked")
 Read = TypeVar("Read")
+Number = TypeVar("Number", int, float)
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,70 +155,61 @@ def envbool(name: str, *, default: bool = False) -> bool:
     value = raw(name)
     if value is None:
         return default
-    word = value.strip().lower()
-    if word not in TRUE_WORDS | FALSE_WORDS:
-        raise SettingError(name, value, "it must be one of true, false, yes, no, on, off, 1, 0")
-    return word in TRUE_WORDS
+    try:
+        return typed_values.boolean(value)
+    except typed_values.Unreadable:
+        allowed = "it must be one of true, false, yes, no, on, off, 1, 0"
+        raise SettingError(name, value, allowed) from None
+
+
+def _number(
+    name: str, default: Number, read: Callable[[str], Number], span: tuple[float, float], what: str
+) -> Number:
+    """Return a variable as `read` reads it; `what` describes the values within `span`."""
+    value = raw(name)
+    if value is None:
+        return default
+    try:
+        number = read(value)
+    except typed_values.Unreadable as error:
+        raise SettingError(name, value, f"it must be {what}. {error}") from None
+    if not span[0] <= number <= span[1]:
+        raise SettingError(name, value, f"it must be {what}")
+    return number
 
 
 @_recorded
 def envint(name: str, default: int, *, minimum: int, maximum: int) -> int:
-    """Return a whole number in [minimum, maximum]."""
-    value = raw(name)
-    if value is None:
-        return default
-    allowed = f"it must be a whole number from {minimum} to {maximum}"
-    try:
-        number = int(value)
-    except ValueError:
-        raise SettingError(name, value, allowed) from None
-    if not minimum <= number <= maximum:
-        raise SettingError(name, value, allowed)
-    return number
+    """Return a whole number in [minimum, maximum], in the unit that its name may end in."""
+    unit = typed_fields.unit_of(name) or typed_fields.COUNT
+    what = f"a whole number from {minimum} to {maximum}"
+    return _number(name, default, unit.whole_number, (minimum, maximum), what)
 
 
 @_recorded
 def envfloat(name: str, default: float, *, minimum: float, maximum: float) -> float:
     """Return a number in [minimum, maximum], such as 0.5."""
-    value = raw(name)
-    if value is None:
-        return default
-    if not re.fullmatch(r"\d{1,9}(\.\d{1,9})?", value) or not minimum <= float(value) <= maximum:
-        allowed = f"it must be a number from {minimum:g} to {maximum:g}, such as 0.5 or 2"
-        raise SettingError(name, value, allowed)
-    return float(value)
+    what = f"a number from {minimum:g} to {maximum:g}"
+    return _number(name, default, typed_fields.NUMBER.number, (minimum, maximum), what)
 
 
 @_recorded
 def envduration(name: str, default_seconds: float, *, minimum: float, maximum: float) -> float:
-    """Return seconds, from a number of seconds or a number with ms, s, m, h or d."""
-    value = raw(name)
-    if value is None:
-        return default_seconds
-    allowed = f"it must be a duration from {minimum:g}s to {maximum:g}s, such as 500ms, 5s or 2m"
-    seconds = parse_duration(value)
-    if seconds is None or not minimum <= seconds <= maximum:
-        raise SettingError(name, value, allowed)
-    return seconds
-
-
-def parse_duration(text: str) -> float | None:
-    """Return the seconds of a number with ms, s, m, h, d or nothing after it; else None."""
-    match = _DURATION.match(text.strip().lower())
-    return float(match[1]) * DURATION_UNITS_SECONDS[match[2] or "s"] if match else None
+    """Return seconds, from a number of seconds or a duration such as `5 min`."""
+    read, what = (
+        typed_fields.SETTING_SECONDS.number,
+        f"a duration from {minimum:g}s to {maximum:g}s",
+    )
+    return _number(name, default_seconds, read, (minimum, maximum), what)
 
 
 @_recorded
 def envsize(name: str, default_bytes: int, *, minimum: int, maximum: int) -> int:
-    """Return bytes, from a number or a number with KiB, MiB, GiB or TiB (or their first letter)."""
-    value = raw(name)
-    if value is None:
-        return default_bytes
-    allowed = f"it must be a size from {minimum} to {maximum} bytes, such as 16KiB or 5GiB"
-    size_bytes = parse_size(value)
-    if size_bytes is None or not minimum <= size_bytes <= maximum:
-        raise SettingError(name, value, allowed)
-    return size_bytes
+    """Return bytes, from a size such as `5 GiB`; or a rate, if the name ends in that unit."""
+    is_rate = typed_fields.unit_of(name) == typed_fields.RATE
+    unit = typed_fields.SETTING_RATE if is_rate else typed_fields.BYTES
+    what = f"a size from {minimum} to {maximum} {unit.name}"
+    return _number(name, default_bytes, unit.whole_number, (minimum, maximum), what)
 
 
 @_recorded

@@ -14,6 +14,8 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from rs3gw.common.web.api_values import with_values
+
 Serializer = serializers.Serializer[Any]
 ModelSerializer = serializers.ModelSerializer[Any]
 Data = dict[str, Any]
@@ -53,7 +55,13 @@ def operation(
             if request_serializer is None:
                 result = method(view, request, **path)
             else:
-                form = request_serializer(data=request.data if body else request.query_params)
+                # The parsers have read the values of a body.
+                given = (
+                    request.data
+                    if body
+                    else with_values(request.query_params, request_serializer())
+                )
+                form = request_serializer(data=given)
                 if body:
                     _skip_omitted_booleans(form)
                 form.is_valid(raise_exception=True)

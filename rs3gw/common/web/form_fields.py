@@ -12,9 +12,9 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from rs3gw.common import clock, typed_values
+from rs3gw.common.json_text import NotJson, read_json
+from rs3gw.common.typed_fields import TEXT_CHARS_MAX
 from rs3gw.common.units import exact_duration, exact_number, exact_rate, exact_size
-
-TEXT_CHARS_MAX = 100
 
 
 class TypedField(forms.Field):
@@ -129,3 +129,15 @@ class MomentField(TypedField):
 
     def write(self, value: datetime) -> str:
         return f"{value.astimezone(UTC):%Y-%m-%d %H:%M:%S}".removesuffix(":00")
+
+
+class JsonField(forms.JSONField):
+    """JSON; an error names the line and column."""
+
+    def to_python(self, value: Any) -> Any:
+        try:
+            if isinstance(value, str) and value.strip():
+                read_json(value)
+        except (NotJson, RecursionError) as error:
+            raise forms.ValidationError(f"This is not valid JSON: {error}.") from None
+        return super().to_python(value)

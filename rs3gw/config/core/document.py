@@ -7,11 +7,16 @@ field counts only when the object is created.
 An omitted section is not changed.
 """
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from functools import partial
+from typing import Any, NamedTuple
 
+from rs3gw.common import typed_fields
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.json_text import Path
+from rs3gw.common.typed_fields import UnreadableField
 
 Fields = Mapping[str, Any]
 Document = Mapping[str, Mapping[str, Fields]]
@@ -26,16 +31,32 @@ _TYPES = {
 }
 
 
+class Problem(NamedTuple):
+    """A reason to refuse a configuration, and the names that lead to its place."""
+
+    text: str
+    path: Path = ()
+
+
 class BadConfiguration(Rs3gwError):
     """A configuration is invalid; the message has a line for each reason."""
 
     code = "BadConfiguration"
 
-    def __init__(self, problems: Iterable[str]) -> None:
+    def __init__(self, problems: Iterable[Problem | str]) -> None:
+        self.problems = [Problem(one) if isinstance(one, str) else one for one in problems]
         # Messages quote the document, which may contain control characters.
-        lines = ["".join(c if c.isprintable() else "?" for c in line) for line in problems]
+        lines = ["".join(c if c.isprintable() else "?" for c in one.text) for one in self.problems]
         more = len(lines) - PROBLEMS_MAX
         super().__init__("\n".join(lines[:PROBLEMS_MAX] + [f"and {more} more"] * (more > 0)))
+
+
+class BadField(ValueError):
+    """A field of an object is invalid; `path` leads from the object to the wrong value."""
+
+    def __init__(self, reason: str, *path: str | int) -> None:
+        super().__init__(reason)
+        self.path = path
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,13 +99,16 @@ def read_document(given: object, kinds: Iterable[Kind]) -> dict[str, dict[str, F
     known = {kind.section: kind for kind in kinds}
     if not isinstance(given, dict):
         raise BadConfiguration([f"A configuration has sections: {', '.join(known)}."])
-    problems: list[str] = []
+    problems: list[Problem] = []
     document: dict[str, dict[str, Fields]] = {}
     for section, objects in given.items():
         if section not in known:
-            problems.append(f"{section}: there is no such section, only {', '.join(known)}.")
+            text = f"{section}: there is no such section, only {', '.join(known)}."
+            problems.append(Problem(text, (section,)))
         elif not isinstance(objects, dict | None):
-            problems.append(f"{section}: expected names, each with its fields.")
+            problems.append(
+                Problem(f"{section}: expected names, each with its fields.", (section,))
+            )
         else:
             document[section] = _read_section(known[section], objects or {}, problems)
     if problems:
@@ -92,42 +116,86 @@ def read_document(given: object, kinds: Iterable[Kind]) -> dict[str, dict[str, F
     return document
 
 
-def _read_section(kind: Kind, objects: Mapping[Any, Any], problems: list[str]) -> dict[str, Fields]:
+def _read_section(
+    kind: Kind, objects: Mapping[Any, Any], problems: list[Problem]
+) -> dict[str, Fields]:
     section: dict[str, Fields] = {}
     for name, given in objects.items():
+        path: Path = ()
         try:
             section[name] = _read_object(kind, name, given)
+            continue
+        except BadField as error:
+            reason, path = str(error), error.path
         except (Rs3gwError, ValueError) as error:
-            reason = error.message if isinstance(error, Rs3gwError) else str(error)
-            problems.append(f"{kind.noun} {name}: {reason.rstrip('.')}.")
+            reason = str(error)
+            if isinstance(given, dict) and len(problems) < PROBLEMS_MAX:
+                path = _field_at_fault(given, reason, partial(_is_valid, kind, name))
         except RecursionError:
-            problems.append(f"{kind.noun} {name}: values are nested too deeply.")
+            reason = "values are nested too deeply"
+        text = f"{kind.noun} {name}: {reason.rstrip('.')}."
+        problems.append(Problem(text, (kind.section, name, *path)))
     return section
+
+
+def _is_valid(kind: Kind, name: str, given: Fields) -> bool:
+    try:
+        _read_object(kind, name, given)
+    except (Rs3gwError, ValueError, RecursionError):
+        return False
+    return True
+
+
+def _field_at_fault(given: Fields, reason: str, is_valid: Callable[[Fields], bool]) -> Path:
+    """Find the field that a check means, for checks that only give a reason.
+
+    It is a field without which the object is valid, or else one that the reason names.
+    """
+    words = re.findall(r"\w+", reason)
+    named = [word for word in words if word in given]
+    for name in dict.fromkeys([*named, *given]):
+        if is_valid({key: value for key, value in given.items() if key != name}):
+            inner = given[name] if isinstance(given[name], dict) else {}
+            return (name, *[word for word in words if word in inner][:1])
+    return tuple(named[:1])
 
 
 def _read_object(kind: Kind, name: object, given: object) -> Fields:
     if not isinstance(name, str):
-        raise ValueError("a name must be text; put it in quotes")
+        raise BadField("a name must be text; put it in quotes")
     if not isinstance(given, dict | None):
-        raise ValueError(f"give one or more of the fields {', '.join(kind.defaults)}")
+        raise BadField(f"give one or more of the fields {', '.join(kind.defaults)}")
     values = typed(given or {}, kind.defaults)
     full = kind.check(name, {**kind.defaults_of(name), **values})
     optional = (kind.kept | kind.create_only | kind.fixed) - values.keys()
     return {key: value for key, value in full.items() if key not in optional}
 
 
-def typed(given: Fields, defaults: Fields) -> dict[str, Any]:
-    """Replace nulls with defaults; raise `ValueError` for an unknown field or a wrong type."""
-    values = dict(given)
-    for name, value in values.items():
+def typed(given: Fields, defaults: Fields, *path: str) -> dict[str, Any]:
+    """Return fields with defaults for nulls, and numbers and booleans for text such as `5 GiB`.
+
+    Raises:
+        BadField: A field is unknown or has a wrong value; its path begins with `path`.
+    """
+    values = {}
+    for name, value in given.items():
         if name not in defaults:
-            raise ValueError(f"there is no field {name}; the fields are {', '.join(defaults)}")
-        default = defaults[name]
-        if value is None:
-            values[name] = default
-        elif type(value) is not type(default):
-            raise ValueError(f"{name} must be {_TYPES[type(default)]}")
+            reason = f"there is no field {name}; the fields are {', '.join(defaults)}"
+            raise BadField(reason, *path, name)
+        kind = type(defaults[name])
+        try:
+            values[name] = defaults[name] if value is None else _as_kind(name, value, kind)
+        except UnreadableField as error:
+            raise BadField(str(error), *path, *error.path) from None
+        if type(values[name]) is not kind:
+            raise BadField(f"{name} must be {_TYPES[kind]}", *path, name)
     return values
+
+
+def _as_kind(name: str, value: Any, kind: type) -> Any:
+    if (kind is int and type(value) is str) or (kind is bool and type(value) in (str, int)):
+        return typed_fields.read(name, str(value), kind)
+    return typed_fields.with_numbers(name, value)
 
 
 def write_document(document: Document, kinds: Iterable[Kind]) -> dict[str, dict[str, Fields]]:

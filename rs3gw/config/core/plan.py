@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from rs3gw.config.core.document import BadConfiguration, Document, Fields, Kind
+from rs3gw.config.core.document import BadConfiguration, Document, Fields, Kind, Problem
 
 # By section, the objects that another region owns, each with the name of that region.
 Homes = Mapping[str, Mapping[str, str]]
@@ -48,6 +48,10 @@ class Change:
             name: {"before": self.before.get(name), "after": value}
             for name, value in self.new_values().items()
         }
+
+    def problem(self, reason: str, *fields: str) -> Problem:
+        """Return a reason to refuse this change, at the place of the object or of a field."""
+        return Problem(f"{self}: {reason}", (self.kind.section, self.name, *fields))
 
     def __str__(self) -> str:
         """Return the object's kind and name, such as `rule photos-to-eu`."""
@@ -151,26 +155,29 @@ def _in_order(
     return (*first, *saves, *last)
 
 
-def _changes_of_shared(saves: Iterable[Change], homes: Homes) -> Iterable[str]:
+def _changes_of_shared(saves: Iterable[Change], homes: Homes) -> Iterable[Problem]:
     for change in saves:
         home = homes.get(change.kind.section, {}).get(change.name)
         if home is not None:
-            yield f"{change}: it was created in {home}; change it in that region's configuration."
+            yield change.problem(
+                f"it was created in {home}; change it in that region's configuration."
+            )
 
 
-def _changes_of_fixed(saves: Iterable[Change]) -> Iterable[str]:
+def _changes_of_fixed(saves: Iterable[Change]) -> Iterable[Problem]:
     for change in saves:
         for key in change.new_values():
             if change.action == Action.CHANGE and key in change.kind.fixed:
-                yield (
-                    f"{change}: {key} is {change.before[key]} and cannot become "
-                    f"{change.after[key]}; remove it and create a new one."
+                yield change.problem(
+                    f"{key} is {change.before[key]} and cannot become "
+                    f"{change.after[key]}; remove it and create a new one.",
+                    key,
                 )
 
 
 def _dangling(
     current: Document, changes: Sequence[Change], kinds: Iterable[Kind], homes: Homes
-) -> Iterable[str]:
+) -> Iterable[Problem]:
     """Report references that the changes would break."""
     after = with_changes(current, changes)
     for kind in kinds:
@@ -184,7 +191,7 @@ def _dangling(
                     exists = other in after.get(section, {}) or other in homes.get(section, {})
                     if not exists and not was_missing:
                         problem = f"its {key} {verb} {other}, which is not in {section}"
-                        yield f"{kind.noun} {name}: {problem}."
+                        yield Problem(f"{kind.noun} {name}: {problem}.", (kind.section, name, key))
 
 
 def with_changes(current: Document, changes: Iterable[Change]) -> dict[str, dict[str, Fields]]:

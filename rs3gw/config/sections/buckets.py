@@ -16,12 +16,17 @@ from replication.regions import conflicts, delete_guard, held_deletes
 from replication.regions.core import delete_guard as guards
 from rs3gw.config.core.document import Fields, Kind, typed
 from rs3gw.config.core.plan import Action, Change
-from rs3gw.config.sections.section import Section, rest_defaults, text_of, without_defaults
+from rs3gw.config.sections.section import (
+    Section,
+    check_policy,
+    rest_defaults,
+    text_of,
+    without_defaults,
+)
 from rs3gw.console.api.bucket_settings import ConsistencySerializer, ResolutionSerializer
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.api.settings import BucketHistorySerializer
-from rs3gw.s3.core.policies.documents import parse_bucket_policy
 from rs3gw.storage import selectors
 from rs3gw.storage.core.names import check_bucket_name
 from rs3gw.storage.core.quotas import NO_QUOTA, quota_of
@@ -42,13 +47,13 @@ def _check(name: str, fields: Fields) -> Fields:
     if fields["versioning"] not in ("", *VERSIONING):
         raise ValueError(f"versioning must be one of {', '.join(VERSIONING)}")
     if fields["policy"]:
-        parse_bucket_policy(text_of(fields["policy"]), bucket=name)
+        check_policy(fields["policy"], "policy", bucket=name)
     quota_of(fields)
     pressure.limits_from_json(fields["backpressure"], backlog.default_limits())
     guards.limits_from_json(fields["delete_guard"], delete_guard.default_limits())
-    wanted = typed(fields["consistency"], _CONSISTENCY)
-    strategy = typed(fields["conflict_resolution"], _STRATEGY)
-    history = typed(fields["history"], _HISTORY)
+    wanted = typed(fields["consistency"], _CONSISTENCY, "consistency")
+    strategy = typed(fields["conflict_resolution"], _STRATEGY, "conflict_resolution")
+    history = typed(fields["history"], _HISTORY, "history")
     bucket_history.check(**history)
     return {
         **fields,

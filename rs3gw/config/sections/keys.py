@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Action, Change
-from rs3gw.config.sections.section import SECRET, Section, check_fields, text_of
+from rs3gw.config.sections.section import SECRET, Section, check_fields, check_policy, text_of
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import AccessKey
@@ -16,7 +16,7 @@ def _check(name: str, fields: Fields) -> Fields:
         raise ValueError(problem)
     check_fields(AccessKey(name=fields["name"]), {"name"})
     if fields["policy"]:
-        checks.check_user_policy(text_of(fields["policy"]))
+        check_policy(fields["policy"], "policy")
     return {**fields, "ends_at": _text(_moment(fields["ends_at"]))}
 
 

@@ -4,7 +4,7 @@ import json
 
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Change
-from rs3gw.config.sections.section import Section, sorted_names, text_of
+from rs3gw.config.sections.section import Section, check_policy, sorted_names, text_of
 from rs3gw.s3.accounts import policies, users
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import S3Group, S3Policy
@@ -12,7 +12,7 @@ from rs3gw.s3.models import S3Group, S3Policy
 
 def _check_policy(name: str, fields: Fields) -> Fields:
     users.raise_if_problem(checks.policy_name_problem(name))
-    checks.check_user_policy(text_of(fields["policy"]))
+    check_policy(fields["policy"], "policy")
     return fields
 
 

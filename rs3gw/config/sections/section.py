@@ -9,8 +9,10 @@ from django.core.exceptions import ValidationError
 from django.db.models import Model
 from rest_framework import serializers
 
-from rs3gw.config.core.document import Fields, Kind
+from rs3gw.config.core.document import BadField, Fields, Kind
 from rs3gw.config.core.plan import Change
+from rs3gw.s3.accounts.core.checks import check_user_policy
+from rs3gw.s3.core.policies.documents import PolicyError, parse_bucket_policy
 
 # Names the variable that holds the secret of a new object.
 SECRET = "secret_from_env"  # noqa: S105  (the name of a field)
@@ -70,11 +72,22 @@ def text_of(value: Mapping[str, Any]) -> str:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
+def check_policy(policy: Fields, *path: str, bucket: str = "") -> None:
+    """Check the policy of a bucket, or else of users, that is at `path` in its object."""
+    try:
+        if bucket:
+            parse_bucket_policy(text_of(policy), bucket=bucket)
+        else:
+            check_user_policy(text_of(policy))
+    except PolicyError as error:
+        raise BadField(error.reason, *path, *error.path) from None
+
+
 def sorted_names(fields: Fields, *lists: str) -> dict[str, list[str]]:
     """Return fields that are lists of names, sorted and without duplicates."""
     for name in lists:
         if not all(isinstance(each, str) for each in fields[name]):
-            raise ValueError(f"{name} is a list of names; put numbers in quotes")
+            raise BadField(f"{name} is a list of names; put numbers in quotes", name)
     return {name: sorted(set(fields[name])) for name in lists}
 
 
@@ -84,9 +97,9 @@ def without_defaults(value: Mapping[str, Any], defaults: Mapping[str, Any]) -> d
 
 
 def check_fields(row: Model, names: set[str]) -> None:
-    """Check values by the fields of a model, as forms and REST do; raise `ValueError`."""
+    """Check values by the fields of a model, as forms and REST do; raise `BadField`."""
     try:
         row.clean_fields(exclude={field.name for field in row._meta.fields} - names)
     except ValidationError as error:
         name, reasons = next(iter(error.message_dict.items()))
-        raise ValueError(f"{name}: {reasons[0]}") from None
+        raise BadField(f"{name}: {reasons[0]}", name) from None

@@ -5,7 +5,7 @@ from typing import Any
 
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Action, Change
-from rs3gw.config.sections.section import Section, sorted_names, text_of
+from rs3gw.config.sections.section import Section, check_policy, sorted_names, text_of
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import S3User
@@ -48,7 +48,7 @@ def _check_policy(name: Any, policy: Any) -> None:
     problem = checks.policy_name_problem(str(name))
     if problem or not isinstance(policy, dict):
         raise ValueError(problem or f"the policy {name} must be an object with a Statement")
-    checks.check_user_policy(text_of(policy))
+    check_policy(policy, "policies", name)
 
 
 def _read() -> dict[str, Fields]:

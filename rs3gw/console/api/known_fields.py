@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any
 from rest_framework.exceptions import ValidationError
 from rest_framework.serializers import ListSerializer, Serializer
 
+from rs3gw.common.web.api_values import with_values
+
 if TYPE_CHECKING:
     from rest_framework.views import APIView  # It imports the parsers, which import this.
 
@@ -24,17 +26,22 @@ _Operation = tuple[Serializer[Any] | None, frozenset[str]]
 _operations: dict[tuple[type["APIView"], str], _Operation] = {}
 
 
-def check(body: Any, view: "APIView") -> None:
-    """Raise `ValidationError` for unknown fields, with the field that may be meant."""
+def checked(body: Any, view: "APIView") -> Any:
+    """Return a body with numbers for text such as `100 GiB`.
+
+    Raises:
+        ValidationError: Such text cannot be read, or a field is unknown; with the likely field.
+    """
     name = getattr(view, "action", None) or str(view.request.method).lower()
     key = (type(view), name)
     if key not in _operations:
         _operations[key] = _operation_of(view, name)
     serializer, answer_fields = _operations[key]
     if serializer is None or not isinstance(body, Mapping):
-        return
+        return body
     if problems := dict(_problems(body, serializer, answer_fields | {CSRF_FIELD})):
         raise ValidationError(problems)
+    return with_values(body, serializer)
 
 
 def _operation_of(view: "APIView", name: str) -> _Operation:

@@ -6,8 +6,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from rest_framework.exceptions import ParseError
-from rest_framework.parsers import BaseParser, FormParser, JSONParser, MultiPartParser
+from rest_framework.parsers import BaseParser, DataAndFiles, FormParser, JSONParser, MultiPartParser
+from rest_framework.utils.json import strict_constant
 
+from rs3gw.common.json_text import read_json
+from rs3gw.common.text_files import encoding_problem, text_of
 from rs3gw.console.api import known_fields
 
 DEPTH_MAX = 40
@@ -25,12 +28,35 @@ class _KnownFields(BaseParser):
         parser_context: Mapping[str, Any] | None = None,
     ) -> Any:
         value = super().parse(stream, media_type, parser_context)
-        if parser_context:
-            known_fields.check(getattr(value, "data", value), parser_context["view"])
-        return value
+        if not parser_context:
+            return value
+        if isinstance(value, DataAndFiles):
+            return DataAndFiles(
+                known_fields.checked(value.data, parser_context["view"]), value.files
+            )
+        return known_fields.checked(value, parser_context["view"])
 
 
-class BoundedJsonParser(_KnownFields, JSONParser):
+class _JsonParser(JSONParser):
+    """Names the line and column of a mistake, and takes a file with a byte order mark."""
+
+    def parse(
+        self,
+        stream: Any,
+        media_type: str | None = None,
+        parser_context: Mapping[str, Any] | None = None,
+    ) -> Any:
+        data, charset = stream.read(), (parser_context or {}).get("encoding", "utf-8")
+        try:
+            text = text_of(data) if charset.lower() == "utf-8" else data.decode(charset)
+            return read_json(text, parse_constant=strict_constant)
+        except UnicodeDecodeError as error:
+            raise ParseError(f"The body is not valid JSON: {encoding_problem(error)}.") from None
+        except (ValueError, LookupError) as error:
+            raise ParseError(f"The body is not valid JSON: {error}.") from None
+
+
+class BoundedJsonParser(_KnownFields, _JsonParser):
     """Refuses JSON that no database column can hold.
 
     That is deep nesting, large numbers, and texts with a NUL or an incomplete character.

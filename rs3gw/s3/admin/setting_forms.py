@@ -9,6 +9,7 @@ from django import forms
 
 from replication.log import bucket_history, bucket_writes
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.json_text import read_json
 from rs3gw.common.web.form_fields import CountField
 from rs3gw.notifications import targets
 from rs3gw.notifications.core import rules as notifications
@@ -110,10 +111,9 @@ class DocumentForm(SettingForm):
             raise forms.ValidationError("Replace ACCOUNT-ID with the ID of the other account.")
         if self.name == "policy" and values["text"]:
             try:
-                json.loads(values["text"])
+                read_json(values["text"])
             except (ValueError, RecursionError) as error:
-                # S3's own message does not say where the mistake is.
-                raise forms.ValidationError({"text": f"This is not JSON. {error}"}) from None
+                raise forms.ValidationError({"text": f"This is not valid JSON: {error}."}) from None
         return str(values["text"]).replace("\r\n", "\n").encode()
 
 

@@ -18,6 +18,7 @@ from replication.log import bodies as bodies_service
 from replication.log.placement import holder_ids
 from replication.models import CopyJob
 from replication.regions.api.jobs import CopyJobSerializer
+from rs3gw.common import typed_values
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.api_operations import Data, operation
 from rs3gw.s3 import quotas
@@ -173,7 +174,8 @@ class ContentView(APIView):
         response["Content-Security-Policy"] = "sandbox; default-src 'none'"
         response["X-Content-Type-Options"] = "nosniff"
         response["Accept-Ranges"] = "bytes"
-        if request.GET.get("preview") == "true" and (shown := previews.media_type(entry)):
+        is_preview = request.GET.get("preview", "").lower() in typed_values.TRUE_WORDS
+        if is_preview and (shown := previews.media_type(entry)):
             response["Content-Type"], response["X-Frame-Options"] = shown, "SAMEORIGIN"
             response["Content-Disposition"] = admin_actions.attachment(key, "inline")
             # Browsers do not show PDF files in a sandbox; their viewer isolates them.

@@ -182,7 +182,7 @@ def test_a_file_that_cannot_be_is_refused_with_all_reasons_and_changes_nothing(
 ):
     given = {
         "users": {"alice": {"emial": "x"}, "bob": {"email": "nowhere"}},
-        "access_keys": {"KEY": {"is_enabled": "yes"}, "OLD": {"ends_at": "soon"}},
+        "access_keys": {"KEY": {"is_enabled": "perhaps"}, "OLD": {"ends_at": "soon"}},
         "buckets": {
             "X": {},
             "okay": {"backpressure": {"policy": "maybe"}},
@@ -206,7 +206,7 @@ def test_a_file_that_cannot_be_is_refused_with_all_reasons_and_changes_nothing(
     assert len(lines) == 15
     for reason in (
         "user alice: there is no field emial",
-        "is_enabled must be true or false",
+        "is_enabled: Write true or false",
         "policy must be none, delay or reject",
     ):
         assert reason in refused.value.message

@@ -32,11 +32,15 @@ def described(schema, operation):
 @pytest.mark.parametrize("operation", OPERATIONS, ids=lambda operation: operation.command)
 def test_a_command_sends_fields_that_are_taken(schema, operation):
     call = described(schema, operation)
-    taken = {parameter["name"] for parameter in call.get("parameters", [])}
+    taken = {parameter["name"]: parameter["schema"] for parameter in call.get("parameters", [])}
     if "requestBody" in call:
         body = next(iter(call["requestBody"]["content"].values()))
-        taken |= set(fields_of(schema, body["schema"]))
-    assert {*operation.needs.split(), *operation.takes.split()} <= taken
+        taken |= fields_of(schema, body["schema"])
+    sent = {*f"{operation.needs} {operation.optional} {operation.switches}".split()}
+    sent |= {*operation.options().values(), *operation.fixed}
+    assert sent <= taken.keys()
+    booleans = {name for name in sent if taken[name].get("type") == "boolean"}
+    assert booleans == set(operation.switches.split())
 
 
 @pytest.mark.parametrize(

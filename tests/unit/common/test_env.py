@@ -76,3 +76,23 @@ def test_a_value_and_a_file_together_are_refused(monkeypatch, tmp_path):
     monkeypatch.setenv("RS3GW_X_FILE", str(tmp_path / "two"))
     with pytest.raises(SettingError, match="not both"):
         env.envstr("RS3GW_X")
+
+
+@pytest.mark.parametrize(
+    ("read", "name", "text", "value"),
+    [
+        (env.envduration, "RS3GW_X", "1 h 30 min", 5400),
+        (env.envduration, "RS3GW_X", "1.125", 1.125),
+        (env.envduration, "RS3GW_X", "1.500s", 1.5),
+        (env.envsize, "RS3GW_X", "2,048 bytes", 2048),
+        (env.envsize, "RS3GW_X_BYTES_PER_SECOND", "8 Mbit/s", 10**6),
+        (env.envsize, "RS3GW_X_BYTES_PER_SECOND", "2Mb", 2 * 2**20),
+        (env.envint, "RS3GW_X_SECONDS", "1d", 86_400),
+        (env.envint, "RS3GW_X", "100,000", 100_000),
+    ],
+)
+def test_settings_take_what_the_admin_takes_and_what_was_released(
+    monkeypatch, read, name, text, value
+):
+    monkeypatch.setenv(name, text)
+    assert read(name, 1, minimum=0, maximum=2**40) == value

@@ -7,26 +7,37 @@ from django.core.management.base import CommandError
 
 from rs3gw.alerts import selectors, services
 from rs3gw.alerts.selectors import RuleState
-from rs3gw.common.environment.env import parse_duration
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, table
+from rs3gw.common.typed_arguments import Number, add_json_to_steps
+from rs3gw.common.typed_fields import SETTING_SECONDS
 
 COLUMNS = ("RULE", "STATE", "NOW", "ABOUT", "FIRES", "LAST 7 DAYS")
+STEPS = {
+    "mute": ("RULE", "send no notifications of a rule for a while"),
+    "unmute": ("RULE", "send notifications of a rule again"),
+    "test": ("CHANNEL", "send a test to a channel"),
+}
 
 
 class Command(ReportCommand):
     help = "Show alerts and rules; mute a rule, or test a channel."
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        step = parser.add_mutually_exclusive_group()
-        step.add_argument(
-            "--mute", metavar="RULE", help="send no notifications of this rule for a while"
+        duration = Number(SETTING_SECONDS, is_whole=False)
+        actions = parser.add_subparsers(dest="action")
+        shorthand = parser.add_mutually_exclusive_group()
+        for name, (what, text) in STEPS.items():
+            actions.add_parser(name, help=text).add_argument("name", metavar=what)
+            shorthand.add_argument(f"--{name}", metavar=what, help=f"the same as `{name} {what}`")
+        mute = actions.choices["mute"]
+        mute.add_argument(
+            "seconds", nargs="?", type=duration, metavar="DURATION", help="such as 8h; default 1h"
         )
-        step.add_argument("--unmute", metavar="RULE", help="send notifications of this rule again")
-        step.add_argument("--test", metavar="CHANNEL", help="send a test to this channel")
-        parser.add_argument(
-            "--for", dest="span", default="1h", help="duration of the mute; default 1h"
-        )
-        add_json(parser)
+        for each, default in ((parser, services.MUTE_SECONDS_DEFAULT), (mute, argparse.SUPPRESS)):
+            each.add_argument(
+                "--for", dest="span", type=duration, default=default, help="duration of the mute"
+            )
+        add_json_to_steps(parser, actions.choices.values())
 
     def handle(self, *args: Any, **options: Any) -> None:
         self._act(options)
@@ -39,11 +50,17 @@ class Command(ReportCommand):
         self.show({"firing": alerts, "rules": [_as_json(state) for state in states]}, lines)
 
     def _act(self, options: dict[str, Any]) -> None:
-        seconds = parse_duration(options["span"])
+        if options["action"]:
+            options = {**options, options["action"]: options["name"]}
         if options["mute"]:
-            if not seconds:
+            seconds = options.get("seconds")
+            if seconds is None and options["span"] <= 0:
                 raise CommandError("--for takes a duration such as 30m, 8h or 2d.")
-            services.mute(options["mute"], seconds=seconds, author=AUTHOR)
+            services.mute(
+                options["mute"],
+                seconds=options["span"] if seconds is None else seconds,
+                author=AUTHOR,
+            )
         elif options["unmute"]:
             services.mute(options["unmute"], seconds=0, author=AUTHOR)
         elif options["test"]:

@@ -10,6 +10,7 @@ from rs3gw.audit import services
 from rs3gw.audit.api.views import AuditSerializer, FindingSerializer
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common.management_command import ReportCommand, add_json, table
+from rs3gw.common.typed_arguments import Number
 
 COLUMNS = ("NUMBER", "WHEN", "WHO", "OUTCOME", "ACTION")
 
@@ -20,7 +21,7 @@ class Command(ReportCommand):
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
         newest = actions.add_parser("list", help="the newest entries")
-        newest.add_argument("--limit", type=int, default=50, help="maximum number to list")
+        newest.add_argument("--limit", type=Number(), default=50, help="maximum number to list")
         add_json(newest)
         add_json(
             actions.add_parser("check", help="exit code 1 if entries were changed or are missing")

@@ -10,11 +10,12 @@ from django.core.management.base import CommandError
 from rs3gw.common import identity
 from rs3gw.common.environment import env
 from rs3gw.common.management_command import ReportCommand, add_json, confirm
+from rs3gw.common.text_files import UnreadableFile, read_text
 from rs3gw.config import services
 from rs3gw.config.api import PlanSerializer
 from rs3gw.config.core import plan_text
 from rs3gw.config.core.plan import Plan
-from rs3gw.config.yaml_text import TEXT_CHARS_MAX, read_yaml, write_yaml
+from rs3gw.config.yaml_text import write_yaml
 
 AUTHOR = "rs3gw config"
 CHANGES_STATUS = 2
@@ -57,7 +58,7 @@ class Command(ReportCommand):
         if options["action"] == "export":
             self._export(options["output"])
             return
-        plan = services.plan(read_yaml(_text_of(options["file"])), is_pruning=options["prune"])
+        plan = services.plan_file(_text_of(options["file"]), is_pruning=options["prune"])
         if options["action"] == "apply":
             self._apply(plan, options)
             return
@@ -94,9 +95,8 @@ class Command(ReportCommand):
 
 
 def _text_of(name: str) -> str:
-    """Read a file, up to one character beyond the size limit."""
     try:
-        with sys.stdin if name == "-" else Path(name).open(encoding="utf-8") as file:
-            return file.read(TEXT_CHARS_MAX + 1)
-    except (OSError, UnicodeDecodeError) as error:
+        with sys.stdin.buffer if name == "-" else Path(name).open("rb") as file:
+            return read_text(file)
+    except (OSError, UnreadableFile) as error:
         raise CommandError(f"{name} cannot be read: {error}") from None

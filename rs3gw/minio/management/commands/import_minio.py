@@ -9,7 +9,8 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json, secret_in
-from rs3gw.common.units import parse_size
+from rs3gw.common.typed_arguments import Number
+from rs3gw.common.typed_fields import SETTING_RATE
 from rs3gw.minio import services
 from rs3gw.minio.core.exports import UNPACKED_BYTES_MAX
 from rs3gw.minio.import_request import FIELDS, Order
@@ -41,20 +42,21 @@ class Command(ReportCommand):
         )
         add("--with-root-key", action="store_true", help=FIELDS["with_root_key"].help_text)
         add(
-            "--limit", default="0", metavar="SIZE", help="maximum bytes per second, for each bucket"
+            "--limit",
+            type=Number(SETTING_RATE),
+            default=0,
+            metavar="RATE",
+            help="for each bucket, such as 20MiB/s",
         )
         add_json(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        limit = parse_size(options["limit"])
-        if limit is None:
-            raise CommandError("--limit takes a size per second, such as 20MiB.")
         order = Order(
             **{name: options[name] for name in AS_GIVEN},
             secret_key=secret_in(options["secret_key_file"]),
             bucket_export=_read(options["bucket_export"]),
             iam_export=_read(options["iam_export"]) if options["iam_export"] else b"",
-            bytes_per_second=limit,
+            bytes_per_second=options["limit"],
             author=AUTHOR,
         )
         report = services.run(order, is_dry_run=options["dry_run"])

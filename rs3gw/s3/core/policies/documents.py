@@ -1,10 +1,12 @@
 """Read the policies of buckets and users; unknown elements are refused when a policy is put."""
 
-import json
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any, NoReturn
 
+from rs3gw.common.json_text import NotJson, Path, position_of, position_of_duplicate, read_json
+from rs3gw.common.text_files import encoding_problem
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.conditions import Condition, compile_condition
 from rs3gw.s3.core.policies.model import Policy, PrincipalRef, Statement
@@ -12,6 +14,8 @@ from rs3gw.s3.core.policies.wildcard import Pattern, compile_pattern, no_variabl
 
 POLICY_BYTES_MAX = 20 * 1024
 VERSIONS = ("2008-10-17", "2012-10-17")
+_NOT_JSON = "Policies must be valid JSON"
+_FIRST_BYTE = "the first byte must be '{'"
 _DOCUMENT = frozenset({"Version", "Id", "Statement"})
 _COMMON = frozenset({"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource"})
 _STATEMENT = _COMMON | {"Condition"}
@@ -24,72 +28,118 @@ _IAM_ARN = re.compile(r"arn:aws[a-z-]*:(?:iam|sts)::([^:*?]{0,128}):([^:*?/]+)(?
 _S3_ARN = re.compile(r"arn:aws[a-z-]*:s3::[^:/]*:(.+)", re.DOTALL)
 
 
+class PolicyError(S3Error):
+    """A policy has a wrong element.
+
+    Attributes:
+        reason: The message without the line and column.
+        path: The names and indexes that lead to the element.
+    """
+
+    def __init__(self, reason: str, path: Path = (), where: str = "") -> None:
+        super().__init__("MalformedPolicy", f"{reason.rstrip('.')} ({where})" if where else reason)
+        self.reason = reason
+        self.path = path
+
+
 def parse_bucket_policy(text: str | bytes, *, bucket: str) -> Policy:
     """Return a policy whose resources are all in one bucket.
 
     Raises:
-        S3Error: MalformedPolicy, with the reason.
+        S3Error: MalformedPolicy, with the reason, the line and the column.
     """
-    return _policy(_load(text), bucket=bucket)
+    return _parse(text, bucket=bucket)
 
 
 def parse_user_policy(text: str | bytes) -> Policy:
     """Return a policy of a user: it names no principals, and any resources."""
-    return _policy(_load(text), bucket=None)
+    return _parse(text, bucket=None)
 
 
-def _refuse(reason: str) -> NoReturn:
-    raise S3Error("MalformedPolicy", reason)
+def _parse(given: str | bytes, *, bucket: str | None) -> Policy:
+    text = _decode(given)
+    document = _load(text)
+    try:
+        return _policy(document, bucket=bucket)
+    except PolicyError as error:
+        raise PolicyError(error.reason, error.path, position_of(text, error.path)) from None
 
 
-def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    members = dict(pairs)
-    if len(members) != len(pairs):
-        _refuse("Policies must be valid JSON and must not use a name twice in one object.")
-    return members
+def _refuse(reason: str, *path: str | int) -> NoReturn:
+    raise PolicyError(reason, path)
 
 
-def _load(text: str | bytes) -> dict[str, Any]:
-    data = text.encode("utf-8", "replace") if isinstance(text, str) else text
+@contextmanager
+def _inside(*path: str | int) -> Iterator[None]:
+    """Mark the errors of the block as being in this element."""
+    try:
+        yield
+    except PolicyError as error:
+        raise PolicyError(error.reason, (*path, *error.path)) from None
+    except S3Error as error:
+        raise PolicyError(error.message, path) from None
+
+
+def _decode(given: str | bytes) -> str:
+    data = given.encode("utf-8", "replace") if isinstance(given, str) else given
     if len(data) > POLICY_BYTES_MAX:
         _refuse("Policy exceeds the maximum allowed document size of 20480 bytes.")
     try:
+        return data.decode("utf-8")
+    except UnicodeDecodeError as error:
+        _refuse(f"{_NOT_JSON}: {encoding_problem(error)}.")
+
+
+def _load(text: str) -> dict[str, Any]:
+    duplicates = []
+
+    def as_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+        members = dict(pairs)
+        duplicates.append(len(members) != len(pairs))
+        return members
+
+    try:
         # Keep numbers as texts, because conditions compare them as decimals.
-        document = json.loads(
-            data.decode("utf-8"),
-            object_pairs_hook=_unique,
-            parse_int=str,
-            parse_float=str,
-            parse_constant=_refuse,
-        )
-    except (ValueError, RecursionError):
-        document = None
+        document = read_json(text, object_pairs_hook=as_object, parse_int=str, parse_float=str)
+    except NotJson as error:
+        first = "" if text.lstrip().startswith("{") else f" and {_FIRST_BYTE}"
+        _refuse(f"{_NOT_JSON}{first}: {error}.")
+    except RecursionError:
+        _refuse(f"{_NOT_JSON}: values are nested too deeply.")
+    if any(duplicates):
+        where = position_of_duplicate(text)
+        _refuse(f"{_NOT_JSON} and must not use a name twice in one object ({where})")
     if not isinstance(document, dict):
-        _refuse("Policies must be valid JSON and the first byte must be '{'")
+        _refuse(f"{_NOT_JSON} and {_FIRST_BYTE}")
     return document
 
 
 def _check_fields(element: Mapping[str, Any], allowed: frozenset[str]) -> None:
     unknown = sorted(set(element) - allowed)
     if unknown:
-        _refuse(f"Unknown field {unknown[0][:100]!a}")
+        _refuse(f"Unknown field {unknown[0][:100]!a}", unknown[0])
 
 
 def _policy(document: dict[str, Any], *, bucket: str | None) -> Policy:
     _check_fields(document, _DOCUMENT)
     version = document.get("Version", VERSIONS[0])
     if version not in VERSIONS:
-        _refuse("The policy must contain a valid version string")
+        _refuse("The policy must contain a valid version string", "Version")
     if not isinstance(document.get("Id", ""), str):
-        _refuse("The Id of a policy must be a string.")
+        _refuse("The Id of a policy must be a string.", "Id")
     if "Statement" not in document:
         _refuse("Missing required field Statement")
     given = document["Statement"]
-    statements = given if isinstance(given, list) else [given]
-    if not statements:
-        _refuse("Could not parse the policy: Statement is empty!")
-    variables = version == VERSIONS[1]
-    return Policy(tuple(_statement(s, bucket=bucket, variables=variables) for s in statements))
+    if given == []:
+        _refuse("Could not parse the policy: Statement is empty!", "Statement")
+    is_list = isinstance(given, list)
+    statements = []
+    for index, statement in enumerate(given if is_list else [given]):
+        with _inside("Statement", index) if is_list else _inside("Statement"):
+            statements.append(
+                _statement(statement, bucket=bucket, variables=version == VERSIONS[1])
+            )
+    return Policy(tuple(statements))
 
 
 def _statement(statement: Any, *, bucket: str | None, variables: bool) -> Statement:
@@ -97,25 +147,37 @@ def _statement(statement: Any, *, bucket: str | None, variables: bool) -> Statem
         _refuse("Invalid policy syntax: a statement must be an object.")
     _check_fields(statement, _STATEMENT if bucket is None else _BUCKET_STATEMENT)
     if not isinstance(statement.get("Sid", ""), str):
-        _refuse("The Sid of a statement must be a string.")
+        _refuse("The Sid of a statement must be a string.", "Sid")
     effect = statement.get("Effect")
     if effect is None:
         _refuse("Missing required field Effect")
     if effect not in ("Allow", "Deny"):
-        _refuse(f"Invalid effect: {str(effect)[:100]!a}")
-    principals, not_principals = _principals(statement) if bucket is not None else (None, False)
-    if not_principals and effect == "Allow":
-        _refuse("Allow with NotPrincipal is not supported: it would allow everybody else.")
+        _refuse(f"Invalid effect: {str(effect)[:100]!a}", "Effect")
+    principals, principal = None, ""
+    if bucket is not None:
+        principal = _one_of(statement, "Principal")
+        with _inside(principal):
+            principals = _principals(statement[principal])
+    if principal == "NotPrincipal" and effect == "Allow":
+        _refuse(
+            "Allow with NotPrincipal is not supported: it would allow everybody else.", principal
+        )
     action, resource = _one_of(statement, "Action"), _one_of(statement, "Resource")
+    with _inside(action):
+        actions = _actions(statement[action], bucket=bucket)
+    with _inside(resource):
+        resources = _resources(statement[resource], bucket=bucket, variables=variables)
+    with _inside("Condition"):
+        conditions = _conditions(statement.get("Condition", {}), variables=variables)
     return Statement(
         allows=effect == "Allow",
-        actions=_actions(statement[action], bucket=bucket),
-        resources=_resources(statement[resource], bucket=bucket, variables=variables),
+        actions=actions,
+        resources=resources,
         principals=principals,
-        conditions=_conditions(statement.get("Condition", {}), variables=variables),
+        conditions=conditions,
         not_actions=action == "NotAction",
         not_resources=resource == "NotResource",
-        not_principals=not_principals,
+        not_principals=principal == "NotPrincipal",
     )
 
 
@@ -139,19 +201,18 @@ def _texts(value: Any, reason: str) -> list[str]:
 def _actions(value: Any, *, bucket: str | None) -> tuple[Pattern, ...]:
     shape = _ANY_ACTION if bucket is None else _S3_ACTION
     actions = _texts(value, "Policy has invalid action")
-    if not all(shape.fullmatch(action) for action in actions):
-        _refuse("Policy has invalid action")
+    for index, action in enumerate(actions):
+        if not shape.fullmatch(action):
+            _refuse("Policy has invalid action", index)
     return tuple(compile_pattern(action.lower(), variables=False) for action in actions)
 
 
 def _resources(value: Any, *, bucket: str | None, variables: bool) -> tuple[Pattern, ...]:
     texts = _texts(value, "Policy has invalid resource")
-    if bucket is None:
-        bad = any(text != "*" and not text.startswith("arn:") for text in texts)
-    else:
-        bad = not all(_in_bucket(text, bucket) for text in texts)
-    if bad:
-        _refuse("Policy has invalid resource")
+    for index, text in enumerate(texts):
+        is_arn = text == "*" or text.startswith("arn:")
+        if not (is_arn if bucket is None else _in_bucket(text, bucket)):
+            _refuse("Policy has invalid resource", index)
     return tuple(_resource(text, variables=variables) for text in texts)
 
 
@@ -169,11 +230,9 @@ def _in_bucket(text: str, bucket: str) -> bool:
     return pattern.matches(bucket, no_variables)
 
 
-def _principals(statement: Mapping[str, Any]) -> tuple[tuple[PrincipalRef, ...], bool]:
-    name = _one_of(statement, "Principal")
-    value = statement[name]
+def _principals(value: Any) -> tuple[PrincipalRef, ...]:
     if value == "*":
-        return (PrincipalRef("anyone"),), name == "NotPrincipal"
+        return (PrincipalRef("anyone"),)
     if not isinstance(value, dict) or not value or set(value) - _PRINCIPAL_TYPES:
         _refuse("Invalid principal in policy")
     refs = [
@@ -181,7 +240,7 @@ def _principals(statement: Mapping[str, Any]) -> tuple[tuple[PrincipalRef, ...],
         for kind, texts in value.items()
         for text in _texts(texts, "Invalid principal in policy")
     ]
-    return tuple(refs), name == "NotPrincipal"
+    return tuple(refs)
 
 
 def _principal(kind: str, text: str) -> PrincipalRef:
@@ -218,8 +277,11 @@ def _conditions(value: Any, *, variables: bool) -> tuple[Condition, ...]:
     conditions = []
     for operator, keys in value.items():
         if not keys:
-            _refuse("A condition needs a key and at least one value.")
+            _refuse("A condition needs a key and at least one value.", operator)
         for key, values in keys.items():
-            texts = tuple(map(_condition_text, values if isinstance(values, list) else [values]))
-            conditions.append(compile_condition(operator, key, texts, variables=variables))
+            with _inside(operator, key):
+                texts = tuple(
+                    map(_condition_text, values if isinstance(values, list) else [values])
+                )
+                conditions.append(compile_condition(operator, key, texts, variables=variables))
     return tuple(conditions)

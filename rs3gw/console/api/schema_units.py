@@ -1,0 +1,52 @@
+"""Makes the OpenAPI description say that requests take `100 GiB` where answers have a number."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from rs3gw.common.typed_fields import unit_of
+
+Schema = dict[str, Any]
+_OF_NUMBER = ("type", "format", "minimum", "maximum", "nullable")
+_PREFIX = "#/components/schemas/"
+
+
+def allow_text(result: Schema, **_: Any) -> Schema:
+    """Let the sizes, rates and durations of requests be strings; a hook of drf-spectacular.
+
+    A component that answers use too stays as it is, and requests get a copy of it.
+    """
+    components = result["components"]["schemas"]
+    operations = [one for methods in result["paths"].values() for one in methods.values()]
+    in_answers = set(_references([[one["responses"] for one in operations], components]))
+    for operation in operations:
+        for parameter in operation.get("parameters", []):
+            parameter["schema"] = _with_text(parameter["name"], parameter["schema"])
+        for body in operation.get("requestBody", {}).get("content", {}).values():
+            name = body["schema"].get("$ref", "").removeprefix(_PREFIX)
+            fields = components.get(name, {}).get("properties", {})
+            widened = {key: _with_text(key, field) for key, field in fields.items()}
+            if widened != fields:
+                own_name = f"{name}Request" if name in in_answers else name
+                components[own_name] = {**components[name], "properties": widened}
+                body["schema"] = {"$ref": _PREFIX + own_name}
+    return result
+
+
+def _with_text(name: str, field: Schema) -> Schema:
+    unit = unit_of(name)
+    if unit is None or field.get("readOnly") or field.get("type") not in ("integer", "number"):
+        return field
+    number = {key: value for key, value in field.items() if key in _OF_NUMBER}
+    text = {"type": "string", "example": unit.example}
+    rest = {key: value for key, value in field.items() if key not in _OF_NUMBER}
+    return {**rest, "anyOf": [number, text]}
+
+
+def _references(part: Any) -> Iterator[str]:
+    if isinstance(part, dict):
+        if "$ref" in part:
+            yield part["$ref"].removeprefix(_PREFIX)
+        part = list(part.values())
+    if isinstance(part, list):
+        for inner in part:
+            yield from _references(inner)
