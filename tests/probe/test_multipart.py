@@ -63,6 +63,25 @@ def test_parts_on_three_nodes_become_one_object(cluster, east, bucket):
         assert _code(s3.upload_part, **here, PartNumber=1, Body=b"late") == "NoSuchUpload"
 
 
+def test_the_condition_of_an_upload_holds_on_the_node_that_completes_it(cluster, east, bucket):
+    first, second, _ = (cluster.s3(node) for node in east)
+    _wait_for_bucket(cluster, east, bucket)
+    here = {"Bucket": bucket, "Key": "only once"}
+
+    def add_condition(request, **_):
+        request.headers["If-None-Match"] = "*"
+
+    first.meta.events.register("before-sign.s3.CreateMultipartUpload", add_condition)
+    upload = here | {"UploadId": first.create_multipart_upload(**here)["UploadId"]}
+    first.meta.events.unregister("before-sign.s3.CreateMultipartUpload", add_condition)
+    etag = second.upload_part(**upload, PartNumber=1, Body=b"late")["ETag"]
+    second.put_object(**here, Body=b"early")
+    parts = {"Parts": [{"PartNumber": 1, "ETag": etag}]}
+    code = _code(second.complete_multipart_upload, **upload, MultipartUpload=parts)
+    assert (code, read(second, bucket, "only once")) == ("PreconditionFailed", b"early")
+    second.abort_multipart_upload(**upload)
+
+
 def test_an_upload_is_aborted_from_another_node(cluster, east, bucket):
     first, second, third = (cluster.s3(node) for node in east)
     _wait_for_bucket(cluster, east, bucket)

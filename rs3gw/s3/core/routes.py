@@ -225,7 +225,9 @@ def _check_parameters(method: str, operation: str, query: Mapping[str, str]) -> 
     for name, value in query.items():
         if name == "versionId" and is_write and operation not in OF_VERSIONS:
             raise S3Error("InvalidArgument", "This operation does not accept a version-id.")
-        if not (name in _KNOWN_PARAMETERS or _is_ignored(method, name, value)):
+        if name in _KNOWN_PARAMETERS or name[:2].lower() == "x-":
+            continue
+        if not _is_ignored(method, name, value):
             raise S3Error(
                 "NotImplemented",
                 f"The query parameter {name[:60]!a} is not implemented for {method} requests. "
@@ -245,9 +247,9 @@ def _check_parameters(method: str, operation: str, query: Mapping[str, str]) -> 
 def _is_ignored(method: str, name: str, value: str) -> bool:
     """Return whether an unknown parameter is harmless, like those that programs and caches add."""
     lower = name.lower()
-    if lower.startswith("x-") or lower in _OF_URLS or not name.strip("_-.0123456789"):
+    if lower in _OF_URLS or not name.strip("_-.0123456789"):
         return True
-    # Without a value, it is a sub-resource. That of a DELETE may say which version is meant.
+    # Without a value, it is a sub-resource. On a DELETE, it may say which version is meant.
     if not value or method == "DELETE":
         return False
     return method in READS or lower not in _NEVER_IGNORED

@@ -106,7 +106,9 @@ def _copied_headers(request: S3Request, source: Entry, given: ObjectHeaders) -> 
 
 def _new_checksum(request: S3Request, source: Entry) -> str:
     """Return the checksum that a copy must have and its source lacks; "" for none."""
-    algorithm, _ = part_checksums.requested(request.headers)
+    # Only the algorithm counts: clients that send back an object's headers also send its type.
+    name = "x-amz-checksum-algorithm"
+    algorithm, _ = part_checksums.requested({name: request.headers.get(name, "")})
     has_it = source.checksum_type == part_checksums.FULL_OBJECT and algorithm in source.checksums
     return "" if has_it else algorithm
 

@@ -203,6 +203,13 @@ def test_a_part_may_say_where_in_the_file_it_lies(node, s3, bucket):
     assert complete(node, bucket, query).status == 200
 
 
+def test_a_copy_ignores_the_checksum_type_that_was_read_from_its_source(node, s3, bucket):
+    s3.put_object(Bucket=bucket, Key="a", Body=BODY)
+    headers = {"x-amz-copy-source": f"{bucket}/a", "x-amz-checksum-type": "FULL_OBJECT"}
+    assert ask(node, "PUT", f"/{bucket}/k", headers=headers).status == 200
+    assert stored(s3, bucket) == BODY
+
+
 def test_a_presigned_put_may_have_parameters_of_the_program(node, s3, bucket):
     query = {"response-content-type": "application/json", "uploader": "ann"}
     assert send(node, Signed(f"/{bucket}/k", query=query, expires="60").sign(), BODY).status == 200

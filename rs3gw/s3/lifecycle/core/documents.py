@@ -194,7 +194,8 @@ def _expiration(element: Element) -> Expiration:
 def _noncurrent(element: Element) -> NoncurrentExpiration:
     children = _children(element, "NoncurrentDays NewerNoncurrentVersions")
     if "NoncurrentDays" not in children:
-        raise xml.malformed()
+        # MinIO accepts a number of versions alone.
+        raise S3Error("MalformedXML", "Add NoncurrentDays to NoncurrentVersionExpiration.")
     action = "NoncurrentVersionExpiration"
     return NoncurrentExpiration(
         days=_days(children.get("NoncurrentDays"), f"'NoncurrentDays' for {action}"),
