@@ -24,6 +24,8 @@ TEXT_CHARS_MAX = 2**20
 DEPTH_MAX = 40
 _TAG = "tag:yaml.org,2002:"
 _UNICODE_LINE_BREAKS = frozenset("\x85\u2028\u2029")
+# Text from a web page may have these where YAML needs a space; its error comes lines later.
+_PASTED_SPACE = re.compile("^ *(?:[\\w-]+:|-)?\xa0", re.MULTILINE)
 _DIGITS = list("-0123456789")
 # Unquoted values that are not strings, with their possible first characters.
 _PLAIN = {
@@ -130,6 +132,10 @@ def _describe(error: yaml.MarkedYAMLError, text: str) -> str:
     mark, began, problem = error.problem_mark, error.context_mark, error.problem
     if mark is None:
         return str(problem)
+    if pasted := _PASTED_SPACE.search(text, 0, mark.index + 2):
+        return (
+            f"{position(text, pasted.end() - 1)}: replace this non-breaking space with a plain one"
+        )
     if text[mark.index : mark.index + 1] == "\t":
         problem = "YAML does not allow a tab here; use spaces"
     elif began is not None and began.line != mark.line:
@@ -149,7 +155,7 @@ def with_positions(problems: Iterable[Problem], text: str) -> Iterator[Problem]:
         yield problem._replace(text=f"{_position(mark)}: {problem.text}") if mark else problem
 
 
-def _mark_of(node: Node, path: Path) -> Any:
+def _mark_of(node: Node | None, path: Path) -> Any:
     """Return where a value's name is, or its closest parent's; None if its object is missing."""
     marks = []
     for step in path:

@@ -5,6 +5,7 @@ import json
 import shlex
 from urllib.parse import urlencode
 
+import click
 import pytest
 from click.testing import CliRunner
 from django.core.management import call_command, get_commands, load_command_class
@@ -161,6 +162,18 @@ def test_drills_are_scheduled(run, monkeypatch):
     monkeypatch.setattr(drills, "save_schedule", lambda _, one, author: saved.append(one))
     run("drill schedule 7d --rpo-seconds 5 --rto-seconds 2m")
     assert saved == [drills.DrillSchedule(interval_seconds=604_800, rpo_seconds=5, rto_seconds=120)]
+
+
+def test_a_forced_fail_over_asks_at_a_terminal(sent, monkeypatch):
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr(click, "confirm", lambda *_, **__: False)
+    words = ["failover", "promote", "eu", *ELSEWHERE, "--force"]
+    with pytest.raises(click.ClickException, match="Nothing was changed"):
+        remote.main(words, standalone_mode=False)
+    assert sent == []
+    for more in ("--yes", "true"):
+        remote.main([*words, more], standalone_mode=False)
+    assert len(sent) == 2
 
 
 def test_a_policy_is_read_from_a_file_or_an_argument(with_url, tmp_path):

@@ -191,6 +191,7 @@ def test_a_plan_sees_no_difference_between_text_and_its_number(node):
             "line 5, column 11: policy p: Invalid effect: 'allow'.",
         ),
         ('{\n\t"users": {\n\t\t"bob": {"mail": ""}}}', "line 3, column 11: user bob"),
+        ("users:\n  bob:\xa0x\n  eve: {}", "line 2, column 7: replace this non-breaking space"),
         ("users:\n\tbob: {}", "line 2, column 1: YAML does not allow a tab"),
         ("users:\n  bob: \x01", "line 2, column 8: "),
     ],
