@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any
 
-from django.db import DEFAULT_DB_ALIAS, OperationalError, connections
+from django.db import DEFAULT_DB_ALIAS, OperationalError, connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 Row = tuple[Any, ...]
@@ -139,7 +139,39 @@ def insert(statement: str, parameters: Sequence[Any]) -> int:
     cursor = _run(statement, parameters)
     if cursor is not None:
         return cursor.lastrowid or 0
-    return int(fetch_all(f"{statement} RETURNING id", parameters)[0][0])
+    if own_connection().vendor != "sqlite":
+        return int(fetch_all(f"{statement} RETURNING id", parameters)[0][0])
+    with own_connection().cursor() as slow:
+        slow.execute(statement, parameters)
+        return int(slow.lastrowid)
+
+
+class Returning:
+    """A statement that changes one row and returns some of its columns.
+
+    SQLite knows `RETURNING` since 3.35, and RHEL 9 has 3.34. There a second statement reads the
+    row, in the same transaction.
+
+    Args:
+        source: Finds the row: `table WHERE condition`.
+    """
+
+    def __init__(self, change: str, columns: str, *, source: str) -> None:
+        self._change = change
+        self._both = f"{change} RETURNING {columns}"
+        self._select = f"SELECT {columns} FROM {source}"  # noqa: S608  (our own SQL)
+
+    def run(self, parameters: Sequence[Any], *, key: Sequence[Any]) -> Row | None:
+        """Return the changed row, None if there is none; `key` has the parameters of `source`."""
+        if (_own.wrapper or own_connection()).features.can_return_columns_from_insert:
+            return fetch_one(self._both, parameters)
+        with transaction.atomic(savepoint=False):
+            if self._change.startswith("DELETE"):
+                row = fetch_one(self._select, key)
+                execute(self._change, parameters)
+                return row
+            execute(self._change, parameters)
+            return fetch_one(self._select, key)
 
 
 def moment(value: Any) -> datetime:

@@ -21,11 +21,13 @@ HEAD_ROWS = 200
 DELETE_ROWS = 900
 GAPS_MAX = 1000
 HEALTHY = {"failures": 0, "error": "", "next_attempt_at": 0.0}
-_NUMBER = (
+_NUMBER = database.Returning(
     "INSERT INTO notifications_stream AS s (target, name, last_number, last_hlc) "
     "VALUES (%s, %s, 1, %s) ON CONFLICT (target, name) DO UPDATE SET "
     "last_number = s.last_number + 1, last_hlc = CASE WHEN excluded.last_hlc > s.last_hlc "
-    "THEN excluded.last_hlc ELSE s.last_hlc + 1 END RETURNING last_hlc, last_number"
+    "THEN excluded.last_hlc ELSE s.last_hlc + 1 END",
+    "last_hlc, last_number",
+    source="notifications_stream WHERE target = %s AND name = %s",
 )
 _ADD = (
     "INSERT INTO notifications_notification (target, hlc, stream, number, rule_id, facts) "
@@ -48,7 +50,7 @@ class Item(NamedTuple):
 
 def append(target: str, stream: str, earliest_hlc: int, rule_id: str, facts: str) -> Item:
     """Number and queue a new notification, in the caller's transaction."""
-    row = database.fetch_one(_NUMBER, (target, stream, earliest_hlc))
+    row = _NUMBER.run((target, stream, earliest_hlc), key=(target, stream))
     assert row is not None
     item = Item(row[0], stream, row[1], rule_id, facts)
     add(target, [item])

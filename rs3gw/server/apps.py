@@ -5,7 +5,9 @@ from typing import Any
 
 from django.apps import AppConfig
 from django.core.checks import CheckMessage, Tags, Warning, register
+from django.db.backends.signals import connection_created
 
+from rs3gw.common import postgresql_session
 from rs3gw.common.environment import env
 
 
@@ -21,6 +23,7 @@ class ServerConfig(AppConfig):
 
         assert rs3gw.celery.app
         background.connect_celery_signals()
+        connection_created.connect(postgresql_session.configure)
         register(resealing.check, Tags.database)
         register(check_names, "server")
         # This is the last app. The garbage collector need not scan what is loaded by now.

@@ -20,7 +20,7 @@ from rs3gw.common.errors import SealError, SettingError
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts import users as accounts_users
 from rs3gw.s3.models import AccessKey
-from rs3gw.server import migrating, resealing, token_startup
+from rs3gw.server import database_checks, migrating, resealing, token_startup
 from rs3gw.storage import clock_shards, s3_bodies
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 
@@ -56,11 +56,13 @@ def prepare() -> FirstStart:
         IdentityError: Data directory, settings and database do not belong together.
         SettingError: The settings name other nodes, and leave open whether to join them.
         NotJoined: The node must join first, or it would seal secrets with the wrong key.
+        UnusableDatabase: A node cannot run on this database.
     """
     if token_startup.must_join():
         raise token_startup.NotJoined
     _refuse_accidental_standalone()
     settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
+    database_checks.check()
     migrating.ensure_tables()
     node = identity.ensure()
     clock_shards.init_clock()
@@ -191,7 +193,10 @@ def check(*, has_tables: bool = False) -> None:
         TablesMissing: The tables are of an older release.
         TablesNewer: They are of a newer one.
         SettingError: The keyring or the S3 endpoint for bodies cannot be used.
+        UnusableDatabase: A node cannot run on this database.
     """
+    database_checks.check()
+    database_checks.warn()
     identity.load()
     if not has_tables:
         migrating.check()

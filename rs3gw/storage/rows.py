@@ -16,6 +16,7 @@ from django.db.models import F
 
 from rs3gw.common import clock, hlc
 from rs3gw.common.database import (
+    Returning,
     Row,
     execute,
     execute_many,
@@ -58,11 +59,13 @@ _STAMP_AND_SIBLINGS = (
     "LEFT JOIN storage_objectversion v ON v.bucket_id = b.id AND v.key = %s WHERE c.shard = %s"
 )
 # Few versions have parts, or attributes that were changed by themselves.
-_DELETE_VERSION = (
-    "DELETE FROM storage_objectversion WHERE id = %s RETURNING actor, seq, "
+_DELETE_VERSION = Returning(
+    "DELETE FROM storage_objectversion WHERE id = %s",
+    "actor, seq, "
     "EXISTS (SELECT 1 FROM storage_partreference p WHERE p.version_id = storage_objectversion.id), "
     "EXISTS (SELECT 1 FROM storage_versionattribute a WHERE a.actor = storage_objectversion.actor "
-    "AND a.seq = storage_objectversion.seq)"
+    "AND a.seq = storage_objectversion.seq)",
+    source="storage_objectversion WHERE id = %s",
 )
 _OF_KEY = (
     f"SELECT {ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
@@ -85,9 +88,12 @@ _TICK = (
     "UPDATE storage_clockshard SET seq = seq + 1, position = position + 1, "
     "hlc = CASE WHEN hlc + 1 > %s THEN hlc + 1 ELSE %s END WHERE shard = %s"
 )
-_STAMP = f"{_TICK} RETURNING actor, seq, position, hlc"
-_FORWARD = (
-    "UPDATE storage_clockshard SET position = position + 1 WHERE shard = %s RETURNING position"
+_SHARD = "storage_clockshard WHERE shard = %s"
+_STAMP = Returning(_TICK, "actor, seq, position, hlc", source=_SHARD)
+_FORWARD = Returning(
+    "UPDATE storage_clockshard SET position = position + 1 WHERE shard = %s",
+    "position",
+    source=_SHARD,
 )
 _OBSERVE = (
     "UPDATE storage_clockshard SET hlc = CASE WHEN hlc > %s THEN hlc ELSE %s END WHERE shard = %s"
@@ -106,7 +112,7 @@ def take_stamp(shard: int, now_ms: int) -> tuple[Stamp, int]:
     The row stays locked until the transaction ends, so numbers follow commit order.
     """
     physical = hlc.pack(now_ms)
-    row = fetch_one(_STAMP, (physical, physical, shard))
+    row = _STAMP.run((physical, physical, shard), key=(shard,))
     assert row is not None, "init_node has not been run"
     actor, seq, position, stamp = row
     return Stamp(actor, seq, stamp), position
@@ -114,7 +120,7 @@ def take_stamp(shard: int, now_ms: int) -> tuple[Stamp, int]:
 
 def take_position(shard: int) -> int:
     """Count one change of another node that this node passes on; return its log position."""
-    row = fetch_one(_FORWARD, (shard,))
+    row = _FORWARD.run((shard,), key=(shard,))
     assert row is not None, "init_node has not been run"
     return int(row[0])
 
@@ -248,7 +254,7 @@ def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
 def delete_versions(row_ids: Sequence[int], *, keeps_attributes: bool = False) -> None:
     """Delete version rows and what refers to them; attributes stay for a row that moves."""
     for row_id in row_ids:
-        row = fetch_one(_DELETE_VERSION, (row_id,))
+        row = _DELETE_VERSION.run((row_id,), key=(row_id,))
         if row is None:
             continue
         actor, seq, has_parts, has_attributes = row

@@ -108,7 +108,9 @@ def find_incarnation(incarnation: str) -> Bucket | None:
 def list_buckets(owner: str | None = None) -> list[Bucket]:
     """Return the buckets that are served, by name."""
     buckets = Bucket.objects.filter(state__in=SERVED_STATES)
-    return list(buckets if owner is None else buckets.filter(owner=owner))
+    found = buckets if owner is None else buckets.filter(owner=owner)
+    # S3 lists in byte order, and PostgreSQL's collation may ignore dots and hyphens.
+    return sorted(found, key=lambda bucket: bucket.name)
 
 
 def buckets_named(part: str, *, limit: int) -> list[Bucket]:

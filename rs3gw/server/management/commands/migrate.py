@@ -12,12 +12,18 @@ from django.db.migrations.recorder import MigrationRecorder
 from rs3gw.common import clock
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.models import S3User
+from rs3gw.server import database_checks
 
 # With one of these, the caller asks for something other than the newest tables.
 _OTHER_OPTIONS = ("app_label", "fake", "plan", "check_unapplied", "prune")
 
 
 class Command(migrate.Command):
+    def execute(self, *args: Any, **options: Any) -> Any:
+        # Before Django's system checks, which use the database too.
+        database_checks.check()
+        return super().execute(*args, **options)
+
     def handle(self, *args: Any, **options: Any) -> None:
         is_plain = connection.vendor == "sqlite" and not any(map(options.get, _OTHER_OPTIONS))
         if not is_plain or connection.introspection.table_names():

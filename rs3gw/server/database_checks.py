@@ -1,0 +1,130 @@
+"""Checks at the start that the database can hold a node, and says what to do if it cannot."""
+
+import logging
+import sqlite3
+from contextlib import closing
+from typing import Any, NamedTuple
+
+from django.db import DatabaseError, NotSupportedError, connection
+
+from rs3gw.common.errors import Rs3gwError
+
+logger = logging.getLogger(__name__)
+SQLITE_MIN = (3, 34)
+_FACTS = (
+    "SELECT current_setting('server_encoding'), pg_is_in_recovery(), "
+    "current_setting('transaction_read_only') = 'on', "
+    "coalesce(has_schema_privilege(current_schema(), 'CREATE'), false), "
+    "to_regclass('storage_objectversion') IS NOT NULL, "
+    "'off' IN (current_setting('fsync'), current_setting('synchronous_commit'))"
+)
+_CREATE = "CREATE DATABASE name OWNER user ENCODING 'UTF8' LOCALE 'C' TEMPLATE template0"
+
+
+class UnusableDatabase(Rs3gwError):
+    code = "UnusableDatabase"
+
+
+class _Facts(NamedTuple):
+    encoding: str
+    is_standby: bool
+    is_read_only: bool
+    may_create: bool
+    has_tables: bool
+    loses_commits: bool
+
+
+def check() -> None:
+    """Raise `UnusableDatabase` if a node cannot run on this database."""
+    if connection.vendor == "sqlite":
+        _check_sqlite()
+    else:
+        _check_postgresql(_read_facts())
+
+
+def warn() -> None:
+    """Log what is wrong with a database on which the node runs all the same."""
+    if connection.vendor == "sqlite":
+        return
+    facts = _read_facts()
+    if facts.encoding != "UTF8":
+        logger.warning(
+            "the database has the encoding %s, so keys, tags and names outside ASCII can fail. "
+            "Stop the node, create another database (%s), copy the data with `pg_dump "
+            "--encoding=UTF8 old | psql new`, and name the new one in RS3GW_DATABASE_URL",
+            facts.encoding,
+            _CREATE,
+        )
+    if facts.loses_commits:
+        logger.warning(
+            "PostgreSQL has fsync or synchronous_commit off: a crash can lose confirmed writes"
+        )
+
+
+def _check_sqlite() -> None:
+    advice = (
+        "Use a Python with a newer SQLite, such as that of `uv python install` or of the container "
+        "image, or name a PostgreSQL database in RS3GW_DATABASE_URL."
+    )
+    if sqlite3.sqlite_version_info < SQLITE_MIN:
+        needed = ".".join(map(str, SQLITE_MIN))
+        raise UnusableDatabase(
+            f"This Python has SQLite {sqlite3.sqlite_version}, and rs3gw needs {needed}. {advice}"
+        )
+    with closing(sqlite3.connect(":memory:")) as memory:
+        try:
+            memory.execute("SELECT json_valid('{}')")
+        except sqlite3.OperationalError:
+            raise UnusableDatabase(f"This Python's SQLite lacks JSON functions. {advice}") from None
+
+
+def _check_postgresql(facts: _Facts) -> None:
+    if facts.is_standby:
+        raise UnusableDatabase(
+            "This PostgreSQL server is a read-only standby. Name the primary in "
+            "RS3GW_DATABASE_URL, or promote the standby."
+        )
+    if facts.is_read_only:
+        raise UnusableDatabase(
+            "The database is read-only. Turn default_transaction_read_only off for this database "
+            "and its user."
+        )
+    # A node that has its data there already must still start: see `warn`.
+    if facts.has_tables:
+        return
+    if facts.encoding != "UTF8":
+        raise UnusableDatabase(
+            f"The database has the encoding {facts.encoding}, and rs3gw needs UTF8. Create "
+            f"another one, and name it in RS3GW_DATABASE_URL: {_CREATE}"
+        )
+    if not facts.may_create:
+        raise UnusableDatabase(
+            "The user in RS3GW_DATABASE_URL may not create tables. Make it the owner of the "
+            "database, or run there: GRANT CREATE ON SCHEMA public TO user"
+        )
+
+
+def _read_facts() -> _Facts:
+    try:
+        with connection.cursor() as cursor:
+            cursor.execute(_FACTS)
+            return _Facts(*cursor.fetchone())
+    except NotSupportedError as error:
+        raise UnusableDatabase(
+            f"{error} Upgrade the server, or name another one in RS3GW_DATABASE_URL."
+        ) from None
+    except DatabaseError as error:
+        raise UnusableDatabase(
+            "PostgreSQL cannot be used. Start it, or correct RS3GW_DATABASE_URL. The reason: "
+            f"{_connection_error() or error}"
+        ) from None
+
+
+def _connection_error() -> str:
+    """Return why a connection fails; the pool only says that it has waited in vain."""
+    wrapper: Any = connection
+    try:
+        wrapper.Database.connect(**wrapper.get_connection_params()).close()
+    except wrapper.Database.Error as error:
+        return " ".join(str(error).split())
+    return ""
