@@ -83,7 +83,7 @@ def _check_password(request: Request, name: str, password: str) -> User:
         and not services.is_second_factor_due(known)
     ):
         return known
-    user = services.check_login(request._request, name, password)
+    user = services.check_login(request, name, password)
     cache.set(_login_cache_key(name, password, user.password), True, RECENT_SECONDS)
     return user
 

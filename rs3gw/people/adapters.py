@@ -3,8 +3,8 @@
 from typing import Any
 
 from allauth.account.adapter import DefaultAccountAdapter
+from allauth.core import ratelimit
 from allauth.core.exceptions import ImmediateHttpResponse
-from allauth.core.internal import ratelimit
 from allauth.mfa.adapter import DefaultMFAAdapter
 from allauth.socialaccount.adapter import DefaultSocialAccountAdapter
 from django.conf import settings
@@ -31,15 +31,11 @@ class AccountAdapter(DefaultAccountAdapter):  # type: ignore[misc]
     def _count(
         self, request: HttpRequest, credentials: dict[str, Any], *, is_failure: bool
     ) -> object:
-        # Programs send their password with GET requests too.
-        return ratelimit.consume(
-            request,
-            app="allauth.account",
-            action="login_failed",
-            key=self._get_login_attempts_cache_key(request, **credentials),
-            dry_run=not is_failure,
-            limit_get=True,
-        )
+        # Programs send their password with GET requests too, which allauth does not count.
+        post = HttpRequest()
+        post.method, post.META = "POST", request.META
+        name = credentials.get("username", "").lower()
+        return ratelimit.consume(post, action="login_failed", key=name, dry_run=not is_failure)
 
     def add_message(self, *args: Any, **kwargs: Any) -> None:
         """Suppress allauth's messages: the pages already show what they say."""

@@ -3,14 +3,13 @@
 import logging
 from typing import Any
 
-from allauth.account.adapter import get_adapter
-from allauth.account.internal.flows.login import perform_password_login
-from allauth.account.models import Login
+from allauth.account.forms import LoginForm as AllauthLoginForm
 from allauth.socialaccount.providers.openid_connect.views import login as begin_sign_on
 from django.conf import settings
 from django.contrib import messages
 from django.contrib.admin.forms import AdminAuthenticationForm
 from django.contrib.auth.views import LoginView
+from django.core.exceptions import NON_FIELD_ERRORS
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import render
 from django.urls import reverse
@@ -25,11 +24,13 @@ class LoginForm(AdminAuthenticationForm):
     def clean(self) -> dict[str, Any]:
         username, password = (self.cleaned_data.get(name) for name in ("username", "password"))
         if username is not None and password:
-            self.user_cache = get_adapter().authenticate(
-                self.request, username=username, password=password
-            )
-            if self.user_cache is None:
+            data = {"login": username, "password": password, "remember": True}
+            self.checked = AllauthLoginForm(data, request=self.request)
+            if self.checked.has_error(NON_FIELD_ERRORS, "too_many_login_attempts"):
+                raise self.checked.non_field_errors().as_data()[0]
+            if not self.checked.is_valid():
                 raise self.get_invalid_login_error()
+            self.user_cache = self.checked.user
             self.confirm_login_allowed(self.user_cache)
         return self.cleaned_data
 
@@ -38,8 +39,7 @@ class AdminLoginView(LoginView):
     authentication_form = LoginForm
 
     def form_valid(self, form: Any) -> HttpResponse:
-        login = Login(user=form.get_user(), redirect_url=self.get_success_url())
-        answer: HttpResponse = perform_password_login(self.request, form.cleaned_data, login)
+        answer: HttpResponse = form.checked.login(self.request, self.get_success_url())
         return answer
 
 

@@ -6,6 +6,7 @@ the bytes that go to the socket, headers included.
 boto3 reads responses without a streamed body into memory, so their size is limited here.
 """
 
+import io
 import socket
 import threading
 from collections.abc import Sequence
@@ -22,6 +23,7 @@ from django.conf import settings
 from urllib3.connection import HTTPConnection, HTTPSConnection
 from urllib3.connectionpool import HTTPConnectionPool, HTTPSConnectionPool
 from urllib3.exceptions import HTTPError
+from urllib3.response import HTTPResponse
 
 from cluster.errors import PeerError, PeerUnreachable
 from replication.log import throttling
@@ -112,7 +114,8 @@ def _limit_responses(client: Any) -> None:
         is_streamed, request.stream_output = request.stream_output, True
         response = send(request)
         if not is_streamed or response.status_code >= 300:
-            response._content = _whole(response.raw, request.url)
+            content = io.BytesIO(_whole(response.raw, request.url))
+            response.raw = HTTPResponse(content, preload_content=False)
         return response
 
     session.send = send_bounded

@@ -87,9 +87,7 @@ class LoginView(APIView):
     def post(self, request: Request, data: Data) -> object:
         """Exchange a staff user's name and password for a new token."""
         try:
-            user = services.check_login(
-                request._request, data["username"], data["password"], data["code"]
-            )
+            user = services.check_login(request, data["username"], data["password"], data["code"])
         except services.LoginRefusedError as error:
             raise exceptions.AuthenticationFailed(error.message, code=error.code) from None
         if not user.is_staff:

@@ -171,8 +171,10 @@ def test_a_node_can_ask_for_second_factors(operator, settings):
 
     setup = browser.get("/admin/").url
     assert setup == "/admin/account/2fa/totp/activate/"
-    asked = browser.get(setup).url
-    page = browser.post(asked, {"password": PASSWORD}, follow=True)
+    page = browser.get(setup)
+    # Newer releases of allauth ask for the password again.
+    if page.status_code == 302:
+        page = browser.post(page.url, {"password": PASSWORD}, follow=True)
     assert b"data:image/svg+xml" in page.content
     assert browser.get("/api/rules/").status_code == 403
     given = {"username": "olga", "password": PASSWORD}
@@ -277,3 +279,10 @@ def test_forbidden_and_missing_pages_say_what_to_do(node, client):
     assert (forbidden.status_code, missing.status_code) == (403, 404)
     assert "Your role is viewer" in forbidden.text and "Open the overview" in missing.text
     assert client.get("/api/nothing/").json()["code"] == "NotFound"
+
+
+def test_another_host_header_does_not_give_more_guesses(operator):
+    for number in range(5):
+        wrong = {"username": "olga", "password": "wrong"}
+        Client(headers={"Host": f"host-{number}"}).post("/admin/login/", wrong)
+    assert b"Too many failed login attempts" in log_in()[1].content
