@@ -1,13 +1,14 @@
 """The entry point of `rs3gw` and `manage.py`."""
 
+import contextlib
 import gc
 import os
 import signal
 import sys
 
 from rs3gw.common.build_info import commit, release
-from rs3gw.common.environment import systemd_node
-from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.environment import offline_commands, systemd_node
+from rs3gw.common.errors import Rs3gwError, SettingError
 from rs3gw.remote.operations import ALSO_LOCAL, is_remote
 
 
@@ -28,6 +29,7 @@ def main() -> None:
         print(release(VERSION, commit()))  # noqa: T201
         return
     systemd_node.adopt(sys.argv[1] if len(sys.argv) > 1 else "help")
+    offline_commands.drop_settings(sys.argv[1:])
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
     # Imports make no garbage, yet collections took a third of a start. See `ServerConfig.ready`.
     gc.disable()
@@ -35,16 +37,34 @@ def main() -> None:
     sys.modules["django.contrib.postgres.fields"] = None  # type: ignore[assignment]
     from django.core.management import execute_from_command_line
 
-    from rs3gw.audit.commands import logged
+    from rs3gw.audit.commands import logged, system_user
 
+    # Django's `changepassword` asks for this name too.
+    os.environ.setdefault("LOGNAME", system_user())
     try:
         with logged(sys.argv[1:]):
             execute_from_command_line(sys.argv)
     except Rs3gwError as error:
+        if isinstance(error, SettingError):
+            _refuse_unknown_command(sys.argv[1])
         hint = "\nTo manage a remote node, use --url." if sys.argv[1] in ALSO_LOCAL else ""
         sys.exit(f"rs3gw: {error.message}{hint}")
     if sys.argv[1:] in ([], ["help"], ["--help"]):
         sys.stdout.write("\nFor a remote node: rs3gw --url https://node:9000 --help\n")
+
+
+def _refuse_unknown_command(name: str) -> None:
+    """Exit if a command is misspelled, which matters more than a setting that it would need."""
+    import django
+    from django.core.management import ManagementUtility, get_commands
+
+    sys.argv[1:] = ["help"]
+    offline_commands.drop_settings(sys.argv[1:])
+    with contextlib.suppress(Rs3gwError):
+        django.setup()
+        if name not in get_commands():
+            ManagementUtility().fetch_command(name)
+    sys.argv[1:] = [name]
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ from datetime import timedelta
 from pathlib import Path
 from urllib.parse import quote
 
-from rs3gw.common.environment import env_file, generated_key
+from rs3gw.common.environment import env_file, generated_key, urls
 from rs3gw.common.environment.body_endpoint import body_endpoint
 from rs3gw.common.environment.broker_url import broker_url
 from rs3gw.common.environment.cpu_cores import PROCESSES_MAX, default_web_processes
@@ -33,6 +33,7 @@ from rs3gw.common.environment.env import (
 )
 from rs3gw.common.environment.join_grant import load as load_grant
 from rs3gw.common.environment.mail_server import mail_server
+from rs3gw.common.environment.offline_commands import is_offline
 from rs3gw.common.errors import SettingError
 from rs3gw.common.installation import HOME, IS_INSTALLED
 from rs3gw.common.web.forwarded import THIS_MACHINE, networks
@@ -43,9 +44,11 @@ from rs3gw.version import VERSION as RS3GW_VERSION  # noqa: F401  (others read i
 
 env_file.load(envstr("RS3GW_ENV_FILE"))
 BASE_DIR = HOME
-_HOST_PORT = r"(\[[0-9a-fA-F:.]+\]|[^\s:/,]+):\d{1,5}"
+_PORT = r"([0-5]?\d{1,4}|6[0-4]\d{3}|65[0-4]\d\d|655[0-2]\d|6553[0-5])"
+_HOST_PORT = r"(\[[0-9a-fA-F:.]+\]|[^\s:/,]+):" + _PORT
+_URL = {"pattern": r"https?://\S+", "allowed": "it must begin with https:// or http://"}
 _NAME = r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?"
-_HOST_PORT_ALLOWED = "it must be host:port"
+_HOST_PORT_ALLOWED = "it must be host:port, with a port up to 65535"
 _NAME_ALLOWED = "1 to 63 lower-case letters, digits, dots and hyphens"
 
 # --- this node ------------------------------------------------------------------------------
@@ -58,8 +61,8 @@ RS3GW_TLS_CERT = envstr("RS3GW_TLS_CERT")
 RS3GW_TLS_KEY = envstr("RS3GW_TLS_KEY")
 require_both(RS3GW_TLS_CERT=RS3GW_TLS_CERT, RS3GW_TLS_KEY=RS3GW_TLS_KEY)
 RS3GW_REGION = envstr("RS3GW_REGION", "us-east-1", pattern=_NAME, allowed=_NAME_ALLOWED)
-RS3GW_S3_DOMAIN = envstr("RS3GW_S3_DOMAIN")
-RS3GW_PUBLIC_URL = envstr("RS3GW_PUBLIC_URL", pattern=r"https?://\S+")
+RS3GW_S3_DOMAIN = urls.domain("RS3GW_S3_DOMAIN", envstr("RS3GW_S3_DOMAIN"))
+RS3GW_PUBLIC_URL = urls.public_url("RS3GW_PUBLIC_URL", envstr("RS3GW_PUBLIC_URL", **_URL))
 _is_https_public = RS3GW_PUBLIC_URL.startswith("https://")
 # Somebody else ends TLS then, most often on this machine.
 _usual_proxies = THIS_MACHINE if _is_https_public and not RS3GW_TLS_CERT else ()
@@ -255,9 +258,15 @@ RS3GW_S3_REGION_TIMEOUT_SECONDS = envduration("RS3GW_S3_REGION_TIMEOUT", 30, min
 
 # --- bodies: their store, placement, rebuilding, scrub --------------------------------------
 RS3GW_BODY_STORE = envchoice("RS3GW_BODY_STORE", "file", {"file", "s3"})
+_body_url = envstr(
+    "RS3GW_BODY_STORE_ENDPOINT",
+    pattern=r"https?://[^\s/@?#]+/?",
+    allowed="it must be https://host:port or http://host:port, without a path",
+)
+urls.split("RS3GW_BODY_STORE_ENDPOINT", _body_url)
 RS3GW_BODY_ENDPOINT = body_endpoint(
     envstr("RS3GW_BODY_STORE_URL"),
-    url=envstr("RS3GW_BODY_STORE_ENDPOINT", pattern=r"https?://[^\s/@?#]+/?"),
+    url=_body_url,
     signing_region=envstr("RS3GW_BODY_STORE_REGION", "us-east-1"),
     access_key=envsecret("RS3GW_BODY_STORE_ACCESS_KEY", bytes_min=1),
     secret_key=envsecret("RS3GW_BODY_STORE_SECRET_KEY", bytes_min=1),
@@ -312,7 +321,7 @@ RS3GW_AUDIT_RETENTION_SECONDS = envduration(
     "RS3GW_AUDIT_RETENTION", 400 * 86_400, minimum=0, maximum=3650 * 86_400
 )
 RS3GW_SECOND_FACTOR = envchoice("RS3GW_SECOND_FACTOR", "optional", {"optional", "admins", "all"})
-RS3GW_OIDC_ISSUER = envstr("RS3GW_OIDC_ISSUER", pattern=r"https?://\S+")
+RS3GW_OIDC_ISSUER = urls.issuer("RS3GW_OIDC_ISSUER", envstr("RS3GW_OIDC_ISSUER", **_URL))
 RS3GW_OIDC_CLIENT_ID = envstr("RS3GW_OIDC_CLIENT_ID")
 RS3GW_OIDC_CLIENT_SECRET = envsecret("RS3GW_OIDC_CLIENT_SECRET", bytes_min=1)
 RS3GW_OIDC_NAME = envstr("RS3GW_OIDC_NAME", "single sign-on")
@@ -348,7 +357,7 @@ SOCIALACCOUNT_PROVIDERS = single_sign_on(
 
 # --- secrets --------------------------------------------------------------------------------
 # Commands that need no secret run without one, on a key that dies with the process.
-_command = sys.argv[1] if len(sys.argv) > 1 else "help"
+_command = "help" if is_offline(sys.argv[1:]) else sys.argv[1]
 _SECRETLESS = {"check", "makemigrations", "migrate", "collectstatic", "spectacular"}
 _SECRETLESS |= {"devcluster", "demo", "cluster_ca", "systemd", "help", "version"}
 SECRET_KEY = envsecret("RS3GW_SECRET_KEY", bytes_min=32)
@@ -412,15 +421,20 @@ DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
 # --- broker ---------------------------------------------------------------------------------
 RS3GW_BROKER_URL = envstr("RS3GW_BROKER_URL", pattern=r"(redis|rediss|redis\+socket|memory)://.*")
+if RS3GW_BROKER_URL.startswith(("redis://", "rediss://")):
+    urls.check_redis("RS3GW_BROKER_URL", RS3GW_BROKER_URL)
 CELERY_BROKER_URL = RS3GW_BROKER_URL or broker_url(RS3GW_DATA_DIR)
 
 # --- Django ---------------------------------------------------------------------------------
 DEBUG = False
 CACHES = {"default": {"BACKEND": "rs3gw.common.shared_cache.SharedCache"}}
 ALLOWED_HOSTS = envlist("RS3GW_ALLOWED_HOSTS") or ["*"]
-CSRF_TRUSTED_ORIGINS = envlist("RS3GW_CSRF_TRUSTED_ORIGINS", pattern=r"https?://\S+")
+CSRF_TRUSTED_ORIGINS = [
+    urls.origin("RS3GW_CSRF_TRUSTED_ORIGINS", url)
+    for url in envlist("RS3GW_CSRF_TRUSTED_ORIGINS", **_URL)
+]
 if RS3GW_PUBLIC_URL:
-    CSRF_TRUSTED_ORIGINS.append("/".join(RS3GW_PUBLIC_URL.split("/")[:3]))
+    CSRF_TRUSTED_ORIGINS.append(RS3GW_PUBLIC_URL)
 ROOT_URLCONF = "rs3gw.urls"
 WSGI_APPLICATION = "rs3gw.wsgi.application"
 TIME_ZONE = "UTC"

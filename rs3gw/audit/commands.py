@@ -13,6 +13,14 @@ SERVICES = frozenset({"serve", "worker", "devcluster", "demo"})
 ALWAYS_RECORDED = frozenset({"changepassword", "createsuperuser"})
 
 
+def system_user() -> str:
+    """Return who runs this process; in a container, its uid may have no name."""
+    try:
+        return getpass.getuser()
+    except (KeyError, OSError):
+        return f"uid {os.getuid()}"
+
+
 @contextmanager
 def logged(arguments: Sequence[str]) -> Iterator[None]:
     if not arguments or arguments[0] in SERVICES:
@@ -29,6 +37,6 @@ def logged(arguments: Sequence[str]) -> Iterator[None]:
 def _write(arguments: Sequence[str], changes: list[audit_trail.Change]) -> None:
     from rs3gw.audit import services
 
-    who = os.environ.get("SUDO_USER") or getpass.getuser()
+    who = os.environ.get("SUDO_USER") or system_user()
     # Only the command's name: what follows it may be a secret.
     services.record(services.Action(who=who, via="command", action=arguments[0], changes=changes))

@@ -14,8 +14,8 @@ from rs3gw.common.installation import HOME, command
 
 UNITS = ("rs3gw-web.service", "rs3gw-worker.service")
 UNIT_DIR = Path("/etc/systemd/system")
-# `ProtectHome` hides them from the services.
-HOMES = (Path("/home"), Path("~root").expanduser(), Path("/run/user"))
+# `ProtectHome` hides them from the services. `Path.expanduser` fails where passwd lacks the user.
+HOMES = (Path("/home"), Path(os.path.expanduser("~root")), Path("/run/user"))  # noqa: PTH111
 SECRET_BYTES = {
     "secret_key": 32,
     "cluster_secret": 32,

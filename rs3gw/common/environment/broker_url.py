@@ -7,7 +7,7 @@ from pathlib import Path
 
 # A socket's address holds 107 bytes on Linux.
 SOCKET_PATH_BYTES_MAX = 100
-PIPES = "pipe://"
+PIPES = "pipe://localhost"
 
 
 def redis_program() -> str | None:

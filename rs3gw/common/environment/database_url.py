@@ -1,8 +1,8 @@
 """Turns a database URL into Django's settings."""
 
-import re
-from urllib.parse import parse_qsl, unquote, urlsplit
+from urllib.parse import parse_qsl, unquote
 
+from rs3gw.common.environment import urls
 from rs3gw.common.errors import SettingError
 
 
@@ -21,7 +21,7 @@ def database_of(
         SettingError: The URL cannot be used.
     """
     allowed = "it must be sqlite:///absolute/path or postgres://user:password@host:port/name"
-    parts = urlsplit(url)
+    parts = urls.split("RS3GW_DATABASE_URL", url)
     if parts.scheme == "sqlite" and (parts.query or parts.fragment):
         why = "write ? as %3F and # as %23 in the path of a file"
         raise SettingError("RS3GW_DATABASE_URL", url, why)
@@ -35,7 +35,7 @@ def database_of(
             "TEST": {"NAME": unquote(parts.path) + ".test"},
         }
     if parts.scheme not in {"postgres", "postgresql"} or not parts.path.strip("/"):
-        raise SettingError("RS3GW_DATABASE_URL", re.sub(r":[^:@/]*@", ":***@", url), allowed)
+        raise SettingError("RS3GW_DATABASE_URL", urls.without_password(url), allowed)
     query = dict(parse_qsl(parts.query))
     if is_read_only:
         words = [query.get("options", ""), "-c default_transaction_read_only=on"]

@@ -25,7 +25,11 @@ def adopt(command: str) -> None:
         return
     os.environ["RS3GW_ENV_FILE"] = str(SETTINGS)
     if os.geteuid() == 0:
-        user = pwd.getpwnam(USER)
+        try:
+            user = pwd.getpwnam(USER)
+        except KeyError:
+            # The settings were copied to a new machine, and the services are not installed yet.
+            return
         os.initgroups(USER, user.pw_gid)
         os.setgid(user.pw_gid)
         os.setuid(user.pw_uid)

@@ -78,7 +78,7 @@ def lane(node):
 def make_events(node):
     def make(count, *, key="a/{}", age_seconds=0, start=1000):
         now = clock.utcnow() - timedelta(seconds=age_seconds)
-        return ReplicationEventRecord.objects.bulk_create(
+        events = ReplicationEventRecord.objects.bulk_create(
             ReplicationEventRecord(
                 shard=0,
                 position=start + index,
@@ -96,6 +96,9 @@ def make_events(node):
             )
             for index in range(count)
         )
+        # SQLite 3.34 does not return the ids of new rows.
+        stored = ReplicationEventRecord.objects.filter(event_id__in=[e.event_id for e in events])
+        return list(stored.order_by("position"))
 
     return make
 

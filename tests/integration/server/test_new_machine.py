@@ -1,0 +1,82 @@
+"""Commands on a machine that has no node, no secret key, or no name for its user."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.servers import python_path, write_empty_database
+
+AS_NAMELESS_USER = """
+import pwd
+from rs3gw.__main__ import main
+pwd.getpwuid = lambda uid: {}[uid]
+main()
+"""
+USER_NAMES = ("LOGNAME", "USER", "LNAME", "USERNAME", "SUDO_USER", "HOME")
+
+
+def run(folder, *words, **settings):
+    env = {n: v for n, v in os.environ.items() if n not in USER_NAMES and n[:6] != "RS3GW_"}
+    env |= {"PYTHONPATH": python_path(), "RS3GW_DATA_DIR": str(folder / "data"), **settings}
+    command = [sys.executable, "-c", AS_NAMELESS_USER, *words]
+    return subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, timeout=250)
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    """Run a command on a standalone node."""
+    folder = tmp_path_factory.mktemp("node")
+    write_empty_database(folder / "data" / "rs3gw.sqlite3")
+
+    def run_there(*words):
+        done = run(folder, *words, RS3GW_SECRET_KEY="k" * 40)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    run_there("init_node")
+    return run_there
+
+
+def test_a_command_of_a_user_without_a_name_is_done_and_audited(node):
+    node("create_user", "--id", "alice")
+    entries = node("audit", "list", "--json")
+    assert f"uid {os.getuid()}" in entries
+    assert "create_user" in entries
+
+
+def test_the_secrets_of_a_backup_are_read_without_them(node, tmp_path):
+    (tmp_path / "key").write_text("b" * 40)
+    backup = [str(tmp_path / "backup"), "--key-file", str(tmp_path / "key")]
+    node("backup", "create", *backup)
+    lost = {"RS3GW_CLUSTER_ENABLED": "true", "RS3GW_SECRET_KEY_FILE": str(tmp_path / "lost")}
+
+    done = run(tmp_path, "backup", "secrets", *backup, "--output", "secrets", **lost)
+
+    assert "RS3GW_SECRET_KEY_FILE=secrets/secret_key" in done.stdout, done.stderr
+    assert (tmp_path / "secrets" / "secret_key").read_text() == "k" * 40
+    assert "intact" in run(tmp_path, "backup", "verify", *backup).stdout
+    assert not (tmp_path / "data").exists()
+
+
+@pytest.mark.parametrize("words", [("serve", "--help"), ("backup", "restore", "-h")])
+def test_help_needs_no_node_and_creates_none(tmp_path, words):
+    done = run(tmp_path, *words)
+    assert (done.returncode, done.stdout[:6]) == (0, "usage:"), done.stderr
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize(
+    ("command", "said"), [("serv", "Did you mean serve?"), ("list_users", "RS3GW_SECRET_KEY")]
+)
+def test_only_a_command_that_exists_asks_for_the_secret_key(tmp_path, command, said):
+    done = run(tmp_path, command)
+    assert done.returncode == 1
+    assert said in done.stderr
+
+
+def test_a_public_url_with_a_path_stops_the_start(tmp_path):
+    done = run(tmp_path, "serve", RS3GW_PUBLIC_URL="https://example.com/storage")
+    assert done.returncode == 1
+    assert done.stderr.startswith("rs3gw: RS3GW_PUBLIC_URL=")
