@@ -142,7 +142,7 @@ class SyncView(APIView):
     @operation("cluster_sync", answer=SyncSerializer)
     def get(self, request: Request) -> object:
         """Show which destinations are in sync, judged by backlog, comparison and a test object."""
-        return {"links": canaries.links()}
+        return {"links": canaries.settled_links()}
 
 
 PlaceSerializer = serializer_of(Place)

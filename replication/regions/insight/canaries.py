@@ -25,6 +25,9 @@ from rs3gw.common import clock
 CANARY_INTERVALS = 2.5
 COMPARISON_INTERVALS = 3.0
 COMPARISON_SECONDS_MIN = 3600.0
+# A working link delivers a small change within this time.
+SETTLE_SECONDS = 4.0
+POLL_SECONDS = 0.25
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,6 +66,29 @@ def _send_canary(lane: Lane) -> bool:
         },
     )
     return not error
+
+
+def settled_links() -> list[LinkTruth]:
+    """Return `links()`, after a short wait for changes that were made just now.
+
+    Otherwise a single write in transit would make a healthy link count as not in sync.
+    """
+    deadline = clock.monotonic() + SETTLE_SECONDS
+    report = links()
+    while any(map(_is_settling, report)) and clock.monotonic() < deadline:
+        clock.sleep(POLL_SECONDS)
+        latest = {(link.kind, link.destination): link for link in links()}
+        report = [
+            latest.get((link.kind, link.destination), link) if _is_settling(link) else link
+            for link in report
+        ]
+    return report
+
+
+def _is_settling(link: LinkTruth) -> bool:
+    """Return whether recent changes are the only reason why a link is not in sync."""
+    is_recent = link.evidence.waiting > 0 and link.evidence.waiting_seconds < SETTLE_SECONDS
+    return is_recent and len(link.truth.reasons) == 1
 
 
 def links() -> list[LinkTruth]:

@@ -1,6 +1,10 @@
-"""Requests to the nodes of a development cluster, as its admin."""
+"""Requests to the nodes of a development cluster, by REST as its admin and by S3."""
 
+from typing import Any
+
+import botocore.session
 import requests
+from botocore.config import Config
 
 from rs3gw.server.devcluster.state import Node, State
 
@@ -25,6 +29,34 @@ def call(
         answer = _send(cluster, node, method, path, body)
     answer.raise_for_status()
     return answer
+
+
+def s3_client(
+    cluster: State,
+    node: Node,
+    access_key: str,
+    secret_key: str,
+    *,
+    timeout_seconds: float = TIMEOUT_SECONDS,
+) -> Any:
+    """Return an S3 client for a node. It ignores the user's AWS profile, and does not retry."""
+    session = botocore.session.Session(session_vars={"profile": (None, None, None, None)})
+    config = Config(
+        retries={"total_max_attempts": 1},
+        s3={"addressing_style": "path"},
+        proxies={},
+        connect_timeout=timeout_seconds,
+        read_timeout=timeout_seconds,
+    )
+    return session.create_client(
+        "s3",
+        endpoint_url=node["s3_url"],
+        region_name=node["region"],
+        aws_access_key_id=access_key,
+        aws_secret_access_key=secret_key,
+        verify=authority(cluster),
+        config=config,
+    )
 
 
 def authority(cluster: State) -> str | bool:

@@ -5,6 +5,7 @@ import os
 import secrets
 import shutil
 import signal
+import socket
 import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -18,7 +19,7 @@ from rs3gw.common.environment.cpu_cores import default_web_processes
 from rs3gw.common.private_file import write_durably
 from rs3gw.server.devcluster import certificates, postgres
 from rs3gw.server.devcluster.calls import authority, call
-from rs3gw.server.devcluster.plan import Options, environment, plan_nodes
+from rs3gw.server.devcluster.plan import HOST, Options, environment, plan_nodes
 from rs3gw.server.devcluster.state import (
     DevClusterError,
     Node,
@@ -40,6 +41,7 @@ ADMIN_USER = "admin"
 def new_state(options: Options, directory: Path) -> State:
     """Plan a cluster, make its secrets, and return its state."""
     nodes = plan_nodes(options, directory)
+    check_ports(nodes, "choose other ports with --base-port")
     secrets_dir = directory / "secrets"
     secrets_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
     for node in nodes:
@@ -70,6 +72,19 @@ def new_state(options: Options, directory: Path) -> State:
         if options.database == "postgres":
             node["env"]["RS3GW_DATABASE_URL"] = postgres.url(node["cluster_port"] + 1)
     return state
+
+
+def check_ports(nodes: Sequence[Node], alternative: str) -> None:
+    """Fail if another program listens on a port of these nodes."""
+    for port in (node[name] for node in nodes for name in ("s3_port", "cluster_port")):
+        try:
+            socket.create_server((HOST, port)).close()
+        except OSError as error:
+            reason = os.strerror(error.errno or 0)
+            raise DevClusterError(
+                f"port {port} cannot be used: {reason}. Stop the program that listens on it, or "
+                f"{alternative}."
+            ) from None
 
 
 def prepare_databases(state: State, directory: Path) -> None:
@@ -187,8 +202,9 @@ def _see_each_other(state: State, region: str) -> bool:
     for node in running:
         try:
             listed = call(state, node, "GET", "/api/cluster/nodes").json()["nodes"]
-        except requests.RequestException:
-            return False
+        except requests.RequestException as error:
+            # Once somebody has changed the admin's password, we cannot ask any more.
+            return getattr(error.response, "status_code", 0) == requests.codes.unauthorized
         active = {peer["node_id"] for peer in listed if peer["state"] == "active"}
         if any(peer["node_id"] not in active for peer in running):
             return False

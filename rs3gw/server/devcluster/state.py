@@ -62,6 +62,14 @@ def save(directory: Path, state: State) -> None:
     write_durably(directory / FILE_NAME, json.dumps(state, indent=1))
 
 
+def first_nodes(state: State) -> list[Node]:
+    """Return the first node of each region."""
+    by_region: dict[str, Node] = {}
+    for node in state["nodes"]:
+        by_region.setdefault(node["region"], node)
+    return list(by_region.values())
+
+
 def process_state(pid: int) -> str:
     """Return the kernel's letter for a process, "" when it is gone or a zombie."""
     try:

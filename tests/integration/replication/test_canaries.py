@@ -10,6 +10,7 @@ from replication.log import lanes, routes
 from replication.log.senders import Route
 from replication.log.transport import PeerSender
 from replication.models import Comparison, JobState, LinkCanary
+from replication.regions.core.canaries import Evidence, Limits, judge
 from replication.regions.insight import canaries
 from rs3gw.common import clock
 from tests.integration.cluster.test_peer_views import PeerCaller
@@ -51,6 +52,25 @@ def test_a_member_is_in_sync_once_all_three_say_so(member):
     (link,) = canaries.links()
     assert (link.destination, link.truth.reasons) == ("node-2", ())
     assert link.truth.is_in_sync
+
+
+def link_with(**backlog):
+    evidence = Evidence(compared_age_seconds=1, is_equal=True, canary_age_seconds=1, **backlog)
+    truth = judge(evidence, Limits(compared_seconds=60, canary_seconds=60))
+    return canaries.LinkTruth(kind="region", destination="eu", evidence=evidence, truth=truth)
+
+
+@pytest.mark.parametrize(("age_seconds", "is_in_sync"), [(0.1, True), (60, False)])
+def test_the_report_waits_only_for_recent_changes(monkeypatch, age_seconds, is_in_sync):
+    reports = iter([[link_with(waiting=1, waiting_seconds=age_seconds)], [link_with()]])
+    monkeypatch.setattr(canaries, "links", lambda: next(reports))
+    assert [link.truth.is_in_sync for link in canaries.settled_links()] == [is_in_sync]
+
+
+def test_a_link_that_never_drains_is_reported_after_a_short_wait(monkeypatch):
+    monkeypatch.setattr(canaries, "SETTLE_SECONDS", 0.3)
+    monkeypatch.setattr(canaries, "links", lambda: [link_with(waiting=1, waiting_seconds=0.1)])
+    assert not canaries.settled_links()[0].truth.is_in_sync
 
 
 def test_a_canary_that_comes_back_changed_is_told(member):

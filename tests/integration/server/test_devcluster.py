@@ -1,11 +1,12 @@
 """A folder of `devcluster`: after a reboot, moved, and copied."""
 
 import json
+import socket
 import subprocess
 from pathlib import Path
 
 import pytest
-from django.core.management import call_command
+from django.core.management import CommandError, call_command
 
 
 @pytest.fixture
@@ -57,3 +58,11 @@ def test_a_folder_works_where_it_is(folder, tmp_path, capsys):
     moved = folder.rename(tmp_path / "moved")
     node = status_of(moved, capsys)
     assert node["data_dir"] == node["env"]["RS3GW_DATA_DIR"] == str(moved / "us-east-1-1")
+
+
+def test_a_port_in_use_is_named_before_anything_is_created(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port = taken.getsockname()[1]
+        with pytest.raises(CommandError, match=f"port {port} cannot be used.*--base-port"):
+            call_command("demo", "--dir", str(tmp_path / "demo"), "--base-port", str(port))
+    assert not (tmp_path / "demo").exists()

@@ -1,5 +1,6 @@
 """`manage.py devcluster`: several nodes on this machine, to try things and to test them."""
 
+import contextlib
 import os
 import signal
 import threading
@@ -11,13 +12,14 @@ from django.core.management.base import CommandError, CommandParser
 from rs3gw.common import clock
 from rs3gw.common.management_command import ReportCommand, add_json, table
 from rs3gw.common.stopping import POLL_SECONDS, StopSignals
-from rs3gw.server.devcluster import control
+from rs3gw.server.devcluster import control, demo, trickle
 from rs3gw.server.devcluster.plan import Options, parse_topology
 from rs3gw.server.devcluster.state import (
     DevClusterError,
     NoClusterError,
     Node,
     State,
+    first_nodes,
     load,
     node_state,
     save,
@@ -48,6 +50,14 @@ class Command(ReportCommand):
         parser.add_argument(
             "--detach", action="store_true", help="return once the cluster is ready"
         )
+        parser.add_argument(
+            "--samples",
+            action="store_true",
+            help="up: create the demo's sample data, and keep writing to it unless detached",
+        )
+        parser.add_argument(
+            "--no-writes", action="store_true", help="do not keep writing to the sample buckets"
+        )
 
     def handle(self, *args: Any, **options: Any) -> None:
         directory = options["dir"].resolve()
@@ -55,6 +65,8 @@ class Command(ReportCommand):
             getattr(self, f"_{options['action']}")(directory, options)
         except (DevClusterError, OSError) as error:
             raise CommandError(str(error)) from error
+        except KeyboardInterrupt:
+            raise CommandError("interrupted", returncode=128 + signal.SIGINT) from None
 
     def _chosen(self, state: State, options: dict[str, Any]) -> list[Node]:
         name = options["node"]
@@ -66,8 +78,25 @@ class Command(ReportCommand):
 
     def _up(self, directory: Path, options: dict[str, Any]) -> None:
         started = clock.monotonic()
+        state = self._load_or_plan(directory, options)
+        self._start(state, directory, has_samples=options["samples"])
+        self._print_summary(state, clock.monotonic() - started)
+        if options["samples"]:
+            self.progress(*demo.instructions(state, directory))
+        if options["detach"]:
+            return
+        with contextlib.ExitStack() as stack:
+            if options["samples"] and not options["no_writes"]:
+                stack.enter_context(trickle.running(state))
+                self.progress("A sample application keeps writing; --no-writes turns that off.")
+            is_interrupted = self._wait_for_stop(directory)
+        if is_interrupted:
+            self.progress("Stopping the nodes ...")
+            self._down(directory, options)
+
+    def _load_or_plan(self, directory: Path, options: dict[str, Any]) -> State:
         try:
-            state = load(directory)
+            return load(directory)
         except NoClusterError:
             wanted = Options(
                 topology=parse_topology(options["topology"]),
@@ -79,25 +108,35 @@ class Command(ReportCommand):
             )
             state = control.new_state(wanted, directory)
             save(directory, state)
+            return state
+
+    def _start(self, state: State, directory: Path, *, has_samples: bool) -> None:
+        """Start the nodes that do not run; stop them again if the start fails."""
         stopped = [n for n in state["nodes"] if node_state(n["pids"]) == "stopped"]
+        control.check_ports(stopped, "start a new cluster with another --dir and --base-port")
+        if has_samples:
+            demo.configure(state)
+        if stopped:
+            names = ", ".join(node["node_id"] for node in stopped)
+            self.progress(f"Starting {names} in {directory} ...")
         control.prepare_databases(state, directory)
-        control.start_nodes(state, directory, stopped)
         try:
+            control.start_nodes(state, directory, stopped)
             control.wait_ready(state, stopped)
             control.pair_regions(state)
-        except DevClusterError:
+            if has_samples:
+                demo.prepare(state, directory, self.progress)
+        except (DevClusterError, KeyboardInterrupt):
             for node in stopped:
                 control.stop_node(node, gracefully=False)
             raise
         save(directory, state)
-        self._print_summary(state, clock.monotonic() - started)
-        if not options["detach"]:
-            self._wait_for_stop(directory, options)
 
     def _print_summary(self, state: State, seconds: float) -> None:
         write = self.stdout.write
         write(f"\nrs3gw is ready after {seconds:.1f} s.\n")
-        write(f"Admin       {state['nodes'][0]['admin_url']}")
+        for node in first_nodes(state):
+            write(f"Admin       {node['admin_url']}   {node['region']}")
         write(f"  user      {state['admin_user']}")
         write(f"  password  {state['admin_password']}\n")
         if state.get("ca_file"):
@@ -108,8 +147,8 @@ class Command(ReportCommand):
         write(f"  secret key  {state['secret_key']}\n")
         self.stdout.flush()
 
-    def _wait_for_stop(self, directory: Path, options: dict[str, Any]) -> None:
-        """Wait for Ctrl-C, or for `down` in another terminal, which deletes the marker file."""
+    def _wait_for_stop(self, directory: Path) -> bool:
+        """Wait for Ctrl-C and return True, or for `down`, which deletes the marker file."""
         signals = StopSignals()
         signals.install()
         marker = directory / f"{os.getpid()}.waiting"
@@ -119,8 +158,8 @@ class Command(ReportCommand):
         while not signals.asked.wait(POLL_SECONDS):
             if not marker.exists():
                 self.stdout.write("The cluster was stopped.")
-                return
-        self._down(directory, options)
+                return False
+        return True
 
     def _down(self, directory: Path, options: dict[str, Any]) -> None:
         state = load(directory)

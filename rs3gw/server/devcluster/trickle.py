@@ -1,0 +1,59 @@
+"""A few small writes all the time, so that the demo's charts have something to show."""
+
+import contextlib
+import itertools
+import json
+import random
+import threading
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from botocore.exceptions import BotoCoreError, ClientError
+
+from rs3gw.common import clock
+from rs3gw.server.devcluster.calls import s3_client
+from rs3gw.server.devcluster.samples import ORDERS, SENSORS
+from rs3gw.server.devcluster.state import State, first_nodes
+
+INTERVAL_SECONDS = 3.0
+TIMEOUT_SECONDS = 5.0
+# The same keys are overwritten in turn, so the buckets do not grow.
+KEYS = 50
+
+
+@contextlib.contextmanager
+def running(state: State) -> Iterator[None]:
+    """Write to the sample buckets in the background: to each through a node of its own region."""
+    stop = threading.Event()
+    key = state["sample_key"]
+    for bucket, first in zip((SENSORS, ORDERS), first_nodes(state), strict=False):
+        # The other region comes last: it accepts the writes after a fail-over.
+        nodes = sorted(state["nodes"], key=lambda node: node["region"] != first["region"])
+        clients = [
+            s3_client(state, node, key["id"], key["secret"], timeout_seconds=TIMEOUT_SECONDS)
+            for node in nodes
+        ]
+        threading.Thread(target=_write_until, args=(stop, bucket, clients), daemon=True).start()
+    try:
+        yield
+    finally:
+        stop.set()
+
+
+def _write_until(stop: threading.Event, bucket: str, clients: Sequence[Any]) -> None:
+    rng = random.Random()
+    for number in itertools.count():
+        write_one(clients, bucket, number, rng)
+        if stop.wait(INTERVAL_SECONDS * rng.uniform(0.5, 1.5)):
+            return
+
+
+def write_one(clients: Sequence[Any], bucket: str, number: int, rng: random.Random) -> None:
+    """Write an object through the first node that accepts it; give up if none does."""
+    values = [rng.randrange(1000) for _ in range(rng.randrange(20, 200))]
+    body = json.dumps({"at": clock.utcnow().isoformat(), "values": values})
+    key = f"latest/{number % KEYS:02}.json"
+    for client in clients:
+        with contextlib.suppress(BotoCoreError, ClientError):
+            client.put_object(Bucket=bucket, Key=key, Body=body, ContentType="application/json")
+            return

@@ -1,0 +1,53 @@
+"""Takes the README's pictures of the demo: `python -m tests.probe.readme_pictures`.
+
+It starts a demo and lets it run for a quarter of an hour, because the chart gets one value a
+minute. With `--dir .demo` it uses a demo that has run for that long already.
+"""
+
+import argparse
+import time
+from pathlib import Path
+
+from playwright.sync_api import sync_playwright
+
+from rs3gw.server.devcluster import state
+from tests.browser.conftest import CHROMIUM, FLAGS
+from tests.probe.cluster import ROOT
+from tests.probe.demo import Demo
+
+CHART_SECONDS = 900
+TIMEOUT_MS = 120_000
+
+
+def take_pictures(directory):
+    cluster = state.load(directory.resolve())
+    url = f"{cluster['nodes'][0]['admin_url']}?seconds={CHART_SECONDS}"
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
+        page = browser.new_page(viewport={"width": 1280, "height": 900})
+        page.set_default_timeout(TIMEOUT_MS)
+        page.goto(url)
+        page.fill("[name=username]", cluster["admin_user"])
+        page.fill("[name=password]", cluster["admin_password"])
+        page.press("[name=password]", "Enter")
+        page.locator(".verdict.tone-ok", has_text="Everything").wait_for()
+        page.get_by_role("button", name="Freeze").click()
+        for scheme in ("light", "dark"):
+            page.emulate_media(color_scheme=scheme)
+            page.screenshot(path=ROOT / f"docs/screenshots/demo-{scheme}.png", full_page=True)
+        browser.close()
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--dir", type=Path, help="the directory of a running demo")
+    if directory := parser.parse_args().dir:
+        take_pictures(directory)
+        return
+    with Demo() as demo:
+        time.sleep(CHART_SECONDS)
+        take_pictures(demo.directory)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,73 @@
+"""Which commands act on the demo's node, and what the demo's continuous writes store."""
+
+import os
+import random
+from unittest import mock
+
+import pytest
+from botocore.exceptions import EndpointConnectionError
+
+from rs3gw.server.devcluster import demo_node, trickle
+
+
+@pytest.fixture
+def demo_settings(tmp_path, monkeypatch):
+    """The settings file of a demo in a checkout, and an environment without variables."""
+    file = tmp_path / ".demo" / demo_node.FIRST_NODE
+    file.parent.mkdir(parents=True)
+    file.write_text("RS3GW_URL=http://127.0.0.1:9\n")
+    monkeypatch.setattr(demo_node, "HOME", tmp_path)
+    monkeypatch.chdir(tmp_path)
+    with mock.patch.dict(os.environ, clear=True):
+        yield file
+
+
+def variables_after(line):
+    demo_node.adopt(line.split())
+    return {name: value for name, value in os.environ.items() if name.startswith("RS3GW_")}
+
+
+@pytest.mark.parametrize("line", ["sync_status", "conflicts list", "backup create here"])
+def test_a_management_command_finds_the_demo(demo_settings, line):
+    assert variables_after(line) == {"RS3GW_ENV_FILE": str(demo_settings)}
+
+
+def test_a_rest_command_gets_the_address_of_the_demo(demo_settings):
+    assert variables_after("sync") == {"RS3GW_URL": "http://127.0.0.1:9"}
+
+
+@pytest.mark.parametrize("is_activated", [False, True])
+@pytest.mark.parametrize(
+    "line", ["serve", "demo", "backup restore file", "status --url http://127.0.0.1:9"]
+)
+def test_a_command_for_another_node_ignores_the_demo(demo_settings, line, is_activated):
+    if is_activated:
+        os.environ["RS3GW_ENV_FILE"] = str(demo_settings)
+    assert variables_after(line) == {}
+
+
+def test_a_node_in_the_default_directory_comes_before_the_demo(demo_settings, tmp_path):
+    (tmp_path / "data").mkdir()
+    assert variables_after("sync_status") == {}
+
+
+def test_the_users_own_settings_are_kept(demo_settings):
+    os.environ["RS3GW_ENV_FILE"] = "own.env"
+    assert variables_after("sync_status") == {"RS3GW_ENV_FILE": "own.env"}
+    assert variables_after("serve") == {"RS3GW_ENV_FILE": "own.env"}
+
+
+def test_a_shell_of_a_deleted_demo_is_told_what_to_do(demo_settings):
+    os.environ["RS3GW_ENV_FILE"] = str(demo_settings)
+    demo_settings.unlink()
+    with pytest.raises(SystemExit, match="Start the demo again"):
+        demo_node.adopt(["sync"])
+
+
+def test_writes_use_the_first_node_that_answers_and_a_fixed_set_of_keys():
+    down, first, second = mock.Mock(), mock.Mock(), mock.Mock()
+    down.put_object.side_effect = EndpointConnectionError(endpoint_url="http://127.0.0.1:9")
+    for number in range(3 * trickle.KEYS):
+        trickle.write_one([down, first, second], "bucket", number, random.Random(number))
+    assert len({call.kwargs["Key"] for call in first.put_object.call_args_list}) == trickle.KEYS
+    second.put_object.assert_not_called()
