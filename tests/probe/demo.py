@@ -2,13 +2,14 @@
 
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
 
 import requests
 
-from tests.probe.cluster import MANAGE, DevCluster, free_base_port, wait_until
+from tests.probe.cluster import KEEP, MANAGE, DevCluster, free_base_port, wait_until
 from tests.servers import write_empty_database
 
 START_SECONDS = 200
@@ -44,6 +45,8 @@ class Demo(DevCluster):
             self._process.kill()
             self._process.wait()
         super().__exit__()
+        if not KEEP:
+            shutil.rmtree(self.folder, ignore_errors=True)
 
     @property
     def output(self):

@@ -11,10 +11,16 @@ from pathlib import Path
 from playwright.sync_api import sync_playwright
 
 from rs3gw.server.devcluster import state
-from tests.browser.conftest import CHROMIUM, FLAGS
 from tests.probe.cluster import ROOT
 from tests.probe.demo import Demo
 
+CHROMIUM = "/usr/bin/chromium"
+FLAGS = [
+    "--no-sandbox",
+    "--disable-gpu",
+    "--disable-background-networking",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+]
 CHART_SECONDS = 900
 TIMEOUT_MS = 120_000
 
@@ -24,17 +30,16 @@ def take_pictures(directory):
     url = f"{cluster['nodes'][0]['admin_url']}?seconds={CHART_SECONDS}"
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
-        page = browser.new_page(viewport={"width": 1280, "height": 900})
+        page = browser.new_page(viewport={"width": 1280, "height": 1250})
         page.set_default_timeout(TIMEOUT_MS)
         page.goto(url)
         page.fill("[name=username]", cluster["admin_user"])
         page.fill("[name=password]", cluster["admin_password"])
         page.press("[name=password]", "Enter")
         page.locator(".verdict.tone-ok", has_text="Everything").wait_for()
-        page.get_by_role("button", name="Freeze").click()
         for scheme in ("light", "dark"):
             page.emulate_media(color_scheme=scheme)
-            page.screenshot(path=ROOT / f"docs/screenshots/demo-{scheme}.png", full_page=True)
+            page.screenshot(path=ROOT / f"docs/screenshots/demo-{scheme}.png")
         browser.close()
 
 

@@ -14,8 +14,13 @@ from rs3gw.server.devcluster import activation, samples
 from rs3gw.server.devcluster.calls import call
 from rs3gw.server.devcluster.state import DevClusterError, State, save
 
-# With the defaults, `rs3gw sync` has no evidence for the first hours.
-SETTINGS = {"RS3GW_CANARY_INTERVAL": "10s", "RS3GW_COMPARE_INTERVAL": "5m"}
+SETTINGS = {
+    # With the default intervals, `rs3gw sync` has no evidence for the first hours.
+    "RS3GW_CANARY_INTERVAL": "10s",
+    "RS3GW_COMPARE_INTERVAL": "5m",
+    # Nothing rotates the logs, and the continuous writes would add lines without end.
+    "RS3GW_LOG_LEVEL": "warning",
+}
 FIRST_SYNC_SECONDS = 120.0
 # Shorter, because somebody may have paused replication on purpose.
 LATER_SYNC_SECONDS = 20.0
