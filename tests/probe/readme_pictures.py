@@ -39,7 +39,9 @@ def take_pictures(directory):
         page.locator(".verdict.tone-ok", has_text="Everything").wait_for()
         for scheme in ("light", "dark"):
             page.emulate_media(color_scheme=scheme)
-            page.screenshot(path=ROOT / f"docs/screenshots/demo-{scheme}.png")
+            page.screenshot(
+                path=ROOT / f"docs/screenshots/demo-{scheme}.png", animations="disabled"
+            )
         browser.close()
 
 

@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from rs3gw.common import ids
+from rs3gw.common import clock, ids
 from rs3gw.server.devcluster.calls import call, s3_client
-from rs3gw.server.devcluster.state import Node, State, first_nodes
+from rs3gw.server.devcluster.state import DevClusterError, Node, State, first_nodes
 
 # The names must differ from those in the manual, whose commands people run on the demo.
 DOCUMENTS = "sample-documents"
@@ -14,6 +14,9 @@ ORDERS = "sample-orders"
 USER = "sample-app"
 # Limits the continuous writes even if somebody turns on versioning for their buckets.
 QUOTA_BYTES = 2**26
+SHARES = ["failover", "users"]
+AGREE_SECONDS = 120.0
+POLL_SECONDS = 0.5
 
 
 def create(state: State) -> None:
@@ -36,15 +39,35 @@ def create(state: State) -> None:
     }
     _apply(state, main, configuration)
     for second in others[:1]:
-        for node, other in ((main, second), (second, main)):
-            shares = {"shares": ["failover", "users"]}
-            call(state, node, "PUT", f"/api/regions/{other['region']}/shares/", shares)
+        _agree_on_shares(state, main, second)
         orders = {ORDERS: {"quota_bytes": QUOTA_BYTES}}
         _apply(state, second, {"buckets": orders, "rules": _rules([ORDERS], [main])})
     s3 = s3_client(state, main, key["id"], key["secret"])
     for name, media_type, text in _documents():
         s3.put_object(Bucket=DOCUMENTS, Key=name, Body=text.encode(), ContentType=media_type)
     s3.delete_object(Bucket=DOCUMENTS, Key="notes/deleted-by-mistake.txt")
+
+
+def _agree_on_shares(state: State, main: Node, second: Node) -> None:
+    """Let two regions share users and fail-over, and wait until all their nodes know it.
+
+    A node that has not yet received its own region's offer answers the other region with an empty
+    one. Saving the offers again corrects that.
+    """
+    paths = {
+        node["region"]: f"/api/regions/{other['region']}/shares/"
+        for node, other in ((main, second), (second, main))
+    }
+    nodes = [node for node in state["nodes"] if node["region"] in paths]
+    deadline = clock.monotonic() + AGREE_SECONDS
+    while clock.monotonic() < deadline:
+        for node in (main, second):
+            call(state, node, "PUT", paths[node["region"]], {"shares": SHARES})
+            clock.sleep(POLL_SECONDS)
+        answers = (call(state, node, "GET", paths[node["region"]]).json() for node in nodes)
+        if all(answer["shares"] == answer["their_shares"] == SHARES for answer in answers):
+            return
+    raise DevClusterError(f"{' and '.join(paths)} did not agree on fail-over. Try again.")
 
 
 def _rules(buckets: Sequence[str], destinations: Sequence[Node]) -> dict[str, Any]:
