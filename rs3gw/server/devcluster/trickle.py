@@ -19,6 +19,7 @@ INTERVAL_SECONDS = 3.0
 TIMEOUT_SECONDS = 5.0
 # The same keys are overwritten in turn, so the buckets do not grow.
 KEYS = 50
+RETRY_EVERY_WRITES = 20
 
 
 @contextlib.contextmanager
@@ -41,19 +42,24 @@ def running(state: State) -> Iterator[None]:
 
 
 def _write_until(stop: threading.Event, bucket: str, clients: Sequence[Any]) -> None:
-    rng = random.Random()
+    rng, usable = random.Random(), clients
     for number in itertools.count():
-        write_one(clients, bucket, number, rng)
+        # Nodes that refused are asked again only now and then, because they log each refusal.
+        is_retry_due = number % RETRY_EVERY_WRITES == 0 or not usable
+        usable = write_one(clients if is_retry_due else usable, bucket, number, rng)
         if stop.wait(INTERVAL_SECONDS * rng.uniform(0.5, 1.5)):
             return
 
 
-def write_one(clients: Sequence[Any], bucket: str, number: int, rng: random.Random) -> None:
-    """Write an object through the first node that accepts it; give up if none does."""
+def write_one(
+    clients: Sequence[Any], bucket: str, number: int, rng: random.Random
+) -> Sequence[Any]:
+    """Write an object through the first node that accepts it; return that one and those after."""
     values = [rng.randrange(1000) for _ in range(rng.randrange(20, 200))]
     body = json.dumps({"at": clock.utcnow().isoformat(), "values": values})
     key = f"latest/{number % KEYS:02}.json"
-    for client in clients:
+    for index, client in enumerate(clients):
         with contextlib.suppress(BotoCoreError, ClientError):
             client.put_object(Bucket=bucket, Key=key, Body=body, ContentType="application/json")
-            return
+            return clients[index:]
+    return []
