@@ -36,9 +36,9 @@ class Channel(virtual.Channel):
         super().__init__(*args, **kwargs)
         self._readers: dict[str, int] = {}
 
-    def basic_consume(self, queue: str, *args: Any, **kwargs: Any) -> None:
+    def basic_consume(self, queue: str, *args: Any, **kwargs: Any) -> Any:
         self._reader(queue)
-        super().basic_consume(queue, *args, **kwargs)
+        return super().basic_consume(queue, *args, **kwargs)
 
     def pipes_to_watch(self) -> list[int]:
         """Return the pipes that this channel consumes; none while it can take no message."""
@@ -97,10 +97,12 @@ class Transport(virtual.Transport):
     """Sleeps until a message arrives, where Kombu's own would poll once a second."""
 
     Channel = Channel
+    channels: Any
+    cycle: Any
     driver_type = driver_name = "pipe"
     connection_errors = (*virtual.Transport.connection_errors, OSError)
 
-    def drain_events(self, connection: Any, timeout: float | None = None) -> None:
+    def drain_events(self, connection: Any, timeout: float | None = None, **_: Any) -> None:
         """Deliver one message.
 
         Raises:

@@ -106,7 +106,7 @@ def make_events(node):
 @pytest.fixture
 def park(lane):
     def make(events, reason="node-2 refused: AccessDenied", state=DeliveryState.PARKED):
-        return Delivery.objects.bulk_create(
+        Delivery.objects.bulk_create(
             Delivery(
                 lane=lane,
                 event=event,
@@ -117,6 +117,7 @@ def park(lane):
             )
             for event in events
         )
+        return list(Delivery.objects.filter(lane=lane, event__in=events).order_by("pk"))
 
     return make
 
