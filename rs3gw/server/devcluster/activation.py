@@ -3,7 +3,6 @@
 import shlex
 import shutil
 import sys
-from collections.abc import Mapping
 from pathlib import Path
 
 from rs3gw.common import installation
@@ -71,7 +70,7 @@ def _settings(state: State, node: Node, token_file: Path) -> str:
     return "".join(f"{name}='{value}'\n" for name, value in values.items())
 
 
-def _aws_variables(state: State, node: Node) -> Mapping[str, str]:
+def _aws_variables(state: State, node: Node) -> dict[str, str]:
     return {
         "AWS_ENDPOINT_URL": node["s3_url"],
         "AWS_ACCESS_KEY_ID": state["access_key"],
