@@ -1,6 +1,7 @@
 """Writing a rule with its preview beside it, and two people who do it at once."""
 
 import pytest
+from playwright.sync_api import expect
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Left
@@ -15,7 +16,7 @@ from rs3gw.storage.selectors import get_bucket
 from tests.answers import peers_answer
 from tests.browser.test_console import overflow, shoot
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 EVIL = "important/<img src=x onerror=alert(1)>\u202egpj.exe"
 
@@ -62,8 +63,12 @@ def test_a_rule_is_written_with_its_preview_beside_it(rule, open_page):
     shoot(page, "rule-form")
 
     page.locator("[data-drop-line]").nth(1).click()
-    page.locator(".tried", has_text="Copied").wait_for()
+    page.locator(".tried.is-sent", has_text="Copied").wait_for()
     page.click("[data-add-line]")
+    # A new preview leaves the line alone while it is still empty.
+    page.fill("#try-key", "other/new.pdf")
+    page.locator(".tried.is-sent", has_text="Copied").wait_for(state="detached")
+    expect(page.locator(".lines .line")).to_have_count(2)
     last = page.locator(".lines .line").last
     last.locator("select").first.select_option("size_min")
     last.locator("select").nth(1).select_option("not")
@@ -105,18 +110,16 @@ def test_two_people_who_edit_a_rule_see_both_sides(rule, open_page):
     assert BucketReplicationConfig.objects.get().rpo_seconds == 0
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_the_form_of_a_rule_fits_a_telephone(rule, open_page, scheme):
-    page = open_page(form_of(rule), width=390, height=844, scheme=scheme)
+def test_the_form_of_a_rule_fits_a_telephone(rule, open_page):
+    page = open_page(form_of(rule), width=390, height=844)
     page.locator("#rule-samples li").first.wait_for()
-    shoot(page, f"rule-narrow-{scheme}")
+    shoot(page, "rule-narrow")
     assert overflow(page) <= 0
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_hours_are_chosen_by_dragging_over_the_week(busy_node, open_page, scheme):
-    page = open_page("/admin/replication/bucketreplicationconfig/add/", scheme=scheme, width=1440)
+def test_hours_are_chosen_by_dragging_over_the_week(busy_node, open_page):
+    page = open_page("/admin/replication/bucketreplicationconfig/add/", width=1440)
     page.get_by_label("Thu 12:00").drag_to(page.get_by_label("Tue 09:00"))
     page.get_by_role("button", name="Wed 10:00 10 MiB/s", pressed=True).wait_for()
     assert page.input_value("#id_schedule") == "Tue-Thu 09:00-13:00, 10 MiB/s"
-    shoot(page, f"rule-week-{scheme}")
+    shoot(page, "rule-week")

@@ -14,7 +14,10 @@ document.addEventListener("DOMContentLoaded", () => {
     }
   };
   arrange();
-  document.addEventListener("htmx:oobAfterSwap", arrange);
+  // Only for lines from the server: a line that was just added is empty too.
+  document.addEventListener("htmx:oobAfterSwap", (event) => {
+    if (event.detail.target.id.endsWith("-lines")) arrange();
+  });
 
   document.addEventListener("click", (event) => {
     const add = event.target.closest("[data-add-line]");
