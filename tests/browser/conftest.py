@@ -1,11 +1,15 @@
 """A node behind a port, and a browser that reports every complaint a page makes."""
 
 import os
+import shutil
 from datetime import timedelta
 
 import pytest
+from django.conf import settings as django_settings
 from django.contrib.auth import get_user_model
-from playwright.sync_api import sync_playwright
+from django.db import connections
+from django.test import Client
+from playwright.sync_api import expect, sync_playwright
 
 from cluster import selectors as cluster
 from cluster.models import Node
@@ -14,12 +18,14 @@ from replication.log.doorbell import Doorbell
 from replication.models import Delivery, DeliveryState, Lane, ReplicationEventRecord
 from replication.regions import region_writes
 from rs3gw.common import clock, identity
+from rs3gw.server.app import s3_port_app
+from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.storage import clock_shards
+from tests.programs import program
 
 # Playwright runs an event loop in this thread; the tests use the ORM beside it.
 os.environ["DJANGO_ALLOW_ASYNC_UNSAFE"] = "true"
 
-CHROMIUM = "/usr/bin/chromium"
 FLAGS = [
     "--no-sandbox",
     "--disable-gpu",
@@ -28,10 +34,14 @@ FLAGS = [
     "--disable-background-networking",
     "--disable-component-update",
     "--disable-sync",
+    # No page lives long enough for optimised JavaScript to repay its compilation.
+    "--js-flags=--max-opt=1 --min-semi-space-size=32",
     # It looks no other name up and connects nowhere else, not even for itself or for a link.
     # (Whether there is IPv6, it asks the kernel for a route, which sends nothing.)
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
 ]
+# For a machine that runs other tests too; only a test that fails waits so long.
+TIMEOUT_MS = 120_000
 PASSWORD = "open sesame 42"
 LISTEN = """
 window.complaints = [];
@@ -42,11 +52,21 @@ document.addEventListener("securitypolicyviolation", (event) => {
 
 
 @pytest.fixture(scope="session")
-def chromium():
+def launch():
+    """Return a function that starts the browser of a name on the PATH."""
+    expect.set_options(timeout=TIMEOUT_MS)
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
+        yield lambda name: playwright.chromium.launch(
+            executable_path=program(name), args=FLAGS, timeout=TIMEOUT_MS
+        )
+
+
+@pytest.fixture(scope="session")
+def chromium(launch):
+    """Chromium's headless shell if it is installed, which takes half the processor time."""
+    shell = "chromium-headless-shell"
+    with launch(shell if shutil.which(shell) else "chromium") as browser:
         yield browser
-        browser.close()
 
 
 @pytest.fixture(autouse=True)
@@ -148,9 +168,27 @@ def busy_node(node, settings):
 
 
 @pytest.fixture
-def address(live_server):
-    """Where the admin answers; S3 does not, unless a test puts a whole node there."""
-    return live_server.url
+def address(transactional_db):
+    """The real server of a node: admin and S3 on one port."""
+    config = ListenerConfig(
+        host="127.0.0.1",
+        port=0,
+        app=s3_port_app(),
+        threads=8,
+        name="s3",
+        on_thread_end=connections.close_all,
+    )
+    server = HttpServer([config])
+    server.start()
+    yield f"http://127.0.0.1:{server.listeners[0].port}"
+    server.stop(30)
+
+
+def _session_cookie(address):
+    client = Client()
+    client.force_login(get_user_model().objects.get(username="olga"))
+    cookie = client.cookies[django_settings.SESSION_COOKIE_NAME]
+    return {"name": cookie.key, "value": cookie.value, "url": address, "httpOnly": True}
 
 
 @pytest.fixture
@@ -167,23 +205,21 @@ def open_page(chromium, address):
         context = chromium.new_context(
             viewport={"width": width, "height": height},
             color_scheme=scheme,
+            # Without a GPU, the moving dots of the map keep a processor busy.
+            reduced_motion="reduce",
             base_url=address,
             bypass_csp=is_judged,
         )
         contexts.append(context)
+        context.set_default_timeout(TIMEOUT_MS)
         context.add_init_script(LISTEN)
         page = context.new_page()
         page.on("console", lambda message: _keep(complaints, message))
         page.on("pageerror", lambda error: complaints.append(str(error)))
         page.complaints = complaints
         if log_in:
-            page.goto("/admin/login/?next=" + path)
-            page.fill("#id_username", "olga")
-            page.fill("#id_password", PASSWORD)
-            page.click("input[type=submit]")
-            page.wait_for_url("**" + path)
-        else:
-            page.goto(path)
+            context.add_cookies([_session_cookie(address)])
+        page.goto(path)
         return page
 
     yield open_one

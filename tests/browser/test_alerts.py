@@ -5,10 +5,10 @@ import pytest
 from rs3gw.alerts import selectors, services
 from rs3gw.alerts.models import AlertMessage, AlertStanding, Reading
 from rs3gw.common import clock
-from tests.browser.axe import violations
+from tests.browser.axe import violations_in_both_schemes
 from tests.browser.test_console import overflow, shoot
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 HOSTILE = "<img src=x onerror=alert(1)>\u202e" + "long-" * 15
 
 
@@ -60,8 +60,7 @@ def alarmed(busy_node):
     return busy_node
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_alerts_are_read_in_light_and_dark_wide_and_narrow(alarmed, open_page, scheme):
+def test_alerts_are_read_in_light_and_dark_wide_and_narrow(alarmed, open_page):
     pages = {
         "alerts": "/admin/alerts/",
         "alert-rule": "/admin/alerts/rule/?rule=Rs3gwReplicationLate",
@@ -69,14 +68,14 @@ def test_alerts_are_read_in_light_and_dark_wide_and_narrow(alarmed, open_page, s
         "alert-webhook": "/admin/alerts/channel/?channel=ops-chat",
         "alert-mail": "/admin/alerts/channel/?kind=mail",
     }
-    page = open_page(scheme=scheme, is_judged=True)
+    page = open_page(is_judged=True)
     for name, path in pages.items():
         page.set_viewport_size({"width": 1280, "height": 900})
         page.goto(path)
-        shoot(page, f"{name}-{scheme}")
-        assert violations(page) == [], path
+        shoot(page, f"{name}")
+        assert violations_in_both_schemes(page) == [], path
         page.set_viewport_size({"width": 390, "height": 844})
-        shoot(page, f"{name}-{scheme}-390")
+        shoot(page, f"{name}-390")
         assert overflow(page) <= 0, path
 
 
@@ -97,7 +96,7 @@ def test_a_rule_says_what_it_would_have_done_while_it_is_edited(alarmed, open_pa
 def test_an_alert_is_muted_at_once_and_that_is_undone(alarmed, open_page):
     page = open_page("/admin/alerts/")
     page.locator(".firing li", has_text="93 % full").get_by_role("button").click()
-    page.locator("#toasts", has_text="Muted").wait_for()
+    page.locator("#toasts li", has_text="Muted").hover()  # It stays while the pointer is on it.
     page.locator(".firing li", has_text="Unmute").wait_for()
     page.locator("#toasts .undo").click()
     page.locator("#toasts", has_text="Unmuted").wait_for()

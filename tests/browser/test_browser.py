@@ -5,7 +5,6 @@ import os
 from datetime import timedelta
 
 import pytest
-from django.db import connections
 
 from replication.log import bodies, bucket_writes, object_writes
 from replication.regions import region_writes
@@ -15,8 +14,6 @@ from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.core.policies.templates import bucket_policy_text
 from rs3gw.s3.objects import emptying
 from rs3gw.s3.objects import presigned_links as objects_links
-from rs3gw.server.app import s3_port_app
-from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.storage import blobs, listing, selectors, usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.core.quotas import Quota
@@ -24,7 +21,7 @@ from rs3gw.usage.models import UsageDay
 from tests.browser import axe
 from tests.browser.test_console import overflow, shoot
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 HOSTILE = [
     "<script>alert(1)</script>.txt",
@@ -41,23 +38,6 @@ HOSTILE = [
     "größe-日本語-😀",
     "ü" * 512,
 ]
-
-
-@pytest.fixture
-def address(transactional_db):
-    """The real server of a node: admin and S3 on one port."""
-    config = ListenerConfig(
-        host="127.0.0.1",
-        port=0,
-        app=s3_port_app(),
-        threads=8,
-        name="s3",
-        on_thread_end=connections.close_all,
-    )
-    server = HttpServer([config])
-    server.start()
-    yield f"http://127.0.0.1:{server.listeners[0].port}"
-    server.stop(1)
 
 
 @pytest.fixture
@@ -242,15 +222,19 @@ PAGES = {
 }
 
 
-@pytest.mark.parametrize(("scheme", "width"), [("light", 1280), ("dark", 1280), ("light", 390)])
-def test_the_pages_are_for_everybody(lived_in, open_page, scheme, width):
-    page = open_page(scheme=scheme, width=width, is_judged=True)
+def test_the_pages_are_for_everybody(lived_in, open_page):
+    page = open_page(is_judged=True)
     found = {}
     for name, path in PAGES.items():
+        page.set_viewport_size({"width": 390, "height": 900})
         page.goto(f"/admin/{path}")
-        shoot(page, f"{name}-{scheme}-{width}")
+        shoot(page, f"{name}-390")
         assert overflow(page) <= 0, name
         found[name] = axe.violations(page)
+        page.set_viewport_size({"width": 1280, "height": 900})
+        shoot(page, f"{name}-1280")
+        assert overflow(page) <= 0, name
+        found[name] += axe.violations_in_both_schemes(page)
     assert found == dict.fromkeys(PAGES, [])
 
 

@@ -12,17 +12,24 @@ import requests
 from botocore.exceptions import ClientError
 from playwright.sync_api import Locator
 
-from tests.browser.conftest import LISTEN
+from tests.browser.conftest import LISTEN, TIMEOUT_MS
 from tests.browser.test_console import overflow, shoot
 from tests.probe.cluster import DevCluster, wait_until
 
-pytestmark = [pytest.mark.browser, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 
 @pytest.fixture(scope="module")
 def world():
     with DevCluster(topology="us-east-1:2") as cluster:
         yield cluster
+
+
+@pytest.fixture(scope="module")
+def chromium(launch):
+    """The whole browser: the headless shell cannot show a PDF."""
+    with launch("chromium") as browser:
+        yield browser
 
 
 @pytest.fixture
@@ -39,7 +46,7 @@ def page(chromium, world):
         locale="de-DE",
         timezone_id="Europe/Berlin",
     )
-    context.set_default_timeout(60_000)
+    context.set_default_timeout(TIMEOUT_MS)
     context.add_init_script(LISTEN)
     page, errors = context.new_page(), []
     page.on("pageerror", lambda error: errors.append(str(error)))

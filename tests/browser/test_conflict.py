@@ -3,16 +3,17 @@
 from dataclasses import replace
 
 import pytest
+from playwright.sync_api import expect
 
 from replication.log import bucket_writes, object_writes
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import blobs, commit, selectors, versions
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import ConflictRecord
-from tests.browser.axe import violations
+from tests.browser.axe import violations_in_both_schemes
 from tests.browser.test_console import overflow, shoot
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 OLD = "name: figures\nowner: finance\n" + "".join(f"row {n}\n" for n in range(30)) + "total: 17\n"
 NEW = OLD.replace("total: 17", "total: 19 <script>alert(1)</script>").replace("row 4", "row four")
@@ -45,19 +46,18 @@ def conflicts(node):
     return bucket
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_two_writes_are_compared(conflicts, open_page, scheme):
-    page = open_page("/admin/storage/conflictrecord/", scheme=scheme)
-    shoot(page, f"conflicts-{scheme}")
+def test_two_writes_are_compared(conflicts, open_page):
+    page = open_page("/admin/storage/conflictrecord/")
+    shoot(page, "conflicts")
     page.get_by_role("link", name="important/q3/figures.txt").click()
     page.locator("ul.served li").first.wait_for()
-    shoot(page, f"conflict-{scheme}")
+    shoot(page, "conflict")
     page.get_by_role("link", name="Compare the text of both").click()
-    assert page.locator(".text-diff .new").count() == 2
+    expect(page.locator(".text-diff .new")).to_have_count(2)
     page.locator("ul.served li").first.wait_for()
-    assert violations(page) == []
+    assert violations_in_both_schemes(page) == []
     page.set_viewport_size({"width": 390, "height": 844})
-    shoot(page, f"conflict-{scheme}-390")
+    shoot(page, "conflict-390")
     assert overflow(page) <= 0
 
 

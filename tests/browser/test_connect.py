@@ -7,7 +7,7 @@ from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.s3_endpoints import checks
 from tests.browser.test_console import overflow, shoot
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 FOUND = [
     Check(name="endpoint", title="Endpoint", verdict=Verdict.OK, found="answers in 41 ms"),

@@ -4,12 +4,13 @@ import os
 from pathlib import Path
 
 import pytest
+from playwright.sync_api import expect
 
 from replication.models import ReplicationRegion
 from rs3gw.storage.models import Bucket
-from tests.browser.axe import violations
+from tests.browser.axe import violations_in_both_schemes
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 PAGES = [
     "/admin/",
@@ -87,14 +88,13 @@ def overflow(page):
     return page.evaluate("document.documentElement.scrollWidth - window.innerWidth")
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_all_pages_open_without_a_complaint(busy_node, open_page, scheme):
-    page = open_page(scheme=scheme)
+def test_all_pages_fit_a_telephone_and_open_without_a_complaint(busy_node, open_page):
+    page = open_page(width=390, height=844, scheme="dark")
     for path in PAGES:
         page.goto(path)
-        assert page.locator("h1, #verdict").first.is_visible()
-        assert page.locator("[aria-current=page]").count() == 1, path
-        shoot(page, f"{scheme}{path.replace('/', '-')}")
+        shoot(page, f"narrow{path.replace('/', '-')}")
+        assert page.locator("h1, #verdict").first.is_visible(), path
+        assert overflow(page) <= 0, path
 
 
 def test_all_pages_can_be_used_by_everybody(busy_node, open_page):
@@ -102,19 +102,12 @@ def test_all_pages_can_be_used_by_everybody(busy_node, open_page):
     found = {}
     for path in PAGES:
         page.goto(path)
-        for scheme in ("light", "dark"):
-            page.emulate_media(color_scheme=scheme, reduced_motion="reduce")
-            if lines := violations(page):
-                found[path, scheme] = lines
+        shoot(page, f"light{path.replace('/', '-')}")
+        assert page.locator("h1, #verdict").first.is_visible(), path
+        assert page.locator("[aria-current=page]").count() == 1, path
+        if lines := violations_in_both_schemes(page):
+            found[path] = lines
     assert found == {}
-
-
-def test_all_pages_fit_a_telephone(busy_node, open_page):
-    page = open_page(width=390, height=844)
-    for path in PAGES:
-        page.goto(path)
-        shoot(page, f"narrow{path.replace('/', '-')}")
-        assert overflow(page) <= 0, path
 
 
 def test_the_login_page_stands_alone(node, open_page):
@@ -144,7 +137,7 @@ def test_the_sections_are_a_drawer_on_a_telephone(node, open_page):
 
     page.click(".nav-open")
     page.keyboard.press("Escape")
-    assert not page.locator("#sections").is_visible()
+    expect(page.locator("#sections")).to_be_hidden()
 
 
 def test_a_bucket_is_made_by_hand(node, open_page):

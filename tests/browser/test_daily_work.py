@@ -11,7 +11,7 @@ import threading
 
 import pytest
 
-from tests.browser.axe import violations
+from tests.browser.axe import violations_in_both_schemes
 from tests.browser.conftest import PASSWORD
 from tests.browser.test_console import overflow, shoot
 from tests.browser.test_journey import read
@@ -19,7 +19,7 @@ from tests.browser.test_people import code_of
 from tests.probe.cluster import MANAGE, DevCluster, wait_until
 from tests.probe.test_join import Newcomer
 
-pytestmark = [pytest.mark.browser, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 SECONDS = 90
 
 
@@ -61,11 +61,10 @@ class Operator:
         self.page.locator("main").get_by_text(text).locator("visible=true").first.wait_for()
         self.page.wait_for_load_state()
         assert overflow(self.page) <= 0
-        for scheme in ("dark", "light") if picture else ():
+        if picture:
             self.page.evaluate("scrollTo(0, 0)")
-            self.page.emulate_media(color_scheme=scheme, reduced_motion="reduce")
-            shoot(self.page, f"task-{picture}-{scheme}")
-            assert violations(self.page) == []
+            assert violations_in_both_schemes(self.page) == []
+            shoot(self.page, f"task-{picture}")
 
 
 class MailServer(socketserver.StreamRequestHandler):
@@ -104,6 +103,7 @@ def visit(chromium, world):
             locale="de-DE",
             timezone_id="Europe/Berlin",
             viewport={"width": 390, "height": 844},
+            reduced_motion="reduce",
             bypass_csp=True,
         )
         contexts.append(context)

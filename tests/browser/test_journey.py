@@ -11,7 +11,7 @@ from tests.browser.conftest import LISTEN
 from tests.browser.test_console import SHOTS, shoot
 from tests.probe.cluster import DevCluster, wait_until
 
-pytestmark = [pytest.mark.browser, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 SECONDS = 120
 KINDS = {
@@ -41,6 +41,8 @@ PICTURES = {
     "people": "auth/user/",
     "settings": "settings/",
 }
+# The README shows these two, so they are taken from the demo, which has traffic.
+FROM_THE_DEMO = {("overview", "light"), ("overview", "dark")}
 
 
 @pytest.fixture(scope="module")
@@ -185,6 +187,8 @@ def take_pictures(world, admin):
         page = context.new_page()
         page.set_default_timeout(SECONDS * 1000)
         for name, path in PICTURES.items():
+            if (name, kind) in FROM_THE_DEMO:
+                continue
             answer = page.goto("/admin/" + path.format(rule=number.rpartition("/")[2]))
             if answer.ok:
                 page.wait_for_load_state("networkidle")

@@ -3,6 +3,7 @@
 from datetime import timedelta
 
 import pytest
+from playwright.sync_api import expect
 
 from cluster import selectors as cluster
 from cluster.models import JoinToken, LeaveRun, Node
@@ -10,7 +11,7 @@ from cluster.services import tokens
 from rs3gw.common import clock
 from tests.browser.test_console import overflow, shoot
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 GIB = 2**30
 
 
@@ -38,18 +39,17 @@ def fleet(busy_node, monkeypatch):
     cluster.forget()
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_a_node_is_drained_after_its_effects_were_read(fleet, open_page, scheme):
-    page = open_page("/admin/nodes/", scheme=scheme)
-    shoot(page, f"nodes-{scheme}")
+def test_a_node_is_drained_after_its_effects_were_read(fleet, open_page):
+    page = open_page("/admin/nodes/")
+    shoot(page, "nodes")
     page.locator("#node-1").get_by_role("link", name="Drain").click()
     page.get_by_text("A majority is then 2 of 2").wait_for()
-    shoot(page, f"drain-{scheme}")
+    shoot(page, "drain")
     page.get_by_role("button", name="Drain node-1").click()
     page.get_by_text("node-1 is leaving the cluster.").wait_for()
     assert LeaveRun.objects.get().requested_by == "olga"
     page.set_viewport_size({"width": 390, "height": 844})
-    shoot(page, f"nodes-390-{scheme}")
+    shoot(page, "nodes-390")
     assert overflow(page) <= 0
 
 
@@ -61,19 +61,18 @@ def test_a_node_is_let_in_without_leaving_the_page(fleet, open_page):
     assert JoinToken.objects.get().state == "approved"
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_the_search_is_walked_through_by_keyboard(fleet, open_page, scheme):
-    page = open_page(scheme=scheme)
+def test_the_search_is_walked_through_by_keyboard(fleet, open_page):
+    page = open_page()
     page.keyboard.press("Control+k")
     page.keyboard.type("photos")
     page.locator("#search a.hit", has_text="photos-to-dublin").wait_for()
-    shoot(page, f"search-{scheme}")
+    shoot(page, "search")
     page.keyboard.press("ArrowDown")
     page.keyboard.press("ArrowDown")
     page.keyboard.press("ArrowUp")
     assert page.evaluate("document.activeElement.textContent.trim()") == "photos"
     page.keyboard.press("Escape")
-    assert not page.locator("#search").is_visible()
+    expect(page.locator("#search")).to_be_hidden()
     page.click(".search-open")
     page.locator("#search-text").press("Enter")
     page.wait_for_url("**/buckets/browse/?bucket=photos")

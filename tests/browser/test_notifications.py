@@ -1,6 +1,7 @@
 """An administrator adds notification targets and sees which one fails."""
 
 import pytest
+from playwright.sync_api import expect
 
 from cluster import selectors as cluster
 from cluster.models import Node
@@ -9,22 +10,21 @@ from rs3gw.notifications import targets
 from rs3gw.notifications.delivery import take_turn
 from rs3gw.storage import blobs, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
-from tests.browser.axe import violations
+from tests.browser.axe import violations_in_both_schemes
 from tests.browser.test_console import overflow, shoot
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_a_target_and_a_rule_are_added_and_a_failure_shows(busy_node, open_page, scheme):
-    page = open_page("/admin/notifications/", scheme=scheme, is_judged=True)
+def test_a_target_and_a_rule_are_added_and_a_failure_shows(busy_node, open_page):
+    page = open_page("/admin/notifications/", is_judged=True)
 
     def check(name):
         for width in (390, 1280):
             page.set_viewport_size({"width": width, "height": 900})
-            shoot(page, f"notifications-{name}-{scheme}-{width}")
+            shoot(page, f"notifications-{name}-{width}")
             assert overflow(page) <= 0, name
-        assert violations(page) == [], name
+        assert violations_in_both_schemes(page) == [], name
 
     check("empty")
     page.get_by_role("link", name="Add a target").click()
@@ -55,4 +55,4 @@ def test_a_target_and_a_rule_are_added_and_a_failure_shows(busy_node, open_page,
     check("full")
     page.get_by_role("button", name="Send a test to thumbnails").click()
     page.locator("#toasts li").wait_for()
-    assert page.get_by_text("Failing").is_visible()
+    expect(page.get_by_text("Failing")).to_be_visible()

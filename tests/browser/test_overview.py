@@ -4,6 +4,7 @@ import math
 from datetime import timedelta
 
 import pytest
+from playwright.sync_api import expect
 
 from cluster import selectors as cluster_selectors
 from cluster.models import Node
@@ -24,7 +25,7 @@ from rs3gw.common import clock
 from tests.browser import axe
 from tests.browser.test_console import overflow, shoot
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 
 @pytest.fixture
@@ -78,19 +79,18 @@ def past(busy_node):
     NodeSample.objects.bulk_create(whole)
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_a_busy_overview_says_what_is_wrong_and_draws_the_last_hour(work, past, open_page, scheme):
-    page = open_page(scheme=scheme, height=1000)
+def test_a_busy_overview_says_what_is_wrong_and_draws_the_last_hour(work, past, open_page):
+    page = open_page(height=1000)
     assert "node-3 has not answered since" in page.locator("#verdict").inner_text()
     assert page.locator("svg.chart path").count() == 3
     assert page.locator(".keys li", has_text="eu-west-1").count() == 1
-    shoot(page, f"overview-{scheme}")
+    shoot(page, "overview")
     page.get_by_role("link", name="24 h").click()
     page.locator("a[aria-current]", has_text="24 h").wait_for()
-    assert page.locator("svg.chart path").count() == 3
+    expect(page.locator("svg.chart path")).to_have_count(3)
     page.set_viewport_size({"width": 390, "height": 844})
     page.locator("svg.map.tall").wait_for()
-    shoot(page, f"overview-390-{scheme}")
+    shoot(page, "overview-390")
     assert overflow(page) <= 0
 
 
@@ -106,7 +106,7 @@ def test_a_link_is_paused_and_that_is_undone_without_leaving_the_page(busy_node,
     row = page.locator("[data-fragment=links] tr", has_text="node-2")
     row.get_by_role("button", name="Pause").click()
     toast = page.locator("#toasts li", has_text="Paused the link to node-2")
-    toast.wait_for()
+    toast.hover()  # It stays while the pointer is on it.
     row.get_by_role("button", name="Resume").wait_for()
     assert Lane.objects.get(destination="node-2").state == "paused"
     shoot(page, "undo")
@@ -141,7 +141,7 @@ def test_a_limit_that_holds_a_link_back_is_lifted_from_the_verdict(busy_node, op
     shoot(page, "limit")
     lift.click()
     toast = page.locator("#toasts li", has_text="Lifted the limit for an hour")
-    toast.wait_for()
+    toast.hover()  # It stays while the pointer is on it.
     assert BandwidthLimit.objects.get().lifted_until is not None
     toast.get_by_role("button", name="Undo").click()
     page.locator("#toasts li", has_text="The limit applies again").wait_for()
@@ -196,15 +196,14 @@ def world(busy_node):
         link_reports.save("region", name, links, (2, 3) if name == "eu-west-1" else (12, 12))
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_the_map_shows_the_links_of_all_regions(world, open_page, scheme):
-    page = open_page(scheme=scheme, width=1440)
+def test_the_map_shows_the_links_of_all_regions(world, open_page):
+    page = open_page(width=1440)
     assert page.locator("svg.map.wide .route").count() == 7
     assert page.locator("svg.map.wide .place").count() == 4
     page.locator("svg.map.wide").scroll_into_view_if_needed()
-    shoot(page, f"map-{scheme}")
+    shoot(page, "map")
     page.set_viewport_size({"width": 390, "height": 844})
-    shoot(page, f"map-390-{scheme}")
+    shoot(page, "map-390")
 
 
 def test_many_regions_become_a_matrix(world, open_page):
@@ -223,12 +222,11 @@ def test_many_regions_become_a_matrix(world, open_page):
     assert overflow(page) <= 0
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_the_pages_are_accessible(world, work, past, open_page, scheme):
-    page = open_page(scheme=scheme, is_judged=True)
+def test_the_pages_are_accessible(world, work, past, open_page):
+    page = open_page(is_judged=True)
     page.locator("svg.chart").wait_for()
     page.locator("[data-fragment=links]").get_by_role("button", name="Pause").first.click()
     page.locator("#toasts li").wait_for()
-    assert axe.violations(page) == []
+    assert axe.violations_in_both_schemes(page) == []
     page.goto("/admin/work/")
-    assert axe.violations(page) == []
+    assert axe.violations_in_both_schemes(page) == []

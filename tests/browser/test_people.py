@@ -1,21 +1,22 @@
 """People set up a second factor and log in with it."""
 
+import base64
+import time
+
 import pytest
-from allauth.mfa.totp.internal.auth import (
-    format_hotp_value,
-    hotp_value,
-    yield_hotp_counters_from_time,
-)
+from cryptography.hazmat.primitives.hashes import SHA1
+from cryptography.hazmat.primitives.twofactor.totp import TOTP
 
 from tests.browser.conftest import PASSWORD
 from tests.browser.test_console import overflow, shoot
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 
 def code_of(secret):
-    counter = next(iter(yield_hotp_counters_from_time()))
-    return format_hotp_value(hotp_value(secret, counter))
+    """Return the code of this moment; the node also accepts it in the next half minute."""
+    generator = TOTP(base64.b32decode(secret), 6, SHA1(), 30)
+    return generator.generate(time.time()).decode()
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])

@@ -10,7 +10,7 @@ from rs3gw.people.core.roles import Role
 from rs3gw.people.services import role_of
 from tests.servers import SignOnServer
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 
 @pytest.fixture

@@ -9,10 +9,10 @@ from replication.models import CopyJob, Delivery, Lane, ReplicationRegion
 from rs3gw.storage import blobs
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.core.objects import ObjectHeaders
-from tests.browser.axe import violations
+from tests.browser.axe import violations_in_both_schemes
 from tests.browser.test_console import overflow, shoot
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 HOSTILE = '2026/<img src=x onerror=alert(1)>"\u202e' + "long-" * 60
 
@@ -37,17 +37,16 @@ def traced(busy_node):
     return busy_node
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_a_key_is_traced_from_the_form(traced, open_page, scheme):
-    page = open_page("/admin/trace/", scheme=scheme)
-    shoot(page, f"trace-empty-{scheme}")
+def test_a_key_is_traced_from_the_form(traced, open_page):
+    page = open_page("/admin/trace/")
+    shoot(page, "trace-empty")
     page.fill("input[name=bucket]", "photos")
     page.fill("input[name=key]", "a/1.jpg")
     page.get_by_role("button", name="Trace").click()
     page.locator(".places").wait_for()
-    shoot(page, f"trace-{scheme}")
+    shoot(page, "trace")
     page.set_viewport_size({"width": 390, "height": 844})
-    shoot(page, f"trace-{scheme}-390")
+    shoot(page, "trace-390")
     assert overflow(page) <= 0
 
 
@@ -68,21 +67,20 @@ def test_an_object_is_copied_once(traced, open_page):
     assert CopyJob.objects.get(kind="object").key == "a/1.jpg"
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_failures_are_shown_by_cause(busy_node, open_page, scheme):
+def test_failures_are_shown_by_cause(busy_node, open_page):
     Delivery.objects.update(cause="config_error")
     Lane.objects.filter(destination="node-3").update(cursor=40)
-    page = open_page("/admin/events/", scheme=scheme)
-    shoot(page, f"events-{scheme}")
+    page = open_page("/admin/events/")
+    shoot(page, "events")
     page.get_by_role("link", name="Show them").first.click()
-    shoot(page, f"changes-{scheme}")
+    shoot(page, "changes")
     page.get_by_role("link", name="All changes").click()
     page.locator("summary", has_text="Kind").click()
-    shoot(page, f"log-{scheme}")
+    shoot(page, "log")
     page.set_viewport_size({"width": 390, "height": 844})
     for address in ("", "?log=1", "?cause=config_error&kind=region&destination=eu-west-1"):
         page.goto(f"/admin/events/{address}")
-        shoot(page, f"events-{scheme}-390{address[:5].strip('?')}")
+        shoot(page, f"events-390{address[:5].strip('?')}")
         assert overflow(page) <= 0
 
 
@@ -97,11 +95,10 @@ def test_a_group_is_given_up_with_a_reason(busy_node, open_page):
     assert set(Delivery.objects.values_list("reason", flat=True)) == {"olga: copied by hand"}
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_the_pages_are_accessible(traced, open_page, scheme):
+def test_the_pages_are_accessible(traced, open_page):
     Delivery.objects.update(cause="config_error")
-    page = open_page("/admin/trace/", scheme=scheme)
-    found = violations(page)
+    page = open_page("/admin/trace/")
+    found = violations_in_both_schemes(page)
     for address in (
         "trace/?bucket=photos&key=a%2F1.jpg",
         "events/",
@@ -109,5 +106,5 @@ def test_the_pages_are_accessible(traced, open_page, scheme):
         "events/?cause=config_error&kind=region&destination=eu-west-1",
     ):
         page.goto(f"/admin/{address}")
-        found += violations(page)
+        found += violations_in_both_schemes(page)
     assert found == []
