@@ -1,13 +1,18 @@
 #!/usr/bin/env bash
-# Install the Debian packages that the tests need and that are missing. Of some only the program, into
+# Install the Debian packages that `make test-all` needs and that are missing. Of some only the program, into
 # .programs/bin: installed, they would start a server.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-declare -A wanted=([redis-server]=redis-server [rclone]=rclone [s3cmd]=s3cmd [bwrap]=bubblewrap [zsh]=zsh [fish]=fish)
+declare -A wanted=([redis-server]=redis-server [s3cmd]=s3cmd [bwrap]=bubblewrap [zsh]=zsh [fish]=fish
+    [chromium]=chromium [node]=nodejs [npm]=npm)
 missing=()
 for program in "${!wanted[@]}"; do
     command -v "$program" >/dev/null || missing+=("${wanted[$program]}")
+done
+# The table of clients names Debian's own builds of these, whatever else is on the PATH.
+for package in awscli rclone restic; do
+    [[ -x /usr/bin/${package%cli} ]] || missing+=("$package")
 done
 command -v gcc >/dev/null || missing+=(gcc libc6-dev)
 compgen -G "/usr/lib/postgresql/*/bin/initdb" >/dev/null || missing+=(postgresql)
@@ -25,6 +30,7 @@ as_root=()
 if ((EUID != 0)); then
     command -v sudo >/dev/null || {
         echo "Missing here, and only root can install it: ${missing[*]} ${programs[*]}" >&2
+        echo "'make test' runs without root." >&2
         exit 1
     }
     as_root=(sudo)

@@ -6,13 +6,38 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-python=$1/bin/python
+directory=$1
 shift
+python=$directory/bin/python
+base=${PYTHON:-python3}
 files=()
 for file; do
     files+=(-r "$file")
 done
-test -x "$python" || "${PYTHON:-python3}" -m venv "$(dirname "$(dirname "$python")")"
+
+fail() {
+    echo "$@" >&2
+    exit 1
+}
+
+# Debian's Python lacks ensurepip until python3-venv is installed. Any pip or uv can stand in for it.
+create_environment() {
+    "$base" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
+        fail "rs3gw needs Python 3.11 or newer, and $base is not. Name another one: make PYTHON=python3.12"
+    if "$base" -c 'import ensurepip' 2>/dev/null; then
+        "$base" -m venv "$directory"
+    elif "$base" -m pip --version >/dev/null 2>&1; then
+        "$base" -m venv --without-pip "$directory"
+        "$base" -m pip --python "$python" install --quiet --disable-pip-version-check pip
+    elif command -v uv >/dev/null; then
+        uv venv --quiet --seed --allow-existing --python "$base" "$directory"
+    else
+        fail "$base cannot install packages: it has neither ensurepip nor pip. Install uv, which needs no root, or the package python3-venv."
+    fi
+}
+
+echo "Installing $* into $directory ..."
+test -x "$directory/bin/pip" || create_environment
 
 pip=("$python" -m pip install --quiet --disable-pip-version-check)
 uv=.venv/bin/uv
@@ -21,4 +46,5 @@ if [[ ! -x $uv ]]; then
     sed -n '/^uv==/,/[^\\]$/p' requirements-dev.txt >.venv/uv.txt
     "${pip[@]}" -r .venv/uv.txt
 fi
-"$uv" pip install --quiet --compile-bytecode --python "$python" "${files[@]}" || "${pip[@]}" "${files[@]}"
+"$uv" pip install --quiet --python "$python" "${files[@]}" || "${pip[@]}" "${files[@]}"
+echo "Installed into $directory in $SECONDS s."

@@ -1,13 +1,18 @@
-"""Programs of others that tests run, which `make apt programs` installs."""
+"""Programs that PyPI does not have, which `make apt programs` installs."""
 
+import os
 import shutil
 from pathlib import Path
 
 INSTALLED = Path(__file__).parent.parent / ".programs" / "bin"
+# Set by `make test`, which must not pass only because this machine happens to have a program.
+FORBIDDEN = "TESTS_WITHOUT_PROGRAMS"
 
 
-def program(name: str) -> str:
-    """Return the path of a program, such as `helm`."""
-    found = shutil.which(name, path=INSTALLED) or shutil.which(name)
+def program(name: str, *folders: Path) -> str:
+    """Return the path of a program such as `helm`, from these folders, .programs or the PATH."""
+    assert FORBIDDEN not in os.environ, f'mark this test with pytest.mark.needs("{name}")'
+    path = os.pathsep.join(map(str, [*folders, INSTALLED, os.environ.get("PATH", "")]))
+    found = shutil.which(name, path=path)
     assert found, f"{name} is missing here: run `make apt programs`"
     return found

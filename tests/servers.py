@@ -116,9 +116,7 @@ class _Server:
 
 
 def _postgres_program(name):
-    found = sorted(Path("/usr/lib/postgresql").glob(f"*/bin/{name}"))
-    assert found, "PostgreSQL is not installed: run `make apt`"
-    return str(found[-1])
+    return program(name, *sorted(Path("/usr/lib/postgresql").glob("*/bin"), reverse=True))
 
 
 def _as_postgres():
@@ -166,10 +164,8 @@ class RedisServer(_Server):
 
     def start(self, *options):
         """Start the server."""
-        program = shutil.which("redis-server")
-        assert program, "Redis is not installed: run `make apt`"
         words = ["--port", str(self.port), "--bind", "127.0.0.1", "--save", "", *options]
-        self._launch([*ENDS_WITH_US, program, *words, "--dir", str(self.directory)])
+        self._launch([*ENDS_WITH_US, program("redis-server"), *words, "--dir", str(self.directory)])
 
     @property
     def url(self):

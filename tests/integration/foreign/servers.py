@@ -14,6 +14,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.crash.node import CrashNode
+from tests.programs import program
 from tests.servers import ENDS_WITH_US, free_port, scratch_directory, wait_until
 
 PROGRAMS = Path(__file__).resolve().parents[3] / ".venv-foreign" / "bin"
@@ -180,8 +181,8 @@ def rclone(server, *words):
     env = {name: text for name, text in os.environ.items() if not name.startswith("AWS_")}
     env |= {"RCLONE_CONFIG": "/dev/null", "AWS_EC2_METADATA_DISABLED": "true"}
     env |= {f"RCLONE_CONFIG_FAR_{name}": text for name, text in options.items()}
-    done = subprocess.run(["rclone", *words], env=env, capture_output=True, timeout=120, check=True)
-    return done.stdout
+    command = [program("rclone"), *words]
+    return subprocess.run(command, env=env, capture_output=True, timeout=120, check=True).stdout
 
 
 SERVERS = {"node": NodeServer, "moto": MotoServer, "seaweedfs": SeaweedServer}

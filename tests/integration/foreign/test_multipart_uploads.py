@@ -50,6 +50,7 @@ def test_an_object_in_parts_keeps_their_boundaries_and_its_entity_tag(far):
     assert far.head("short")["ETag"].strip('"') == single.etag
 
 
+@pytest.mark.needs("rclone")
 def test_another_client_finds_the_same_bytes_there(far, server):
     small, large = os.urandom(1000), os.urandom(6 * MIB)
     far.put("dir/small", small)

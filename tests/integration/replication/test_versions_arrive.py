@@ -126,6 +126,7 @@ def state_after(events, records, at_once=1):
         return found
 
 
+@pytest.mark.long
 def test_every_order_of_arrival_ends_where_the_history_was_made(node):
     history()
     expected = state()

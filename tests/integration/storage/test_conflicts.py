@@ -126,6 +126,7 @@ def state_after(writes):
 
 
 @pytest.mark.parametrize("rule", ["", FIRST, MERGE, LARGEST])
+@pytest.mark.long
 def test_every_order_of_arrival_ends_with_the_same_records(bucket, rule):
     Bucket.objects.update(resolution=rule, resolution_in_force=rule)
     seen = set()

@@ -1,0 +1,1 @@
+"""What `make test-fast`, `make test` and `make test-all` run, and how."""

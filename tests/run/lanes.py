@@ -1,0 +1,126 @@
+"""Which tests each target runs. A lane is one process; lanes run side by side, the longest first.
+
+A test in a new folder needs no line here: it belongs to the lane that names `tests`.
+"""
+
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from tests.programs import FORBIDDEN
+
+ROOT = Path(__file__).resolve().parents[2]
+PYTHON = ".venv/bin/python"
+NEWEST_PYTHON = ".venv-3.14/bin/python"
+LOWEST_PACKAGES = ".venv-lowest/bin/python"
+PYTEST = ("-m", "pytest", "-q", "--durations", "5", "--continue-on-collection-errors")
+# Real nodes often wait for each other, so they get the processor first. The others fill the gaps.
+FIRST, NORMAL, LAST = 0, 2, 5
+
+QUICK = "not (needs or long or slow)"
+LEFT = "(needs or long) and not slow"
+ALL = "not slow"
+
+
+@dataclass(frozen=True)
+class Lane:
+    name: str
+    command: tuple[str, ...]
+    niceness: int = NORMAL
+    env: dict[str, str] = field(default_factory=dict)
+
+
+def integration(*names):
+    return tuple(f"tests/integration/{name}" for name in names)
+
+
+README = ("tests/probe/test_readme.py",)
+CLIENTS = ("tests/clients",)
+PROPERTIES = ("tests/property",)
+ADMIN = integration("console")
+S3 = integration("s3", "storage")
+REPLICATION = integration("copying", "healing", "replication")
+NODE = ("tests/integration", "tests/fuzz")
+UNIT = ("tests",)
+# `make test` runs none of these.
+PROBES = ("tests/probe",)
+BROWSER = ("tests/browser",)
+SIMULATIONS = ("tests/simulation",)
+OTHER_STORES = integration("foreign", "minio")
+# CI does not run these.
+CHAOS = ("tests/chaos",)
+
+_WITHOUT_CLUSTER = UNIT + PROPERTIES + ADMIN + S3 + REPLICATION + NODE
+_NAMED = README + CLIENTS + PROBES + BROWSER + SIMULATIONS + OTHER_STORES + CHAOS + _WITHOUT_CLUSTER
+
+
+def pytest_lane(name, paths, markers, *options, python=PYTHON, niceness=NORMAL):
+    """Return a lane for these paths, without what another group names below them."""
+    below = tuple(f"{path}/" for path in paths)
+    ignored = [path for path in _NAMED if path.startswith(below) and path not in paths]
+    words = [path for path in paths if not path.startswith(below)]
+    words += [*(f"--ignore={path}" for path in ignored), "-m", markers, *options]
+    env = {FORBIDDEN: "1"} if markers == QUICK else {}
+    return Lane(name, (python, *PYTEST, *words), niceness, env)
+
+
+def _make_lane(name, *targets):
+    return Lane(name, ("make", "--no-print-directory", *targets))
+
+
+def _probe_lane(name, markers):
+    # -v undoes -q: there are few tests, so show a percentage for each file.
+    return pytest_lane(name, PROBES, f"{markers} and not slow", "-v", niceness=FIRST)
+
+
+def packages():
+    """Return the names that `make test-fast PACKAGE=...` takes."""
+    tests = (ROOT / "tests/integration").glob("*/test_*.py")
+    return sorted({path.parent.name for path in tests} - {"minio"})
+
+
+def fast(package_names=()):
+    """Return the lanes of `make test-fast`, with the integration tests of these packages."""
+    return [
+        *(pytest_lane(f"Integration: {name}", integration(name), QUICK) for name in package_names),
+        pytest_lane("Unit tests", UNIT, QUICK),
+        _make_lane("Style", "style"),
+    ]
+
+
+TEST = [
+    pytest_lane("README on real nodes", README, QUICK, "-v", niceness=FIRST),
+    pytest_lane("Properties", PROPERTIES, QUICK),
+    pytest_lane("Replication", REPLICATION, QUICK),
+    _make_lane("Static checks", "lint"),
+    pytest_lane("Admin and REST", ADMIN, QUICK),
+    pytest_lane("S3 and storage", S3, QUICK),
+    pytest_lane("Cluster and server", NODE, QUICK),
+    pytest_lane("Clients from PyPI", CLIENTS, QUICK),
+    pytest_lane("Unit tests", UNIT, QUICK),
+]
+
+# Code with SQL of its own. `make integration-postgres` runs all integration tests on PostgreSQL.
+_WITH_OWN_SQL = integration(
+    *("backup", "copying", "healing", "replication", "storage"),
+    *(f"console/test_{name}.py" for name in ("admin_pages", "metrics", "overview")),
+    *(f"s3/test_{name}.py" for name in ("lifecycle_walk", "model", "multipart", "reading")),
+    "s3/test_versions.py",
+)
+# Code that depends most on other packages.
+_WITH_MANY_IMPORTS = ()
+
+TEST_ALL = [
+    _probe_lane("Shared cluster", "shared_cluster"),
+    _probe_lane("Other clusters", "own_cluster"),
+    _probe_lane("Single nodes", "not (shared_cluster or own_cluster)"),
+    pytest_lane("Browser", BROWSER, ALL, "-v", niceness=FIRST),
+    pytest_lane("PostgreSQL", _WITH_OWN_SQL, ALL, "--database", "postgres", python=NEWEST_PYTHON),
+    pytest_lane("Other clients, and TLS", CLIENTS, LEFT),
+    pytest_lane("Other S3 servers", OTHER_STORES, ALL),
+    pytest_lane("Long tests, and brokers", _WITHOUT_CLUSTER, LEFT),
+    pytest_lane("Simulations", SIMULATIONS, ALL, python=NEWEST_PYTHON, niceness=LAST),
+    pytest_lane("Lowest versions", _WITH_MANY_IMPORTS, QUICK, python=LOWEST_PACKAGES),
+    pytest_lane("Restart of the demo", README, LEFT, "-v", niceness=FIRST),
+    # Status 77: the advisories cannot be fetched, which breaks no build.
+    Lane("Vulnerabilities", ("bash", "-c", f"{PYTHON} -m tests.audit --offline || test $? -eq 77")),
+]

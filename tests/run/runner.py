@@ -1,0 +1,104 @@
+"""Run lanes side by side, show their progress, and keep what each one printed."""
+
+import os
+import re
+import signal
+import subprocess
+import time
+from collections import Counter
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.run.lanes import ROOT, Lane
+
+PROGRESS_SECONDS = 30
+STOP_SECONDS = 60
+PERCENT = re.compile(r"(\d+%)\]$", re.MULTILINE)
+SUMMARY = re.compile(r"^=* ?(\d+ \w+.*) in [\d.]+s.*$", re.MULTILINE)
+COUNT = re.compile(r"(\d+) (passed|failed|error|deselected)")
+
+
+@dataclass(frozen=True)
+class Result:
+    lane: Lane
+    has_passed: bool
+    log: Path
+
+    @property
+    def output(self):
+        return self.log.read_text(errors="replace")
+
+    @property
+    def counts(self):
+        """The numbers in the last line of pytest, by outcome."""
+        last = "".join(SUMMARY.findall(self.output)[-1:])
+        return Counter({outcome: int(number) for number, outcome in COUNT.findall(last)})
+
+
+def say(text=""):
+    print(text, flush=True)  # noqa: T201
+
+
+def duration(seconds):
+    return f"{seconds // 60:.0f} min {seconds % 60 // 1:.0f} s"
+
+
+class _Running:
+    def __init__(self, lane, logs):
+        self.lane, self.started = lane, time.monotonic()
+        self.log = logs / f"{re.sub(r'[^a-z0-9]+', '-', lane.name.lower())}.log"
+        with self.log.open("wb") as output:
+            self.process = subprocess.Popen(
+                ["nice", "-n", str(lane.niceness), *lane.command],
+                cwd=ROOT,
+                env=os.environ | lane.env,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+            )
+
+    def progress(self):
+        percents = PERCENT.findall(self.log.read_text(errors="replace"))
+        return " ".join([self.lane.name, *percents[-1:]])
+
+    def send(self, number):
+        if self.process.poll() is None:
+            os.killpg(self.process.pid, number)
+
+
+def _stop(running):
+    """Give the lanes time to stop their servers, then kill those that are left."""
+    for one in running:
+        one.send(signal.SIGTERM)
+    deadline = time.monotonic() + STOP_SECONDS
+    for one in running:
+        try:
+            one.process.wait(max(0, deadline - time.monotonic()))
+        except subprocess.TimeoutExpired:
+            one.send(signal.SIGKILL)
+            one.process.wait()
+
+
+def run(lanes, *, at_once, logs):
+    """Run the lanes in their order, `at_once` of them at a time; return their results."""
+    logs.mkdir(parents=True, exist_ok=True)
+    waiting, running, results = list(lanes), [], []
+    started = shown = time.monotonic()
+    try:
+        while waiting or running:
+            while waiting and len(running) < at_once:
+                running.append(_Running(waiting.pop(0), logs))
+            time.sleep(0.2)
+            now = time.monotonic()
+            for one in [one for one in running if one.process.poll() is not None]:
+                running.remove(one)
+                results.append(Result(one.lane, one.process.returncode == 0, one.log))
+                outcome = "passed" if results[-1].has_passed else "FAILED"
+                say(f"{one.lane.name}: {outcome} after {duration(now - one.started)}")
+            if running and now - shown > PROGRESS_SECONDS:
+                shown = now
+                say(" | ".join([duration(now - started), *(one.progress() for one in running)]))
+    finally:
+        _stop(running)
+    return results
