@@ -220,6 +220,8 @@ all-clients: setup apt programs $(CLIENTS)/.installed .clients/.installed
 	@touch $@
 
 .venv-lowest/.installed: pyproject.toml | $(VENV)/.installed
-	$(BIN)/uv venv --quiet --clear --python $(BIN)/python .venv-lowest
-	$(BIN)/uv pip install --quiet --python .venv-lowest/bin/python --resolution lowest-direct --only-binary :all: -r $< --group lowest
+	@echo "Installing the lowest versions that pyproject.toml allows into .venv-lowest ..."
+	@$(BIN)/uv venv --quiet --clear --python $(BIN)/python .venv-lowest
+	@$(BIN)/uv pip install --quiet --python .venv-lowest/bin/python --resolution lowest-direct --only-binary :all: \
+		-r $< --extra amqp --extra nats --extra otel --group lowest
 	@touch $@

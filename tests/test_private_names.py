@@ -20,7 +20,6 @@ NEEDED = {
     "_manager": "boto3 has no option for the class of its connections",
     "_iterable_class": "Django does not tell otherwise what a queryset yields",
     "_new_conn": "urllib3 has no other step between connecting and the TLS handshake",
-    "_request": "REST framework has no other way to Django's request",
     "_resource_closers": "Django's `close` of a response sends a signal too, for each request",
 }
 

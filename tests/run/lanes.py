@@ -107,7 +107,14 @@ _WITH_OWN_SQL = integration(
     "s3/test_versions.py",
 )
 # Code that depends most on other packages.
-_WITH_MANY_IMPORTS = ()
+_BUILT_ON_PACKAGES = (
+    *integration(*(f"console/test_{name}.py" for name in ("people", "single_sign_on", "api"))),
+    *integration("console/test_admin_pages.py", "console/test_released_api.py"),
+    *integration("s3/test_objects_api.py", "s3/test_versions.py"),
+    *integration("foreign/test_failures.py", "foreign/test_sending.py"),
+    "tests/probe/test_without_redis.py",
+    "tests/probe/test_celery.py",
+)
 
 TEST_ALL = [
     _probe_lane("Shared cluster", "shared_cluster"),
@@ -119,7 +126,7 @@ TEST_ALL = [
     pytest_lane("Other S3 servers", OTHER_STORES, ALL),
     pytest_lane("Long tests, and brokers", _WITHOUT_CLUSTER, LEFT),
     pytest_lane("Simulations", SIMULATIONS, ALL, python=NEWEST_PYTHON, niceness=LAST),
-    pytest_lane("Lowest versions", _WITH_MANY_IMPORTS, QUICK, python=LOWEST_PACKAGES),
+    pytest_lane("Lowest versions", _BUILT_ON_PACKAGES, ALL, python=LOWEST_PACKAGES),
     pytest_lane("Restart of the demo", README, LEFT, "-v", niceness=FIRST),
     # Status 77: the advisories cannot be fetched, which breaks no build.
     Lane("Vulnerabilities", ("bash", "-c", f"{PYTHON} -m tests.audit --offline || test $? -eq 77")),

@@ -217,8 +217,7 @@ class ContentView(APIView):
 
 def _chunks(request: Request, length: int) -> Iterator[bytes]:
     received = 0
-    stream: Any = request._request
-    while chunk := stream.read(READ_BYTES):
+    while chunk := request.read(READ_BYTES):
         received += len(chunk)
         yield chunk
     if received != length:
