@@ -118,6 +118,8 @@ s3-clients: all-clients ## all S3 clients over HTTP and TLS; writes docs/s3-clie
 
 screenshots: setup apt ## pictures of every page from real nodes, into docs/screenshots
 	SCREENSHOTS_DIR=docs/screenshots $(PYTEST) tests/browser/test_journey.py
+
+readme-pictures: setup apt ## the README's pictures, from a demo that runs for 15 minutes
 	$(BIN)/python -m tests.probe.readme_pictures
 
 ##@ Benchmarks

@@ -10,10 +10,12 @@ from rs3gw.common.build_info import commit, release
 from rs3gw.common.environment import offline_commands, systemd_node
 from rs3gw.common.errors import Rs3gwError, SettingError
 from rs3gw.remote.operations import ALSO_LOCAL, is_remote
+from rs3gw.server.devcluster import demo_node
 
 
 def main() -> None:
     """Run a command for another node, or a management command of this one."""
+    demo_node.adopt(sys.argv[1:])
     if is_remote(sys.argv[1:], os.environ):
         from rs3gw.remote.commands import run
 

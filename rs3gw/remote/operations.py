@@ -91,7 +91,7 @@ OPERATIONS: Sequence[Operation] = (
     ),
     Operation(
         "buckets", "GET", "/api/buckets/", "List buckets.",
-        columns="name owner versioning usage.objects usage.bytes created_at",
+        columns="name owner versioning usage.object_count usage.size_bytes created_at",
     ),
     Operation("buckets show", "GET", "/api/buckets/{name}/", "Show a bucket."),
     Operation("buckets create", "POST", "/api/buckets/", "Make a bucket.", needs="name"),

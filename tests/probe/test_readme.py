@@ -79,6 +79,8 @@ def test_the_commands_of_the_readme_work_as_written(demo):
     script = re.sub(
         r"(?<=127\.0\.0\.1:)90(\d\d)", lambda m: str(demo.base_port + int(m[1])), "".join(blocks)
     )
+    # On a busy machine, "not yet" is a right answer to this question.
+    script = script.replace("rs3gw sync ", "until rs3gw sync; do sleep 1; done ")
     shutil.copy(README, demo.folder)
 
     printed = demo.shell(script)

@@ -301,7 +301,7 @@ def _no_problem(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Findi
         return Finding("ok", f"{changes(waiting)} on the way, none late")
     where = "every node"
     if any(link.kind == "region" for link in links):
-        where = "every node and region" if len(nodes) > 1 else "its region"
+        where = "every node and region" if len(nodes) > 1 else "every region"
     return Finding("ok", f"Everything written here has reached {where}")
 
 

@@ -39,7 +39,8 @@ def create(state: State) -> None:
     }
     _apply(state, main, configuration)
     for second in others[:1]:
-        _agree_on_shares(state, main, second)
+        _offer_shares(state, main, second)
+        _offer_shares(state, second, main)
         orders = {ORDERS: {"quota_bytes": QUOTA_BYTES}}
         _apply(state, second, {"buckets": orders, "rules": _rules([ORDERS], [main])})
     s3 = s3_client(state, main, key["id"], key["secret"])
@@ -48,26 +49,29 @@ def create(state: State) -> None:
     s3.delete_object(Bucket=DOCUMENTS, Key="notes/deleted-by-mistake.txt")
 
 
-def _agree_on_shares(state: State, main: Node, second: Node) -> None:
-    """Let two regions share users and fail-over, and wait until all their nodes know it.
+def _offer_shares(state: State, node: Node, partner: Node) -> None:
+    """Offer to share users and fail-over, and wait until all nodes of both regions know it.
 
-    A node that has not yet received its own region's offer answers the other region with an empty
-    one. Saving the offers again corrects that.
+    Only then may the partner make its offer: any node may receive that, and answers with the offer
+    that it knows.
     """
-    paths = {
-        node["region"]: f"/api/regions/{other['region']}/shares/"
-        for node, other in ((main, second), (second, main))
-    }
-    nodes = [node for node in state["nodes"] if node["region"] in paths]
+    ours = f"/api/regions/{partner['region']}/shares/"
+    theirs = f"/api/regions/{node['region']}/shares/"
+    questions = {node["region"]: (ours, "shares"), partner["region"]: (theirs, "their_shares")}
     deadline = clock.monotonic() + AGREE_SECONDS
-    while clock.monotonic() < deadline:
-        for node in (main, second):
-            call(state, node, "PUT", paths[node["region"]], {"shares": SHARES})
-            clock.sleep(POLL_SECONDS)
-        answers = (call(state, node, "GET", paths[node["region"]]).json() for node in nodes)
-        if all(answer["shares"] == answer["their_shares"] == SHARES for answer in answers):
-            return
-    raise DevClusterError(f"{' and '.join(paths)} did not agree on fail-over. Try again.")
+
+    def pause() -> None:
+        if clock.monotonic() > deadline:
+            raise DevClusterError(f"{' and '.join(questions)} did not agree in time. Try again.")
+        clock.sleep(POLL_SECONDS)
+
+    while call(state, node, "PUT", ours, {"shares": SHARES}).json()["problem"]:
+        pause()
+    for other in state["nodes"]:
+        if other["region"] in questions:
+            path, field = questions[other["region"]]
+            while call(state, other, "GET", path).json()[field] != SHARES:
+                pause()
 
 
 def _rules(buckets: Sequence[str], destinations: Sequence[Node]) -> dict[str, Any]:

@@ -52,4 +52,8 @@ def test_a_table_shows_fields_that_are_there(schema, operation):
     answer = described(schema, operation)["responses"]["200"]["content"]["application/json"]
     fields = fields_of(schema, answer["schema"])
     row = fields_of(schema, fields[operation.rows]) if operation.rows in fields else fields
-    assert {column.split(".")[0] for column in operation.columns.split()} <= set(row)
+    for column in operation.columns.split():
+        name, _, inner = column.partition(".")
+        assert name in row
+        if inner and (described_fields := fields_of(schema, row[name])):
+            assert inner in described_fields

@@ -33,7 +33,7 @@ def test_a_region_is_named_when_there_is_one():
     links = [link(), link("eu-west-1", kind="region")]
 
     assert sentence([node("a"), node("b")], links).headline.endswith("every node and region")
-    assert sentence([node("a")], links[1:]).headline.endswith("has reached its region")
+    assert sentence([node("a")], links[1:]).headline.endswith("has reached every region")
 
 
 def test_a_node_alone_says_so():
