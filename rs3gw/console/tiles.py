@@ -32,6 +32,8 @@ def overview_tiles(links: Sequence[LinkFacts], signals: Signals, history: Histor
 
     rate = sum(link.rate_bytes_per_second for link in links)
     busy = sum(link.rate_bytes_per_second > 0 for link in links)
+    waiting = sum(link.waiting for link in links)
+    waiting_bytes = sum(link.waiting_bytes for link in links)
     oldest = "none waits for a decision"
     if signals.conflicts_since is not None:
         age_seconds = (clock.utcnow() - signals.conflicts_since).total_seconds()
@@ -40,8 +42,8 @@ def overview_tiles(links: Sequence[LinkFacts], signals: Signals, history: Histor
         _lag(links, last_hour(lambda figures: figures.lag_seconds or 0.0)),
         Tile(
             label="Waiting to copy",
-            value=f"{sum(link.waiting for link in links):,}",
-            detail=f"changes, {format_bytes(sum(link.waiting_bytes for link in links))}",
+            value=f"{waiting:,}",
+            detail=f"{'change' if waiting == 1 else 'changes'}, {format_bytes(waiting_bytes)}",
             spark=last_hour(lambda figures: figures.waiting),
         ),
         Tile(
