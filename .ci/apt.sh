@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 declare -A wanted=([redis-server]=redis-server [s3cmd]=s3cmd [bwrap]=bubblewrap [zsh]=zsh [fish]=fish
-    [chromium]=chromium [node]=nodejs [npm]=npm)
+    [chromium]=chromium [chromium-headless-shell]=chromium-headless-shell [node]=nodejs [npm]=npm)
 missing=()
 for program in "${!wanted[@]}"; do
     command -v "$program" >/dev/null || missing+=("${wanted[$program]}")

@@ -47,7 +47,7 @@ def configuration(name):
     return provider + Path(__file__).with_name(name).read_text(encoding="utf-8")
 
 
-@pytest.mark.parametrize("name", ["example", "terraform.tf"])
+@pytest.mark.parametrize("name", ["example", pytest.param("terraform.tf", marks=pytest.mark.slow)])
 def test_what_is_applied_has_no_difference_and_is_destroyed(name, cluster, tmp_path):
     (tmp_path / "main.tf").write_text(configuration(name), encoding="utf-8")
     run = runner(tmp_path, cluster.report)

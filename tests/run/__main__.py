@@ -26,7 +26,7 @@ Left to `make test-all`, which needs root and micromamba:
   - copies to and from other S3 servers (tests/integration/foreign and minio)
   - PostgreSQL, Python 3.14, the lowest versions of packages, known vulnerabilities""",
     "test-all": """\
-Not in CI: the tests marked `slow` (make probe), make chaos, make crash, make foreign.""",
+Not in CI: the tests marked `slow` (make probe, make terraform), make chaos, make crash, make foreign.""",
 }
 
 
