@@ -3,6 +3,7 @@
 import json
 import re
 
+import pytest
 from django.test import Client
 from drf_spectacular.generators import SchemaGenerator
 from hypothesis import given
@@ -12,6 +13,8 @@ from replication.log import bucket_writes
 from replication.regions import region_writes
 from rs3gw.people import services as people
 from tests.fuzz.mutation import FUZZED, bounded
+
+pytestmark = pytest.mark.long
 
 # They end what the run stands on: the node itself, its session, its admin.
 LEFT_OUT = re.compile(r"/leave$|/api/people/\{username\}/$|/api/tokens/")

@@ -22,11 +22,13 @@ Left to `make test-all`, which needs root and micromamba:
   - {deselected} tests in these folders that are long, or need a program that PyPI does not have:
     Redis, NATS, RabbitMQ, MinIO, Terraform, clients from Debian and npm, all clients over TLS
   - real nodes with failures, proxies, upgrades, the image and the chart (tests/probe)
-  - the admin in a browser (tests/browser), and the simulations (tests/simulation)
+  - the admin in a browser (tests/browser)
+  - simulations, and properties of the protocols (tests/property/cluster and replication)
   - copies to and from other S3 servers (tests/integration/foreign and minio)
   - PostgreSQL, Python 3.14, the lowest versions of packages, known vulnerabilities""",
     "test-all": """\
-Not in CI: the tests marked `slow` (make probe, make terraform), make chaos, make crash, make foreign.""",
+Not in CI: make chaos, make crash, make foreign, and the tests marked `slow`
+  (make probe, make terraform).""",
 }
 
 

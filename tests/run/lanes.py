@@ -45,12 +45,14 @@ UNIT = ("tests",)
 PROBES = ("tests/probe",)
 BROWSER = ("tests/browser",)
 SIMULATIONS = ("tests/simulation",)
+PROTOCOL_PROPERTIES = ("tests/property/cluster", "tests/property/replication")
 OTHER_STORES = integration("foreign", "minio")
 # CI does not run these.
 CHAOS = ("tests/chaos",)
 
 _WITHOUT_CLUSTER = UNIT + PROPERTIES + ADMIN + S3 + REPLICATION + NODE
-_NAMED = README + CLIENTS + PROBES + BROWSER + SIMULATIONS + OTHER_STORES + CHAOS + _WITHOUT_CLUSTER
+_NAMED = (*_WITHOUT_CLUSTER, *README, *CLIENTS, *PROBES, *BROWSER, *SIMULATIONS)
+_NAMED += (*PROTOCOL_PROPERTIES, *OTHER_STORES, *CHAOS)
 
 
 def pytest_lane(name, paths, markers, *options, python=PYTHON, niceness=NORMAL):
@@ -89,13 +91,13 @@ def fast(package_names=()):
 
 TEST = [
     pytest_lane("README on real nodes", README, QUICK, "-v", niceness=FIRST),
-    pytest_lane("Properties", PROPERTIES, QUICK),
-    pytest_lane("Replication", REPLICATION, QUICK),
-    _make_lane("Static checks", "lint"),
     pytest_lane("Admin and REST", ADMIN, QUICK),
     pytest_lane("S3 and storage", S3, QUICK),
     pytest_lane("Cluster and server", NODE, QUICK),
+    pytest_lane("Replication", REPLICATION, QUICK),
     pytest_lane("Clients from PyPI", CLIENTS, QUICK),
+    _make_lane("Static checks", "lint"),
+    pytest_lane("Properties", PROPERTIES, QUICK),
     pytest_lane("Unit tests", UNIT, QUICK),
 ]
 
@@ -126,6 +128,7 @@ TEST_ALL = [
     pytest_lane("Other S3 servers", OTHER_STORES, ALL),
     pytest_lane("Long tests, and brokers", _WITHOUT_CLUSTER, LEFT),
     pytest_lane("Simulations", SIMULATIONS, ALL, python=NEWEST_PYTHON, niceness=LAST),
+    pytest_lane("Properties of the protocols", PROTOCOL_PROPERTIES, ALL, niceness=LAST),
     pytest_lane("Lowest versions", _BUILT_ON_PACKAGES, ALL, python=LOWEST_PACKAGES),
     pytest_lane("Restart of the demo", README, LEFT, "-v", niceness=FIRST),
     # Status 77: the advisories cannot be fetched, which breaks no build.

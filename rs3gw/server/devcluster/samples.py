@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+import requests
+
 from rs3gw.common import clock, ids
 from rs3gw.server.devcluster.calls import call, s3_client
 from rs3gw.server.devcluster.state import DevClusterError, Node, State, first_nodes
@@ -69,9 +71,18 @@ def _offer_shares(state: State, node: Node, partner: Node) -> None:
         pause()
     for other in state["nodes"]:
         if other["region"] in questions:
-            path, field = questions[other["region"]]
-            while call(state, other, "GET", path).json()[field] != SHARES:
+            while _known_offer(state, other, *questions[other["region"]]) != SHARES:
                 pause()
+
+
+def _known_offer(state: State, node: Node, path: str, field: str) -> Any:
+    """Return an offer as a node knows it; None while the pairing has not reached that node."""
+    try:
+        return call(state, node, "GET", path).json()[field]
+    except requests.HTTPError as error:
+        if error.response.status_code == requests.codes.not_found:
+            return None
+        raise
 
 
 def _rules(buckets: Sequence[str], destinations: Sequence[Node]) -> dict[str, Any]:

@@ -95,7 +95,7 @@ def test_templates_add_to_a_policy_that_is_checked(console, s3):
     for page in (PREVIEW, FORM):
         assert "Public policies are blocked" in console.post(page + "policy", {"text": text}).text
     refused = console.post(FORM + "policy", {"text": "{typed"}).text
-    assert "{typed" in refused and "line 1 column 2" in refused
+    assert "{typed" in refused and "line 1, column 2" in refused
 
 
 def test_rest_sets_and_removes_documents(api, s3):

@@ -37,6 +37,8 @@ from rs3gw.people import services as people
 from rs3gw.storage import selectors
 from tests.integration.copying.regions import EAST, WEST, deliver, put, texts
 
+pytestmark = pytest.mark.long
+
 OTHER = {EAST: WEST, WEST: EAST}
 NAMES = {EAST: "photos", WEST: "copies"}
 JSON = "application/json"

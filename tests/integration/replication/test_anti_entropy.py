@@ -44,6 +44,8 @@ from rs3gw.storage.core.placing import placed
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion, VersionAttribute
 from rs3gw.storage.versions import merge_copy
 
+pytestmark = pytest.mark.long
+
 TABLES = (Bucket, Register, RegisterRevision, ObjectVersion, VersionAttribute, AppliedActor)
 SUMS = (IndexChange, IndexSum, IndexSumState)
 LOST_WRITER = 4096

@@ -20,6 +20,8 @@ from rs3gw.storage.models import Bucket, BucketState, ObjectVersion
 from tests.simulation import workloads
 from tests.simulation.world import Weather, World, seeds
 
+pytestmark = pytest.mark.long
+
 
 class Rolled(Exception):
     """Ends a transaction that must leave nothing."""

@@ -14,6 +14,8 @@ from botocore.exceptions import ClientError
 
 from tests.integration.s3.conftest import ROOT
 
+pytestmark = pytest.mark.long
+
 
 def code_of(call, **arguments):
     with pytest.raises(ClientError) as caught:

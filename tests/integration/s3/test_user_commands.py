@@ -21,6 +21,8 @@ from rs3gw.storage import clock_shards
 from tests.integration.s3.conftest import ROOT
 from tests.servers import wait_until
 
+pytestmark = pytest.mark.long
+
 ALICE = {
     "id": "alice",
     "display_name": "Alice",

@@ -8,6 +8,8 @@ import pytest
 
 from tests.servers import python_path, write_empty_database
 
+pytestmark = pytest.mark.long
+
 AS_NAMELESS_USER = """
 import pwd
 from rs3gw.__main__ import main

@@ -25,6 +25,8 @@ from rs3gw.server.tls import Certificate
 from tests.integration.s3.conftest import ACCESS_KEY, ROOT, SECRET_KEY, Node
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, Recorder, wait_until
 
+pytestmark = pytest.mark.long
+
 GET = b"GET /a HTTP/1.1\r\nHost: a\r\n\r\n"
 BIG_BYTES = 64 * 2**20
 

@@ -102,7 +102,6 @@ STRATEGIES = [
 
 @settings(max_examples=150)
 @given(histories(), st.randoms(use_true_random=False))
-@pytest.mark.long
 def test_all_replicas_choose_the_same(writes, rng: random.Random):
     for strategy in STRATEGIES:
         assert len({chosen(writes, strategy, rng).stamp for _ in range(2)}) == 1, strategy

@@ -37,7 +37,6 @@ def test_words_arrive_as_they_were_said(said):
 
 @settings(max_examples=60)
 @given(anything | st.lists(st.tuples(*[anything] * 9).map(list), max_size=3))
-@pytest.mark.long
 def test_what_is_no_word_is_refused_and_breaks_nothing(told):
     try:
         found = links_from_json(told)
