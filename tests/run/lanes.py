@@ -1,9 +1,9 @@
-"""Which tests each target runs. A lane is one process; lanes run side by side, the longest first.
+"""Which tests each target runs. A lane is one process; lanes run side by side, in their order.
 
 A test in a new folder needs no line here: it belongs to the lane that names `tests`.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from tests.programs import FORBIDDEN
@@ -69,6 +69,12 @@ def _make_lane(name, *targets):
     return Lane(name, ("make", "--no-print-directory", *targets))
 
 
+def _after_make(target, lane):
+    """Let a lane install what only it needs, while the others already run."""
+    script = f'make --no-print-directory {target} && exec "$@"'
+    return replace(lane, command=("sh", "-c", script, "sh", *lane.command))
+
+
 def _probe_lane(name, markers):
     # -v undoes -q: there are few tests, so show a percentage for each file.
     return pytest_lane(name, PROBES, f"{markers} and not slow", "-v", niceness=FIRST)
@@ -89,16 +95,17 @@ def fast(package_names=()):
     ]
 
 
+# The last two take equally long, so that no core is idle at the end.
 TEST = [
     pytest_lane("README on real nodes", README, QUICK, "-v", niceness=FIRST),
-    pytest_lane("Admin and REST", ADMIN, QUICK),
-    pytest_lane("S3 and storage", S3, QUICK),
+    _after_make(".venv-clients/.installed", pytest_lane("Clients from PyPI", CLIENTS, QUICK)),
+    _make_lane("Static checks", "lint"),
+    pytest_lane("Unit tests", UNIT, QUICK),
     pytest_lane("Cluster and server", NODE, QUICK),
     pytest_lane("Replication", REPLICATION, QUICK),
-    pytest_lane("Clients from PyPI", CLIENTS, QUICK),
-    _make_lane("Static checks", "lint"),
     pytest_lane("Properties", PROPERTIES, QUICK),
-    pytest_lane("Unit tests", UNIT, QUICK),
+    pytest_lane("Admin and REST", ADMIN, QUICK),
+    pytest_lane("S3 and storage", S3, QUICK),
 ]
 
 # Code with SQL of its own. `make integration-postgres` runs all integration tests on PostgreSQL.

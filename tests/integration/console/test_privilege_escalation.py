@@ -59,6 +59,7 @@ def routes(patterns, prefix=""):
             yield "/" + route.replace("/?$", "/").removesuffix("$")
 
 
+@pytest.mark.long
 def test_no_page_or_answer_tells_a_viewer_a_secret(operator, region, bucket, settings):
     settings.RS3GW_CLUSTER_ENABLED = True
     settings.RS3GW_METRICS_TOKEN = "the-token-of-the-scraper"
