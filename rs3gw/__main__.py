@@ -15,6 +15,7 @@ from rs3gw.server.devcluster import demo_node
 
 def main() -> None:
     """Run a command for another node, or a management command of this one."""
+    is_demo_shell = demo_node.is_active()
     demo_node.adopt(sys.argv[1:])
     if is_remote(sys.argv[1:], os.environ):
         from rs3gw.remote.commands import run
@@ -30,7 +31,9 @@ def main() -> None:
 
         print(release(VERSION, commit()))  # noqa: T201
         return
-    systemd_node.adopt(sys.argv[1] if len(sys.argv) > 1 else "help")
+    # Who rehearses `backup restore` in the demo's shell must not reach this machine's real node.
+    if not is_demo_shell:
+        systemd_node.adopt(sys.argv[1] if len(sys.argv) > 1 else "help")
     offline_commands.drop_settings(sys.argv[1:])
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
     # Imports make no garbage, yet collections took a third of a start. See `ServerConfig.ready`.

@@ -11,6 +11,8 @@ from rs3gw.common.text_files import MARK, position
 Path = tuple[str | int, ...]
 
 _TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\],:]|[^\s{}\[\],:"]+')
+# Deeper values get the position of a parent: each path costs memory by its length.
+_DEPTH_MAX = 16
 _ADVICE = {
     MARK: "save the file as UTF-8 without a byte order mark",
     "\xa0": "replace this non-breaking space with a plain one",
@@ -73,7 +75,7 @@ def _members(text: str) -> Iterator[tuple[Path, int]]:
         if word in ("}", "]"):
             path.pop()
         elif word not in (",", ":"):
-            if previous != ":":
+            if previous != ":" and len(path) <= _DEPTH_MAX:
                 if path:
                     path[-1] = path[-1] + 1 if isinstance(path[-1], int) else json.loads(word)
                 yield tuple(path), match.start()

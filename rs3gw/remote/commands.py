@@ -23,7 +23,7 @@ from rs3gw.common.text_files import MARK, UnreadableFile, read_text, text_of
 from rs3gw.remote import printing
 from rs3gw.remote.client import Client, RemoteError
 from rs3gw.remote.operations import COMPLETING, OPERATIONS, URL, Operation
-from rs3gw.remote.spelling import Step, Steps, Switch
+from rs3gw.remote.spelling import ALONE, Step, Steps, Switch
 
 ROWS = 1000
 LABEL_CHARS_MAX = 100
@@ -164,7 +164,7 @@ def _fields(operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:
     names = operation.options()
     fields = {names.get(name, name): value for name, value in given.items() if value is not None}
     for name in fields.keys() & operation.switches.split():
-        fields[name] = fields[name] or True
+        fields[name] = True if fields[name] == ALONE else fields[name]
     for name in fields.keys() & operation.files.split():
         file = fields.pop(name)
         if name.endswith("_file"):
@@ -193,7 +193,7 @@ def _run(operation: Operation, given: dict[str, Any]) -> None:
     client = _client(seconds=operation.seconds)
     is_confirmed = given.pop("yes", False)
     # Only the node's spelling asks, as it does there. Scripts say `--force true` and never did.
-    is_asked = given.get("force") == "" and not is_confirmed and sys.stdin.isatty()
+    is_asked = given.get("force") == ALONE and not is_confirmed and sys.stdin.isatty()
     if is_asked and not click.confirm("Writes may be lost. Force the fail-over?", err=True):
         raise RemoteError("Nothing was changed.")
     fields = _fields(operation, given)

@@ -6,9 +6,12 @@ import click
 
 from rs3gw.common.typed_values import FALSE_WORDS, TRUE_WORDS
 
+# The value of a switch that has none. Not "": `--force="$UNSET"` must not turn it on.
+ALONE = "<alone>"
+
 
 class Switch(click.Option):
-    """A boolean option: `--force`, or with a value, `--force no`. Alone, its value is ""."""
+    """A boolean option: `--force`, or with a value, `--force no`."""
 
 
 class Step(click.Command):
@@ -35,9 +38,9 @@ def _with_values(args: Sequence[str], switches: Collection[str]) -> list[str]:
     for at, word in enumerate(args):
         if word == "--":
             break
-        following = "".join(args[at + 1 : at + 2]).lower()
-        if word in switches and following not in TRUE_WORDS | FALSE_WORDS:
-            words[at] = f"{word}="
+        following = args[at + 1].lower() if args[at + 1 :] else None
+        if word in switches and following not in {"", *TRUE_WORDS, *FALSE_WORDS}:
+            words[at] = f"{word}={ALONE}"
     return words
 
 

@@ -141,7 +141,10 @@ class SyncSerializer(Serializer):
 class SyncView(APIView):
     @operation("cluster_sync", answer=SyncSerializer)
     def get(self, request: Request) -> object:
-        """Show which destinations are in sync, judged by backlog, comparison and a test object."""
+        """Show which destinations are in sync, judged by backlog, comparison and a test object.
+
+        Changes that were made just now get up to 4 seconds to arrive.
+        """
         return {"links": canaries.settled_links()}
 
 

@@ -28,7 +28,7 @@ def split(name: str, url: str) -> SplitResult:
 
 
 def without_password(url: str) -> str:
-    return re.sub(r"(://[^:]*:).*@|(password=)[^&\s]*", _hide, url)
+    return re.sub(r"(://[^:]*:|^(?!.*://)[^:]*:).*@|(password=)[^&\s]*", _hide, url)
 
 
 def _hide(match: re.Match[str]) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from rs3gw.common.environment import env_file
+from rs3gw.common.environment.offline_commands import is_offline
 from rs3gw.common.environment.systemd_node import SETTINGS as SYSTEMD_SETTINGS
 from rs3gw.common.installation import HOME, IS_INSTALLED
 from rs3gw.remote.operations import URL, is_remote
@@ -19,22 +20,23 @@ DIRECTORY = "rs3gw-demo"
 DIRECTORY_OF_MAKE = ".demo"
 SUFFIX = ".demo-settings"
 FIRST_NODE = f"secrets/first{SUFFIX}"
-# These commands start or create nodes of their own.
+# These commands start or create nodes of their own, or need none.
 OTHER_COMMANDS = (
     *("demo", "devcluster", "serve", "worker", "init_node", "join", "migrate", "systemd"),
-    *("backup restore", "backup secrets"),
+    *("backup restore", "version", "--version"),
 )
 
 
 def adopt(args: Sequence[str]) -> None:
     """Use the settings of the demo's node, unless the command is meant for another node."""
     if _is_for_other_node(args):
-        if _is_active():
+        if is_active():
             del os.environ[env_file.VARIABLE]
         return
     if found := _find():
         os.environ[env_file.VARIABLE] = str(found)
-    if not _is_active():
+        sys.stderr.write(f"rs3gw: using the demo in {found.parents[1]}\n")
+    if not is_active():
         return
     settings = os.environ[env_file.VARIABLE]
     if not Path(settings).exists():
@@ -44,13 +46,15 @@ def adopt(args: Sequence[str]) -> None:
         env_file.load(settings)
 
 
-def _is_active() -> bool:
+def is_active() -> bool:
+    """Return whether the environment points at a demo, as it does after `activate`."""
     return os.environ.get(env_file.VARIABLE, "").endswith(SUFFIX)
 
 
 def _is_for_other_node(args: Sequence[str]) -> bool:
     return (
-        any(" ".join(args[:words]) in OTHER_COMMANDS for words in (1, 2))
+        is_offline(args)
+        or any(" ".join(args[:words]) in OTHER_COMMANDS for words in (1, 2))
         or any(word.split("=")[0] == "--url" for word in args)
         or any(name in os.environ for name in ("RS3GW_DATA_DIR", "RS3GW_DATABASE_URL", URL))
     )
@@ -61,7 +65,8 @@ def _find() -> Path | None:
     home = Path() if IS_INSTALLED else HOME
     if any(name.startswith("RS3GW_") for name in os.environ):
         return None
-    if os.access(home / "data", os.F_OK) or (IS_INSTALLED and os.access(SYSTEMD_SETTINGS, os.R_OK)):
+    # The directory, because a user who forgot sudo cannot see the file in it.
+    if any(os.access(path, os.F_OK) for path in (home / "data", SYSTEMD_SETTINGS.parent)):
         return None
     for directory in (home / DIRECTORY_OF_MAKE, Path(DIRECTORY)):
         # Settings can name code to run, so those of other users are not used unasked.

@@ -97,7 +97,13 @@ def test_a_line_of_the_node_works_with_url(sent, line, path, fields):
 
 
 @pytest.mark.parametrize(
-    ("words", "force"), [("--force eu", True), ("--force true eu", "true"), ("eu --force=no", "no")]
+    ("words", "force"),
+    [
+        ("--force eu", True),
+        ("--force true eu", "true"),
+        ("eu --force=no", "no"),
+        ("eu --force=", ""),
+    ],
 )
 def test_a_switch_takes_a_value_but_not_an_argument(sent, words, force):
     CliRunner().invoke(remote, ["failover", "promote", *words.split(), *ELSEWHERE])

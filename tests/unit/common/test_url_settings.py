@@ -52,6 +52,7 @@ def test_a_url_that_cannot_work_is_refused_without_its_password(read, given, adv
         "postgres://user:open#sesame@host/name",
         "postgres://user:sesame@host:port/name",
         "postgres://host?password=sesame",
+        "app:sesame@db:5432/rs3gw",
     ],
 )
 def test_a_broken_database_url_is_refused_without_its_password(url):

@@ -7,6 +7,8 @@ from unittest import mock
 import pytest
 from botocore.exceptions import EndpointConnectionError
 
+from rs3gw.__main__ import main
+from rs3gw.common.environment import offline_commands, systemd_node
 from rs3gw.server.devcluster import demo_node, trickle
 
 
@@ -17,6 +19,7 @@ def demo_settings(tmp_path, monkeypatch):
     file.parent.mkdir(parents=True)
     file.write_text("RS3GW_URL=http://127.0.0.1:9\n")
     monkeypatch.setattr(demo_node, "HOME", tmp_path)
+    monkeypatch.setattr(demo_node, "SYSTEMD_SETTINGS", tmp_path / "etc" / "rs3gw.env")
     monkeypatch.chdir(tmp_path)
     with mock.patch.dict(os.environ, clear=True):
         yield file
@@ -46,9 +49,31 @@ def test_a_command_for_another_node_ignores_the_demo(demo_settings, line, is_act
     assert variables_after(line) == {}
 
 
-def test_a_node_in_the_default_directory_comes_before_the_demo(demo_settings, tmp_path):
-    (tmp_path / "data").mkdir()
+@pytest.mark.parametrize("directory", ["data", "etc"])
+def test_a_node_of_this_machine_comes_before_the_demo(demo_settings, tmp_path, directory):
+    (tmp_path / directory).mkdir()
     assert variables_after("sync_status") == {}
+
+
+@pytest.mark.parametrize(("is_activated", "calls"), [(True, 0), (False, 1)])
+def test_the_demos_shell_never_uses_the_node_of_systemd(demo_settings, is_activated, calls):
+    if is_activated:
+        os.environ["RS3GW_ENV_FILE"] = str(demo_settings)
+    with (
+        mock.patch("sys.argv", ["rs3gw", "backup", "restore", "file"]),
+        mock.patch.object(systemd_node, "adopt") as adopt,
+        mock.patch.object(offline_commands, "drop_settings", side_effect=SystemExit),
+        pytest.raises(SystemExit),
+    ):
+        main()
+    assert adopt.call_count == calls
+
+
+@pytest.mark.parametrize("line", ["--help", "--version", "backup verify file"])
+def test_commands_without_a_node_work_in_the_shell_of_a_deleted_demo(demo_settings, line):
+    os.environ["RS3GW_ENV_FILE"] = str(demo_settings)
+    demo_settings.unlink()
+    assert variables_after(line) == {}
 
 
 def test_the_users_own_settings_are_kept(demo_settings):
