@@ -23,6 +23,7 @@ from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.response import http_date
 from rs3gw.storage import selectors
+from rs3gw.storage.core import checksums
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey
 from rs3gw.storage.models import Bucket
@@ -48,7 +49,6 @@ _SHA256 = re.compile(r"[0-9a-fA-F]{64}")
 _VERSION_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
 # Tells clients that a missing object was not deleted either.
 NO_MARKER = {"x-amz-delete-marker": "false"}
-_CRC32_OF_NOTHING = "AAAAAA=="
 _PATH_SAFE = "/!$&'()*+,;=:@-_.~"
 
 
@@ -272,11 +272,8 @@ class S3Request:
     @cached_property
     def headers_of_url(self) -> Mapping[str, str]:
         """Headers that SDKs write into the query of presigned URLs."""
-        also = (
-            signature_v2.HEADERS_IN_URLS
-            if signature_v2.KEY_PARAMETER in self.query
-            else frozenset[str]()
-        )
+        is_v2 = signature_v2.KEY_PARAMETER in self.query
+        also = signature_v2.HEADERS_IN_URLS if is_v2 else frozenset[str]()
         found = {
             name.lower(): _LINE_ENDS.sub(" ", value)
             .encode("utf-8", "surrogateescape")
@@ -285,9 +282,12 @@ class S3Request:
             if name.lower() in also
             or (_S3_HEADER.fullmatch(name.lower()) and name.lower() not in _SIGNING)
         }
-        if found.get("x-amz-checksum-crc32") == _CRC32_OF_NOTHING:
-            # The SDK computed it before there was a body.
-            del found["x-amz-checksum-crc32"]
+        algorithm = found.get("x-amz-sdk-checksum-algorithm", "crc32").lower()
+        header = f"x-amz-checksum-{algorithm}"
+        is_computed = not is_v2 and header in found and algorithm in checksums.ALGORITHMS
+        if is_computed and found[header] == checksums.checksum_of(algorithm, b""):
+            # The SDK for JavaScript computed it before there was a body.
+            del found[header]
         return found
 
     def take_headers_of_url(self) -> None:

@@ -111,6 +111,13 @@ def test_a_url_writes_what_its_signer_asked_for(s3, bucket, signer):
     assert "<StringToSign>PUT\n" in refused.text
 
 
+def test_a_url_may_be_bound_to_an_empty_body(signer):
+    sign, use = signer
+    url = sign("put_object", Key="k", ChecksumCRC32="AAAAAA==")
+    assert code_of(use("PUT", url, data=BODY)) == (400, "BadDigest")
+    assert use("PUT", url, data=b"").status_code == 200
+
+
 def test_a_url_copies_and_uploads_parts(s3, bucket, signer):
     sign, use = signer
     s3.put_object(Bucket=bucket, Key="k", Body=BODY)

@@ -22,7 +22,10 @@ CLIENTS = {
     "C++": (RETRIES | {"x-amz-api-version": "2006-03-01", "content-type": "application/xml"}, {}),
     "Java 1": ({"amz-sdk-retry": "0/0/500", "content-type": "application/octet-stream"}, {}),
     "Java 2": (RETRIES | {"x-amz-te": "append-md5"}, CHECKED),
+    "C++ over HTTP": ({"connection": "Upgrade, close", "upgrade": "h2c"}, {}),
     "Go 1": ({"accept-encoding": "identity"}, {"content-md5": MD5}),
+    # It names an algorithm but sends no checksum if it cannot read the body twice.
+    "Go 2 with a stream": (RETRIES, {"x-amz-sdk-checksum-algorithm": "CRC32"}),
     "Go 2": (RETRIES | {"accept-encoding": "identity"}, CHECKED),
     ".NET": (RETRIES, {"content-type": "text/plain"}),
     "Ruby": (RETRIES | {"accept-encoding": "", "content-type": ""}, CHECKED),
@@ -137,6 +140,34 @@ def test_the_chunks_of_a_client_are_read(node, s3, bucket, payload, framing, cod
     assert stored(s3, bucket) == BODY
 
 
+@pytest.mark.parametrize(
+    "lines",
+    [
+        pytest.param(["aws-chunked,gzip"], id="C++"),
+        pytest.param(["gzip,aws-chunked"], id="JavaScript"),
+        pytest.param(["gzip", "aws-chunked"], id="Go 2 and Rust, in two lines"),
+    ],
+)
+def test_the_encoding_of_a_program_is_stored_without_that_of_its_sdk(node, s3, bucket, lines):
+    headers = {
+        "content-encoding": ",".join(lines),
+        "x-amz-decoded-content-length": str(len(BODY)),
+        "x-amz-trailer": "x-amz-checksum-crc32",
+    }
+    request = Signed(f"/{bucket}/k", headers=headers, payload=UNSIGNED_TRAILER).sign()
+    request.headers |= dict(zip(("content-encoding", "Content-Encoding"), lines, strict=False))
+    body = Chunks().body(BODY, len(BODY), [("x-amz-checksum-crc32", CRC32)])
+    assert send(node, request, body).status == 200
+    assert s3.head_object(Bucket=bucket, Key="k")["ContentEncoding"] == "gzip"
+
+
+def test_rust_may_write_sizes_in_capitals_and_leave_out_the_trailer(node, s3, bucket):
+    headers = {"content-encoding": "aws-chunked", "x-amz-decoded-content-length": "10"}
+    request = Signed(f"/{bucket}/k", headers=headers, payload=UNSIGNED_TRAILER).sign()
+    assert send(node, request, b"A\r\n0123456789\r\n0\r\n\r\n").status == 200
+    assert stored(s3, bucket) == b"0123456789"
+
+
 def test_an_empty_body_that_the_sdk_for_cpp_ends_twice_is_read(node, s3, bucket):
     headers = {"x-amz-decoded-content-length": "0", "x-amz-trailer": "x-amz-checksum-crc32"}
     request = Signed(f"/{bucket}/k", headers=headers, payload=UNSIGNED_TRAILER).sign()
@@ -180,6 +211,45 @@ def test_a_completion_may_have_a_checksum_that_was_not_announced(
     assert answer.code == code
 
 
+@pytest.mark.parametrize(
+    ("start", "part", "named"),
+    [
+        pytest.param({"x-amz-checksum-algorithm": "CRC32"}, {}, "", id="Go 1, only at the start"),
+        pytest.param({}, CHECKED, CRC32, id="Go 2 and Java 2, only with the parts"),
+        pytest.param({"x-amz-checksum-algorithm": "CRC32"}, CHECKED, CRC32, id="JavaScript"),
+    ],
+)
+def test_an_uploader_may_ask_for_checksums_in_any_step(node, s3, bucket, start, part, named):
+    query = upload(node, bucket, start=start, part=part)
+    document = completion(ETAG, named and f"<ChecksumCRC32>{named}</ChecksumCRC32>")
+    assert complete(node, bucket, query, document).status == 200
+    assert stored(s3, bucket) == BODY
+
+
+def test_java_may_repeat_the_checksum_type_and_name_the_size_at_the_end(node, bucket):
+    kind = {"x-amz-checksum-type": "FULL_OBJECT"}
+    query = upload(node, bucket, start=kind | {"x-amz-checksum-algorithm": "CRC32"}, part=CHECKED)
+    whole = kind | {"x-amz-checksum-crc32": CRC32, "x-amz-mp-object-size": str(len(BODY))}
+    assert complete(node, bucket, query, headers=whole).element("ChecksumCRC32") == CRC32
+
+
+def test_a_copy_in_parts_may_have_what_java_and_mc_read_from_its_source(node, s3, bucket):
+    s3.put_object(Bucket=bucket, Key="a", Body=BODY, ContentType="text/csv", Metadata={"by": "ann"})
+    read = {"content-type": "text/csv", "x-amz-meta-by": "ann"}
+    started = ask(node, "POST", f"/{bucket}/k", query={"uploads": ""}, headers=read)
+    query = {"uploadId": started.element("UploadId")}
+    source = {
+        "x-amz-copy-source": f"{bucket}/a",
+        "x-amz-copy-source-if-match": ETAG,
+        "x-amz-copy-source-range": f"bytes=0-{len(BODY) - 1}",
+    }
+    copied = ask(node, "PUT", f"/{bucket}/k", query=query | {"partNumber": "1"}, headers=source)
+    assert complete(node, bucket, query, completion(copied.element("ETag"))).status == 200
+    copy = s3.get_object(Bucket=bucket, Key="k")
+    assert (copy["ContentType"], copy["Metadata"]) == ("text/csv", {"by": "ann"})
+    assert copy["Body"].read() == BODY
+
+
 def test_a_condition_that_minio_clients_send_only_at_the_start_holds_to_the_end(node, s3, bucket):
     condition = {"if-none-match": "*"}
     first, second = (upload(node, bucket, start=condition) for _ in range(2))
@@ -208,6 +278,22 @@ def test_a_copy_ignores_the_checksum_type_that_was_read_from_its_source(node, s3
     headers = {"x-amz-copy-source": f"{bucket}/a", "x-amz-checksum-type": "FULL_OBJECT"}
     assert ask(node, "PUT", f"/{bucket}/k", headers=headers).status == 200
     assert stored(s3, bucket) == BODY
+
+
+@pytest.mark.parametrize("name", ["crc32", "crc32c", "crc64nvme", "sha1", "sha256"])
+def test_a_url_that_javascript_signed_without_a_body_takes_any_body(node, s3, bucket, name):
+    def put(signed_for):
+        query = {
+            "x-amz-sdk-checksum-algorithm": name.upper(),
+            f"x-amz-checksum-{name}": checksum_of(name, signed_for),
+            "x-id": "PutObject",
+        }
+        return send(node, Signed(f"/{bucket}/k", query=query, expires="60").sign(), BODY)
+
+    assert put(b"another body").code == "BadDigest"
+    assert put(b"").status == 200
+    head = s3.head_object(Bucket=bucket, Key="k", ChecksumMode="ENABLED")
+    assert head[f"Checksum{name.upper()}"] == checksum_of(name, BODY)
 
 
 def test_a_presigned_put_may_have_parameters_of_the_program(node, s3, bucket):
