@@ -172,7 +172,7 @@ lock: setup ## pin the dependencies of pyproject.toml and the clients from PyPI
 	$(COMPILE) tests/clients/requirements.in --no-annotate --output-file tests/clients/requirements.txt
 
 image: setup programs ## build the container image's files in .image, without a container engine
-	PYTHON=.programs/bin/python3.14 bash .ci/install.sh .image/venv requirements.txt
+	UV_COMPILE_BYTECODE=1 PYTHON=.programs/bin/python3.14 bash .ci/install.sh .image/venv requirements.txt
 	sh docker/build.sh .image/venv
 	cp docker/health.py .image/
 
