@@ -95,6 +95,11 @@ def test_the_commands_of_the_readme_work_as_written(demo):
 
 
 @pytest.mark.long
+def test_a_drill_passes(demo):
+    assert "passed" in demo.shell("source .demo/activate\nrs3gw drill")
+
+
+@pytest.mark.long
 def test_writes_continue_without_the_first_node(demo):
     demo.kill("us-east-1-1")
     wait_for_a_write(demo, demo.node("us-east-1-2"), "sample-sensors")

@@ -13,7 +13,15 @@ from replication.log.errors import ControlError
 from replication.models import ReplicationRegion
 from replication.regions import region_writes
 from replication.regions.core.failover import Phase
-from replication.regions.failover import actions, decisions, drill_buckets, drills, exchange, plan
+from replication.regions.failover import (
+    actions,
+    decisions,
+    drill_buckets,
+    drills,
+    exchange,
+    plan,
+    reports,
+)
 from replication.regions.failover.drills import Drill, DrillSchedule
 from rs3gw.common import clock, stopping
 from rs3gw.common.errors import Rs3gwError
@@ -59,6 +67,8 @@ class DrillRun:
         region_writes.save_rule(name=self._name, bucket=self._name, region=region, author="drill")
         self._write_here()
         self._wait(lambda: self._ask_partner("read") == self._written)
+        # The other region may ask any of our nodes which buckets are copied.
+        self._wait(lambda: reports.is_known_to_members(self._region, self._name))
 
     def _fail_over(self) -> None:
         self._begin(f"Write, then force a fail-over to {self._region}")

@@ -129,6 +129,12 @@ def _ask_member(node: NodeInfo, region: str) -> dict[str, BucketReport]:
     return {one.bucket: one for one in reported}
 
 
+def is_known_to_members(region: str, bucket: str) -> bool:
+    """Return whether all other running nodes know that a bucket is copied to a region."""
+    others = (node for node in cluster.routable() if not node.is_self)
+    return all(bucket in _ask_member(node, region) for node in others)
+
+
 def of_region(region: str) -> dict[str, BucketReport]:
     """Return the report of each common bucket, by its name here."""
     peers = cluster.peers()
