@@ -40,8 +40,8 @@ ADMIN = integration("console")
 S3 = integration("s3", "storage")
 REPLICATION = integration("copying", "healing", "replication")
 NODE = ("tests/integration", "tests/fuzz")
-UNIT = ("tests/unit",)
-SOURCES = ("tests",)
+S3_UNIT = ("tests/unit/s3", "tests/unit/server", "tests/unit/common")
+UNIT = ("tests",)
 # `make test` runs none of these.
 PROBES = ("tests/probe",)
 BROWSER = ("tests/browser",)
@@ -51,7 +51,7 @@ OTHER_STORES = integration("foreign", "minio")
 # CI does not run these.
 CHAOS = ("tests/chaos",)
 
-_WITHOUT_CLUSTER = SOURCES + UNIT + PROPERTIES + ADMIN + S3 + REPLICATION + NODE
+_WITHOUT_CLUSTER = UNIT + S3_UNIT + PROPERTIES + ADMIN + S3 + REPLICATION + NODE
 _NAMED = (*_WITHOUT_CLUSTER, *README, *CLIENTS, *PROBES, *BROWSER, *SIMULATIONS)
 _NAMED += (*PROTOCOL_PROPERTIES, *OTHER_STORES, *CHAOS)
 
@@ -91,8 +91,8 @@ def fast(package_names=()):
     """Return the lanes of `make test-fast`, with the integration tests of these packages."""
     return [
         *(pytest_lane(f"Integration: {name}", integration(name), QUICK) for name in package_names),
-        pytest_lane("Unit tests", UNIT, QUICK),
-        pytest_lane("Docs and sources", SOURCES, QUICK),
+        pytest_lane("Unit tests of S3 and the server", S3_UNIT, QUICK),
+        pytest_lane("Other unit tests", UNIT, QUICK),
         _make_lane("Style", "style"),
     ]
 
@@ -102,7 +102,7 @@ TEST = [
     pytest_lane("README on real nodes", README, QUICK, "-v", niceness=FIRST),
     _after_make(".venv-clients/.installed", pytest_lane("Clients from PyPI", CLIENTS, QUICK)),
     _make_lane("Static checks", "lint"),
-    pytest_lane("Unit tests", SOURCES + UNIT, QUICK),
+    pytest_lane("Unit tests", UNIT + S3_UNIT, QUICK),
     pytest_lane("Cluster and server", NODE, QUICK),
     pytest_lane("Replication", REPLICATION, QUICK),
     pytest_lane("Properties", PROPERTIES, QUICK),
