@@ -25,6 +25,8 @@ class Cause(StrEnum):
     BODY_BROKEN = "body_broken"
     SEALED = "sealed"
     NOT_SHARED = "not_shared"
+    NOT_ALLOWED = "not_allowed"
+    LOCKED = "locked"
     WRONG_ORIGIN = "wrong_origin"
     DATABASE_BUSY = "database_busy"
     CANNOT_APPLY = "cannot_apply"
@@ -139,6 +141,19 @@ CATALOGUE: dict[Cause, Advice] = {
     Cause.NOT_SHARED: Advice(
         "{it} does not share accounts and settings with this region",
         "Let both regions share them, or skip these changes.",
+        shows_message=True,
+    ),
+    Cause.NOT_ALLOWED: Advice(
+        "{it} does not allow writes to the destination bucket",
+        "Give the rule another destination bucket, or have that bucket opened to this account: by "
+        "an admin there, or by a bucket policy that allows s3:ReplicateObject. The changes are "
+        "then sent automatically.",
+        Page.RULES,
+        shows_message=True,
+    ),
+    Cause.LOCKED: Advice(
+        "the version is protected in {it}",
+        "The copy stays as it is. Skip the change, or try again when the protection has ended.",
         shows_message=True,
     ),
     Cause.WRONG_ORIGIN: Advice(
