@@ -108,7 +108,7 @@ def metadata() -> Mapping[str, str]:
     if commit():
         labels[LABEL_COMMIT] = commit()
     labels[LABEL_FEATURES] = (
-        "failover history mail minio notifications people read-through sts timed-pauses"
+        "failover gate history mail minio notifications people read-through sts timed-pauses"
     )
     labels[LABEL_SETTINGS] = to_label(shared_settings())
     return labels

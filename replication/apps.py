@@ -13,12 +13,16 @@ class ReplicationConfig(AppConfig):
         from replication.jobs import registers
         from replication.regions import applied_registers
         from replication.regions.failover import decisions, drills
+        from replication.regions.openings import services as openings
+        from replication.regions.refusals import services as refusals
         from replication.repair.anti_entropy import triggers
 
         applied_registers.define_registers()
         registers.define_registers()
         decisions.define_registers()
         drills.define_registers()
+        openings.define_registers()
+        refusals.define_registers()
         job_kinds.define()
         receivers.connect()
         post_migrate.connect(triggers.install, sender=self)

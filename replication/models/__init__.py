@@ -44,7 +44,10 @@ from replication.models.members import (
 )
 from replication.models.regions import (
     Addressing,
+    BucketOpening,
     PairingInvite,
+    Refusal,
+    RefusalCause,
     RegionKind,
     RegionPairing,
     ReplicationRegion,
@@ -60,6 +63,7 @@ __all__ = [
     "AppliedActor",
     "BandwidthLimit",
     "BucketFarewell",
+    "BucketOpening",
     "BucketReplicationConfig",
     "Comparison",
     "CopyJob",
@@ -100,6 +104,8 @@ __all__ = [
     "PeerLink",
     "QuarantineOutcome",
     "QuarantinedVersion",
+    "Refusal",
+    "RefusalCause",
     "RegionKind",
     "RegionPairing",
     "RegionTest",

@@ -1,4 +1,4 @@
-"""Other regions, the pairings with them, and their reports for fail-over."""
+"""Other regions, the pairings with them, what they may write here, and their reports."""
 
 from django.core.validators import MinValueValidator, RegexValidator
 from django.db import models
@@ -62,6 +62,15 @@ class ReplicationRegion(models.Model):
         default=True, help_text="Create the destination bucket of a rule if it is missing."
     )
     is_enabled = models.BooleanField("enabled", default=True)
+    has_same_accounts = models.BooleanField(
+        "same accounts",
+        default=True,
+        db_default=True,
+        help_text=(
+            "Accounts of the same name there are the same accounts. If this is off, that region "
+            "may write only to buckets opened to it, and to copies that it has already made."
+        ),
+    )
     pause = models.JSONField(
         null=True, editable=False, help_text="While it is paused: author, since, until and reason."
     )
@@ -119,6 +128,66 @@ class RegionPairing(models.Model):
 
     def __str__(self) -> str:
         return self.region
+
+
+class BucketOpening(models.Model):
+    """A bucket here into which an account of a paired region may replicate.
+
+    It applies while the bucket of this name belongs to `owner`. Rows are copies of registers.
+    """
+
+    region = models.CharField(max_length=63)
+    bucket = models.CharField(max_length=63)
+    account = models.CharField(max_length=64, help_text="The account in that region.")
+    owner = models.CharField(max_length=64, help_text="The bucket's owner when it was opened.")
+    opened_by = models.CharField(max_length=150, blank=True, default="")
+    opened_at = models.DateTimeField()
+
+    class Meta:
+        ordering = ["bucket", "region", "account"]
+        verbose_name = "opened bucket"
+        constraints = [
+            models.UniqueConstraint(
+                fields=["region", "bucket", "account"], name="replication_one_opening"
+            ),
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.bucket} for {self.account} of {self.region}"
+
+
+class RefusalCause(models.TextChoices):
+    NOT_ALLOWED = "not_allowed", "Not allowed"
+    LOCKED = "locked", "Locked"
+    SETTINGS_STAY = "settings_stay", "Access settings not applied"
+
+
+class Refusal(models.Model):
+    """Changes that an account of a paired region sent for a bucket here, and that were refused.
+
+    `message` and `key` are those of one change. `count` is a lower bound, in which a change that
+    was sent twice counts twice. Rows are copies of registers; see `regions.core.refusals`.
+    """
+
+    region = models.CharField(max_length=63)
+    slot = models.PositiveSmallIntegerField()
+    bucket = models.CharField(max_length=63)
+    account = models.CharField(max_length=64)
+    cause = models.CharField(max_length=32, choices=RefusalCause.choices)
+    message = models.TextField(blank=True, default="")
+    key = models.TextField(blank=True, default="")
+    count = models.BigIntegerField(default=0)
+    first_at = models.DateTimeField()
+    last_at = models.DateTimeField()
+
+    class Meta:
+        ordering = ["-last_at", "region", "slot"]
+        constraints = [
+            models.UniqueConstraint(fields=["region", "slot"], name="replication_one_refusal"),
+        ]
+
+    def __str__(self) -> str:
+        return f"changes of {self.account} in {self.region} for {self.bucket}"
 
 
 class SiteReport(models.Model):

@@ -1,0 +1,1 @@
+"""Buckets here that an admin has opened to accounts of paired regions."""

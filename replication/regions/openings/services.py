@@ -1,0 +1,124 @@
+"""Opens and closes buckets of this region for accounts of paired regions.
+
+An opening is a register of this region's nodes, which no other region can write. It names the
+bucket's owner, so it does not apply to a bucket of that name that another account makes later.
+"""
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from cluster import selectors as cluster
+from replication.log import registers
+from replication.log.errors import ControlError
+from replication.log.register_writes import delete_register, put_register
+from replication.models import BucketOpening, RegionKind, ReplicationRegion
+from replication.regions.core.shared_settings import REGION_SCOPE
+from replication.regions.refusals import services as refusals
+from rs3gw.common import clock
+from rs3gw.storage.models import Bucket
+
+SCOPE = "opening"
+_ACCOUNT = re.compile(r"[^\s/\x00-\x1f\x7f\ud800-\udfff]{1,64}")
+
+
+def define_registers() -> None:
+    registers.define(SCOPE, _apply)
+
+
+def is_open(region: str, account: str, bucket: Bucket) -> bool:
+    """Return whether an admin has opened a bucket here to an account of a paired region."""
+    return BucketOpening.objects.filter(
+        region=region, account=account, bucket=bucket.name, owner=bucket.owner
+    ).exists()
+
+
+def open_bucket(*, bucket: Bucket, region: str, account: str, author: str) -> BucketOpening:
+    """Let an account of a paired region write, replace and delete objects in a bucket here.
+
+    Raises:
+        ControlError: The region is not paired, or the account's name is invalid.
+    """
+    _paired(region)
+    check_account(account)
+    if not is_open(region, account, bucket):
+        value = {"owner": bucket.owner, "opened_by": author, "opened_ms": clock.now_ms()}
+        name = _name(region, bucket.name, account)
+        put_register(scope=SCOPE, name=name, value=value, author=author)
+    refusals.clear(region=region, bucket=bucket.name, account=account)
+    return BucketOpening.objects.get(region=region, bucket=bucket.name, account=account)
+
+
+def close_bucket(*, bucket: Bucket | str, region: str, account: str, author: str) -> None:
+    """End an opening; objects that have arrived stay. A bucket that is gone is given by name.
+
+    Raises:
+        ControlError: There is no such opening.
+    """
+    name = bucket if isinstance(bucket, str) else bucket.name
+    if not BucketOpening.objects.filter(region=region, bucket=name, account=account).exists():
+        raise ControlError(f"{name} is not open to {account} of {region}.")
+    delete_register(scope=SCOPE, name=_name(region, name, account), author=author)
+
+
+def close_all(region: str, *, author: str) -> None:
+    """End the openings of a region that is removed, so that a later one of its name has none."""
+    for opening in BucketOpening.objects.filter(region=region):
+        close_bucket(bucket=opening.bucket, region=region, account=opening.account, author=author)
+
+
+def set_same_accounts(region: str, *, has_same_accounts: bool, author: str) -> None:
+    """Set whether accounts of a paired region count as the accounts of the same name here.
+
+    Raises:
+        ControlError: The region is not paired, or a node here is too old for this.
+    """
+    if _paired(region).has_same_accounts == has_same_accounts:
+        return
+    if not has_same_accounts:
+        require_gate_on_all_nodes()
+    value = {**(registers.read(REGION_SCOPE, region) or {}), "has_same_accounts": has_same_accounts}
+    put_register(scope=REGION_SCOPE, name=region, value=value, author=author)
+
+
+def require_gate_on_all_nodes() -> None:
+    """Raise `ControlError` if a node here would still accept every change of a paired region."""
+    if older := cluster.nodes_without(refusals.FEATURE):
+        raise ControlError(
+            f"Upgrade {', '.join(older)} first: older releases accept the changes of every account "
+            "of a paired region."
+        )
+
+
+def check_account(account: str) -> None:
+    """Raise `ControlError` if a text cannot be the ID of an account."""
+    if account == "*" or not _ACCOUNT.fullmatch(account):
+        raise ControlError(
+            "Give the ID of one account of that region, such as root: 1 to 64 characters, "
+            "without spaces or slashes."
+        )
+
+
+def _paired(name: str) -> ReplicationRegion:
+    region = ReplicationRegion.objects.filter(name=name, kind=RegionKind.RS3GW).first()
+    if region is None or not region.sealed_pairing_key:
+        raise ControlError(f"{name} is not a paired rs3gw region. Pair with it first.")
+    return region
+
+
+def _name(region: str, bucket: str, account: str) -> str:
+    return f"{region}/{bucket}/{account}"
+
+
+def _apply(name: str, value: Mapping[str, Any] | None) -> None:
+    region, bucket, account = name.split("/", 2)
+    identity = {"region": region, "bucket": bucket, "account": account}
+    if value is None:
+        BucketOpening.objects.filter(**identity).delete()
+        return
+    fields = {
+        "owner": value["owner"],
+        "opened_by": value["opened_by"],
+        "opened_at": clock.from_ms(value["opened_ms"]),
+    }
+    BucketOpening.objects.update_or_create(**identity, defaults=fields)

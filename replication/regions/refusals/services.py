@@ -1,0 +1,139 @@
+"""Records which changes of paired regions this region has refused, for all of its nodes."""
+
+import logging
+from collections.abc import Mapping
+from typing import Any
+
+from django.db import DatabaseError
+from django.db.models import QuerySet
+
+from cluster import selectors as cluster
+from replication.log import registers
+from replication.log.register_writes import put_register
+from replication.models import Refusal, RefusalCause
+from replication.regions.core import refusals as core
+from rs3gw.common import cache, clock
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.storage import commit
+
+logger = logging.getLogger(__name__)
+SCOPE = "refusal"
+FEATURE = "gate"
+_TEXT_CHARS_MAX = 1024
+_UNSTORED_MAX = 1000
+# Changes that this process has refused since it last stored their refusal.
+_unstored: dict[tuple[str, int], int] = {}
+
+
+def define_registers() -> None:
+    registers.define(SCOPE, _apply)
+
+
+def current() -> QuerySet[Refusal]:
+    """Return the refusals that have not ended, the latest first."""
+    return Refusal.objects.filter(last_at__gte=clock.utcnow() - core.LIFETIME)
+
+
+def record(  # noqa: PLR0913  (the fields of a refusal)
+    *, region: str, bucket: str, account: str, cause: str, message: str, key: str, count: int
+) -> None:
+    """Note that `count` changes for a bucket were refused. It neither raises nor waits for nodes.
+
+    Args:
+        account: The owner of the source bucket in `region`.
+        cause: A value of `RefusalCause`.
+        key: The key of one of the changes, "" if it has none.
+    """
+    identity = {
+        "bucket": _storable(bucket, 63),
+        "account": _storable(account, 64),
+        "cause": str(cause),
+    }
+    example = {"message": _storable(message), "key": _storable(key)}
+    try:
+        _record(region, identity, example, max(count, 1))
+    except (Rs3gwError, DatabaseError, OSError) as error:
+        logger.warning("could not record a refusal of changes from %s: %s", region, error)
+
+
+def clear(*, region: str, bucket: str, account: str) -> None:
+    """End the refusal of an account that may write to a bucket now. It never raises."""
+    try:
+        if (bucket, account) in _not_allowed(region):
+            rows = Refusal.objects.filter(region=region, bucket=bucket, account=account)
+            for refusal in rows.filter(cause=RefusalCause.NOT_ALLOWED):
+                dismiss(refusal, author="")
+    except (Rs3gwError, DatabaseError, OSError) as error:
+        logger.warning("could not end a refusal of changes from %s: %s", region, error)
+
+
+def dismiss(refusal: Refusal, *, author: str) -> None:
+    """Remove a refusal from all nodes; it is shown again if it happens again."""
+    _store(refusal.region, refusal.slot, None, author)
+
+
+def dismiss_all(region: str, *, author: str) -> None:
+    for refusal in Refusal.objects.filter(region=region):
+        dismiss(refusal, author=author)
+
+
+@cache.cached
+def _not_allowed(region: str) -> frozenset[tuple[str, str]]:
+    rows = Refusal.objects.filter(region=region, cause=RefusalCause.NOT_ALLOWED)
+    return frozenset(rows.values_list("bucket", "account"))
+
+
+def _record(
+    region: str, identity: Mapping[str, str], example: Mapping[str, str], count: int
+) -> None:
+    now = clock.utcnow()
+    stored = current().filter(region=region, **identity).first()
+    if stored is None:
+        used = dict(Refusal.objects.filter(region=region).values_list("slot", "last_at"))
+        slot = core.choose_slot("/".join(identity.values()), used, now)
+        if slot is None:
+            return
+        _unstored.pop((region, slot), None)
+    else:
+        slot = stored.slot
+        count += _unstored.pop((region, slot), 0)
+        age = now - stored.last_at
+        if not core.is_rewrite_due(stored_count=stored.count, new_count=count, stored_age=age):
+            if len(_unstored) < _UNSTORED_MAX:
+                _unstored[region, slot] = count
+            return
+        count += stored.count
+    now_ms = clock.now_ms()
+    first_ms = now_ms if stored is None else round(stored.first_at.timestamp() * 1000)
+    value = {**identity, **example, "count": count, "first_ms": first_ms, "last_ms": now_ms}
+    _store(region, slot, value, "")
+
+
+def _store(region: str, slot: int, value: registers.Value, author: str) -> None:
+    name = f"{region}/{slot}"
+    if cluster.nodes_without(FEATURE):
+        # An older node would refuse the register, and its lane would show a problem.
+        commit.run(lambda: _apply(name, value))
+    else:
+        put_register(scope=SCOPE, name=name, value=value, author=author)
+
+
+def _apply(name: str, value: Mapping[str, Any] | None) -> None:
+    region, _, slot = name.partition("/")
+    rows = Refusal.objects.filter(region=region, slot=int(slot))
+    rows.delete()
+    if value is not None:
+        copied = ("bucket", "account", "cause", "message", "key", "count")
+        rows.create(
+            region=region,
+            slot=int(slot),
+            first_at=clock.from_ms(value["first_ms"]),
+            last_at=clock.from_ms(value["last_ms"]),
+            **{field: value[field] for field in copied},
+        )
+    cache.invalidate()
+
+
+def _storable(text: str, chars_max: int = _TEXT_CHARS_MAX) -> str:
+    """Return a text of another region as every database can store it."""
+    return text[:chars_max].replace("\x00", "?").encode(errors="replace").decode()
