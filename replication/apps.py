@@ -13,6 +13,7 @@ class ReplicationConfig(AppConfig):
         from replication.jobs import registers
         from replication.regions import applied_registers
         from replication.regions.failover import decisions, drills
+        from replication.regions.grants import records as grants
         from replication.regions.openings import services as openings
         from replication.regions.refusals import services as refusals
         from replication.repair.anti_entropy import triggers
@@ -21,6 +22,7 @@ class ReplicationConfig(AppConfig):
         registers.define_registers()
         decisions.define_registers()
         drills.define_registers()
+        grants.define_registers()
         openings.define_registers()
         refusals.define_registers()
         job_kinds.define()

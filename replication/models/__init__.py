@@ -1,6 +1,7 @@
 """Database models of replication."""
 
 from replication.models.bandwidth import BandwidthLimit, LimitScope
+from replication.models.grants import ClaimedBucket, ReplicationGrant, Unsent
 from replication.models.healing import (
     DamagedBody,
     DropMark,
@@ -65,6 +66,7 @@ __all__ = [
     "BucketFarewell",
     "BucketOpening",
     "BucketReplicationConfig",
+    "ClaimedBucket",
     "Comparison",
     "CopyJob",
     "CopyKind",
@@ -112,6 +114,7 @@ __all__ = [
     "Register",
     "RegisterRevision",
     "ReplicationEventRecord",
+    "ReplicationGrant",
     "ReplicationRegion",
     "RulePause",
     "SiteReport",
@@ -121,6 +124,7 @@ __all__ = [
     "ToldArrival",
     "ToldLinks",
     "UnconfirmedKey",
+    "Unsent",
     "UnusedCopy",
     "UpkeepCount",
 ]

@@ -14,9 +14,11 @@ ADMIN_MODELS = frozenset(
     {
         "accesskey",
         "alertchannel",
+        "claimedbucket",
         "jointoken",
         "notificationtarget",
         "removednode",
+        "replicationgrant",
         "replicationregion",
         "s3group",
         "s3policy",
@@ -37,7 +39,7 @@ class Role(StrEnum):
 MEANINGS = {
     Role.VIEWER: "sees everything but the content of objects",
     Role.OPERATOR: "also operates buckets, rules, links, jobs and nodes",
-    Role.ADMIN: "also manages people, access keys, regions and join tokens",
+    Role.ADMIN: "also manages people, access keys, regions, grants and join tokens",
 }
 
 
@@ -94,6 +96,7 @@ _CHANGES = tuple(
         (r"(drills(/|$)|failover/compare/?$)", "replication.change_copyjob"),
         (r"failover(/|$)", "replication.change_replicationregion"),
         (r"failures(/|$)", "replication.change_delivery"),
+        (r"grants(/|$)", "replication.change_replicationgrant"),
         (r"held-deletes(/|$)", "replication.change_deletehold"),
         (r"imports(/|$)", "replication.change_copyjob"),
         (r"jobs(/|$)", "replication.change_copyjob"),

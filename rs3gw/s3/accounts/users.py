@@ -14,6 +14,7 @@ from django.db.models import Count, Max, Q
 from cluster import selectors as cluster
 from replication.log import register_writes, registers
 from replication.models import Register
+from replication.regions.grants import records as grants
 from rs3gw.common import cache, clock, ids, shared_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import targets
@@ -104,6 +105,15 @@ def get_user(user_id: str) -> S3User:
     if user is None:
         raise NoSuchUser(f"There is no user {user_id}. Create it first.")
     return user
+
+
+def require_account(user_id: str) -> None:
+    """Raise `UserError` unless an account has this id."""
+    user = None if checks.user_id_problem(user_id) else find_user(user_id)
+    if user is None:
+        raise UserError(f"There is no account {user_id[:64]!a}. Create it first.")
+    if not user.is_account():
+        raise UserError(f"{user_id} is a user. Name its account, {user.account_id}.")
 
 
 def ensure_account(user_id: str) -> None:
@@ -226,6 +236,8 @@ def delete_user(user: S3User, *, author: str = "") -> None:
             first = first_names(owned)
             raise UserConflict(f"{user.user_id} still has {what}: {first}. Delete them first.")
     targets.withdraw_from(user.user_id, author=author)
+    grants.end(account=user.user_id)
+    grants.send(author=author)
     register_writes.delete_register(scope=USER_SCOPE, name=user.user_id, author=author)
 
 
@@ -261,6 +273,8 @@ def apply_user(name: str, value: registers.Value) -> None:
     """Update the database row of a user from its register."""
     if value is None:
         S3User.objects.filter(user_id=name).delete()
+        # A paired region or an earlier release deletes an account without its grants.
+        grants.end(account=name)
     else:
         created_at = clock.from_ms(number(value, "created_at_ms"))
         user, _ = S3User.objects.get_or_create(user_id=name, defaults={"created_at": created_at})

@@ -1,0 +1,1 @@
+"""Grants: the regions and endpoints that an account may name in PutBucketReplication."""

@@ -1,0 +1,120 @@
+"""Keeps the rows of grants and claimed buckets in step with their registers.
+
+Members of an earlier release do not know these registers, and would hold up the settings behind
+them. So a change that no admin waits for is first marked `unsent` in its row, where it counts at
+once. `send` writes the registers when every member can read them.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+from django.db import transaction
+from django.db.models import QuerySet
+
+from cluster import selectors as cluster
+from replication.log import registers
+from replication.log.register_writes import put_register
+from replication.models import ClaimedBucket, ReplicationGrant, Unsent
+from rs3gw.common import clock
+
+FEATURE = "gate"
+GRANT_SCOPE = "replication_grant"
+CLAIM_SCOPE = "claimed_bucket"
+
+
+def define_registers() -> None:
+    registers.define(GRANT_SCOPE, _apply_grant, keeps=_decision_stays)
+    registers.define(CLAIM_SCOPE, _apply_claim)
+
+
+def grants() -> QuerySet[ReplicationGrant]:
+    """Return the grants in force."""
+    return ReplicationGrant.objects.exclude(unsent=Unsent.DELETE)
+
+
+def claims() -> QuerySet[ClaimedBucket]:
+    """Return the claims in force."""
+    return ClaimedBucket.objects.exclude(unsent=Unsent.DELETE)
+
+
+def value_of(grant: ReplicationGrant) -> dict[str, Any]:
+    """Return a grant as its register stores it."""
+    return {
+        "buckets": grant.buckets,
+        "is_from_upgrade": grant.is_from_upgrade,
+        "granted_by": grant.granted_by,
+        "granted_ms": clock.to_ms(grant.granted_at),
+    }
+
+
+def end(**where: str) -> None:
+    """End the grants and claims of an `account` or a `region` that no longer exists."""
+    for model in (ReplicationGrant, ClaimedBucket):
+        model.objects.filter(**where).update(unsent=Unsent.DELETE)
+
+
+def send(*, author: str = "") -> bool:
+    """Write the registers of unsent changes, if all members know them; return if none is left."""
+    tables: Mapping[str, Any] = {GRANT_SCOPE: ReplicationGrant, CLAIM_SCOPE: ClaimedBucket}
+    unsent = {scope: model.objects.exclude(unsent="") for scope, model in tables.items()}
+    if not any(rows.exists() for rows in unsent.values()):
+        return True
+    if cluster.nodes_without(FEATURE) or cluster.closed_because():
+        return False
+    for scope, rows in unsent.items():
+        for key in list(rows.values_list("pk", flat=True)):
+            # Read again, because an admin may have changed it meanwhile.
+            with transaction.atomic():
+                for row in rows.select_for_update().filter(pk=key):
+                    _send_row(scope, row, author)
+    return True
+
+
+def _send_row(scope: str, row: ReplicationGrant | ClaimedBucket, author: str) -> None:
+    value = value_of(row) if isinstance(row, ReplicationGrant) else {}
+    is_deleted = row.unsent == Unsent.DELETE
+    put_register(scope=scope, name=str(row), value=None if is_deleted else value, author=author)
+
+
+def _decision_stays(current: registers.Value, incoming: registers.Value) -> bool:
+    """Return whether `current` was granted or revoked on purpose, and `incoming` by the upgrade."""
+    return _is_from_upgrade(incoming) and not _is_from_upgrade(current)
+
+
+def _is_from_upgrade(value: registers.Value) -> bool:
+    return bool(value and value.get("is_from_upgrade"))
+
+
+def _apply_grant(name: str, value: Any) -> None:
+    region, account = name.split("/")
+    rows = ReplicationGrant.objects.filter(region=region, account=account)
+    if value is None:
+        rows.delete()
+        return
+    buckets, unsent = sorted(value["buckets"]), Unsent.NOTHING
+    known = rows.filter(is_from_upgrade=True).first()
+    if known is not None and _is_from_upgrade(value):
+        # Each node makes such a grant from the rules that it saw, so they are joined.
+        if known.unsent == Unsent.DELETE:
+            return
+        if set(known.buckets) - set(buckets):
+            buckets, unsent = sorted({*buckets, *known.buckets}), Unsent.SAVE
+    ReplicationGrant.objects.update_or_create(
+        region=region,
+        account=account,
+        defaults={
+            "buckets": buckets,
+            "is_from_upgrade": _is_from_upgrade(value),
+            "granted_by": value["granted_by"],
+            "granted_at": clock.from_ms(value["granted_ms"]),
+            "unsent": unsent,
+        },
+    )
+
+
+def _apply_claim(name: str, value: registers.Value) -> None:
+    key = dict(zip(("region", "account", "bucket"), name.split("/"), strict=True))
+    if value is None:
+        ClaimedBucket.objects.filter(**key).delete()
+    else:
+        ClaimedBucket.objects.update_or_create(**key, defaults={"unsent": Unsent.NOTHING})
