@@ -25,7 +25,7 @@ from cluster.core.node import (
 )
 from cluster.core.removal import Removal, Removals
 from cluster.models import Node, NodeTransition, PeerView, RemovedNode, SeedContact
-from rs3gw.common import clock, database, identity, shared_state
+from rs3gw.common import clock, confirmation, database, identity, shared_state
 from rs3gw.common.prepared_query import prepared
 
 SNAPSHOT_SECONDS = 0.5
@@ -46,7 +46,12 @@ _removed = prepared(RemovedNode.objects.all())
 
 @dataclass(frozen=True, kw_only=True)
 class Snapshot:
-    """The membership table at one moment, and what follows from it."""
+    """The membership table at one moment, and what follows from it.
+
+    Attributes:
+        is_apart: This node is unconfirmed and its region has not accepted it. It then reads as if
+            it were the only member, and refuses writes.
+    """
 
     own: NodeInfo
     members: tuple[NodeInfo, ...]
@@ -57,6 +62,7 @@ class Snapshot:
     removals: Removals
     rows: Mapping[str, Node]
     read_at: float
+    is_apart: bool = False
 
     @property
     def peers(self) -> list[NodeInfo]:
@@ -81,6 +87,11 @@ class Snapshot:
                 f"{removal.epoch}) while it was unreachable. It keeps its data and refuses "
                 "writes. Run `rs3gw join` on that node to make it a member again. Nothing was "
                 "stored."
+            )
+        if self.is_apart:
+            return (
+                f"{own.node_id} was restored or copied, and has not joined its region. Nothing was "
+                f"stored. {confirmation.HOW_TO_CONFIRM}"
             )
         if own.is_member and self._is_joining:
             return (
@@ -117,6 +128,9 @@ class _Cache:
         now = clock.monotonic()
         version = self._version[0]
         snapshot = self._snapshot if version == self._read_version else None
+        if snapshot is not None and snapshot.is_apart and confirmation.is_confirmed():
+            # No task may take this node for the only member.
+            snapshot = None
         if snapshot is not None and 0 <= now - snapshot.read_at < SNAPSHOT_SECONDS:
             return snapshot
         # One thread reads; the others keep using the previous snapshot.
@@ -133,13 +147,13 @@ class _Cache:
     def _read(self, now: float) -> Snapshot:
         """Read the table, unless nothing was committed since it was last read."""
         identity.refresh()
-        mark = database.mark()
-        version = None if mark is None else (mark, identity.load())
+        mark, is_apart = database.mark(), _is_apart()
+        version = None if mark is None else (mark, identity.load(), is_apart)
         if version is not None and self._last_read is not None and self._last_read[0] == version:
             # A replaced secret expires on time, even if nothing was committed.
             signing_keys.learn(is_any=bool(conf.keys.label))
             return replace(self._last_read[1], read_at=now)
-        fresh = _read(now)
+        fresh = _apart(_read(now)) if is_apart else _read(now)
         self._last_read = None if version is None else (version, fresh)
         return fresh
 
@@ -347,6 +361,25 @@ def _read(now: float) -> Snapshot:
         removals=removed,
         rows=rows,
         read_at=now,
+    )
+
+
+def _is_apart() -> bool:
+    mark = confirmation.current_mark()
+    return conf.is_enabled() and mark is not None and bool(mark.obstacle)
+
+
+def _apart(whole: Snapshot) -> Snapshot:
+    """Return the snapshot of a node that serves what it has, without the other members."""
+    own = replace(whole.own, state=NodeState.ACTIVE, lifecycle=Lifecycle.ACTIVE, is_member=True)
+    return replace(
+        whole,
+        own=own,
+        members=(own,),
+        registered=(own,),
+        routable=(own,),
+        electorate=Electorate(current=frozenset({own.node_id})),
+        is_apart=True,
     )
 
 

@@ -20,7 +20,7 @@ from cluster.core.node import NodeInfo
 from cluster.errors import PeerError, PeerRefused, PeerUnreachable
 from cluster.request_signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
 from cluster.signals import refused_as_removed
-from rs3gw.common import clock, database, identity
+from rs3gw.common import clock, confirmation, database, identity
 from rs3gw.common.errors import SettingError
 from rs3gw.common.logs import request_ids
 
@@ -40,6 +40,8 @@ ERROR_BODY_BYTES_MAX = 64 * 1024
 READ_BYTES = 256 * 1024
 NONCE_BYTES = 12
 SCOPE_JOIN = "join:"
+# An unconfirmed node needs these to serve objects that are still in another region.
+READ_PATHS = ("/_cluster/ping", "/_cluster/read/entry", "/_cluster/read/piece")
 _STALE = (
     http.client.RemoteDisconnected,
     ConnectionResetError,
@@ -105,6 +107,7 @@ class PeerClient:
         scope: Signing scope; by default this cluster.
         secret: Secret of that scope.
         node_id: The member that must answer there; "" for any.
+        is_harmless: Its requests change nothing there, so an unconfirmed node may send them.
     """
 
     def __init__(
@@ -114,7 +117,9 @@ class PeerClient:
         scope: str | None = None,
         secret: str | None = None,
         node_id: str = "",
+        is_harmless: bool = False,
     ) -> None:
+        self._is_harmless = is_harmless
         self.address = address
         self._scope = scope or conf.cluster_id()
         self._secret = secret
@@ -174,6 +179,7 @@ class PeerClient:
             length = {"Content-Length": str(size_bytes)}
         fields = {"Content-Type": content_type, **length}
         call = _Call(method=method, path=path, headers=fields, timeout_seconds=timeout_seconds)
+        self._require_confirmed(path)
         # The pieces can be read only once, so nothing may be retried: take a fresh connection.
         with _as_unreachable(self.address):
             connection = self._connect(timeout_seconds)
@@ -217,8 +223,13 @@ class PeerClient:
             raise
         self._return_to_pool(connection, response)
 
+    def _require_confirmed(self, path: str) -> None:
+        if not (self._is_harmless or confirmation.is_confirmed() or path.startswith(READ_PATHS)):
+            raise PeerUnreachable(confirmation.NOTHING_SENT)
+
     def _exchange(self, call: _Call) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
         """Send a request over a kept connection, or over a new one if that is stale."""
+        self._require_confirmed(call.path)
         idle = pool.take(self.address)
         if idle is not None:
             try:

@@ -11,12 +11,13 @@ import os
 from typing import Any
 
 import django
-from celery import Celery
+from celery import Celery, Task
 from celery.signals import import_modules, task_postrun, task_prerun
 from django.conf import settings
 from kombu import Queue
 from kombu.transport import TRANSPORT_ALIASES
 
+from rs3gw.common import confirmation
 from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids
 
@@ -35,6 +36,26 @@ APPS = [
     "rs3gw.s3",
     "rs3gw.usage",
 ]
+
+
+# The only tasks of a restored or copied node: they delete nothing and tell other servers nothing.
+HARMLESS_TASKS = frozenset(
+    {
+        # It only asks the members whether they confirm this node.
+        "cluster.tasks.gossip",
+        "replication.tasks.sum_index",
+        "rs3gw.storage.tasks.measure_buckets",
+    }
+)
+
+
+class NodeTask(Task):  # type: ignore[type-arg]
+    """The base of all tasks: on an unconfirmed node, only `HARMLESS_TASKS` run."""
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        if self.name in HARMLESS_TASKS or confirmation.is_confirmed():
+            return super().__call__(*args, **kwargs)
+        return None
 
 
 def _tick(task: str, queue: str, interval_seconds: float) -> dict[str, object]:
@@ -60,7 +81,7 @@ def make_app(name: str) -> Celery:
     """
     # Celery's stubs know fixups by name only.
     fixups: Any = [_set_up_django]
-    application = Celery(name, set_as_current=name == MAIN, fixups=fixups)
+    application = Celery(name, set_as_current=name == MAIN, fixups=fixups, task_cls=NodeTask)
     if name == MAIN:
         # For all threads, such as the one that rings the doorbell; `current` is for one only.
         application.set_default()

@@ -60,7 +60,7 @@ def _fresh_node(request):
     from replication.regions import replication_status
     from replication.regions.importing import read_through
     from replication.repair import index_repair, read_repair
-    from rs3gw.common import cache, identity
+    from rs3gw.common import cache, confirmation, data_location, identity
     from rs3gw.s3 import bucket_settings
     from rs3gw.storage import clock_shards, usage
 
@@ -85,6 +85,8 @@ def _fresh_node(request):
     clock_shards.shard_count.cache_clear()
     identity.load.cache_clear()
     bucket_settings._kept.clear()
+    for name in (confirmation.FILE_NAME, data_location.FILE_NAME):
+        (DATA_DIR / name).unlink(missing_ok=True)
     for name in ("blobs", "trash", "incoming", "s3-unneeded", "s3-deleting"):
         shutil.rmtree(DATA_DIR / name, ignore_errors=True)
 

@@ -20,7 +20,7 @@ from cluster.core import certificate_names, protocol
 from cluster.core.node import Lifecycle
 from cluster.core.removal import Removal
 from cluster.request_signing import NonceCache, PeerRequest, body_sha256
-from rs3gw.common import clock, shared_state
+from rs3gw.common import clock, confirmation, shared_state
 from rs3gw.common.errors import Rs3gwError, SignatureError
 from rs3gw.common.logs import request_ids
 
@@ -31,6 +31,10 @@ REREAD_SECONDS = 0.1
 SCOPE_CLUSTER = "cluster"
 # The server stores the client's certificate under this key; {} means that it sent none.
 PEER_CERTIFICATE = "rs3gw.peer_certificate"
+UNCONFIRMED = (
+    "The node at this address was restored or copied, and accepts nothing until it is confirmed: "
+    "run `rs3gw confirm` there."
+)
 EMPTY_SHA256 = body_sha256(b"")
 
 PeerView = Callable[..., HttpResponseBase]
@@ -85,12 +89,14 @@ def signed(
     *,
     body: Literal["hash", "stream"] = "hash",
     scopes: Collection[str] = (SCOPE_CLUSTER,),
+    needs_confirmation: bool = True,
 ) -> Callable[[PeerView], PeerView]:
     """Let a view answer only signed requests.
 
     The view finds the sender in `request.peer`, and the body in `request.peer_body`. With
     `body="stream"` it reads the body itself, and must compare it with the hash in the path.
     `scopes` are "cluster" and registered prefixes. A retryable error of the view is answered 503.
+    So is any request to an unconfirmed node, which is meant for the original.
     """
 
     def decorate(view: PeerView) -> PeerView:
@@ -100,6 +106,8 @@ def signed(
             try:
                 peer = _verify(request, scopes)
                 _require_certificate(request, peer)
+                if needs_confirmation and not confirmation.is_confirmed():
+                    return problem(503, confirmation.NodeUnconfirmed(UNCONFIRMED))
                 removal = _removal_of(peer)
                 if removal is not None:
                     return _refused_as_removed(removal)

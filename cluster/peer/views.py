@@ -22,10 +22,10 @@ from cluster.core.membership import (
 )
 from cluster.core.node import Lifecycle
 from cluster.models import Node
-from cluster.peer.auth import PeerView, problem, signed
+from cluster.peer.auth import UNCONFIRMED, PeerView, problem, signed
 from cluster.services import hooks, last_seen, member_table, probing
 from cluster.services.errors import ClusterConflict, NodeTaken, require_enabled
-from rs3gw.common import identity
+from rs3gw.common import confirmation, identity
 
 PROBED_MAX = 8
 Receiver = Callable[[str, object], dict[str, object]]
@@ -158,8 +158,13 @@ def answer_json(request: HttpRequest, receive: Receiver) -> JsonResponse:
         return problem(503 if error.retryable else 409, error)
 
 
-@signed(scopes=("cluster", "pair"))
+@signed(scopes=("cluster", "pair"), needs_confirmation=False)
 @require_GET
 def ping(request: HttpRequest) -> HttpResponse:
     """Return this node's identity; paired regions also use it to test an endpoint."""
-    return JsonResponse({"node_id": identity.load().node_id})
+    answer, mark = {"node_id": identity.load().node_id}, confirmation.current_mark()
+    if mark is None:
+        return JsonResponse(answer)
+    # Senders must choose another endpoint, and members must not take the original for alive.
+    refusal = {"code": confirmation.NodeUnconfirmed.code, "message": UNCONFIRMED}
+    return JsonResponse({**answer, "unconfirmed": mark.token, **refusal}, status=503)

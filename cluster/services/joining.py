@@ -73,7 +73,7 @@ def start() -> NodeInfo:
             Lifecycle.STARTING, is_member=stays, reason="started", labels=labels
         )
     snapshot = selectors.read()
-    if not other_seeds(snapshot) and len(snapshot.members) == 1:
+    if not other_seeds(snapshot) and len(snapshot.members) == 1 and not snapshot.is_apart:
         member_table.change_own(Lifecycle.ACTIVE, is_member=True, reason="there are no other nodes")
     return selectors.read().own
 

@@ -33,12 +33,14 @@ from cluster.services import (
     member_table,
     probing,
     reachability,
+    readmission,
     secret_rotation,
 )
 from cluster.services.broadcast import PATH_GOSSIP
 from cluster.services.initial_copy import PATH_HEARTBEAT
 from cluster.services.joining import advance, join, other_seeds, start
 from cluster.services.worker_memory import WorkerMemory, worker_memory
+from rs3gw.common import confirmation
 
 logger = logging.getLogger(__name__)
 HEARTBEAT_WAIT_SECONDS_MAX = 2.0
@@ -140,6 +142,9 @@ def _count_only(electorate: Electorate) -> None:
 def gossip_tick(now: float, rng: random.Random) -> None:
     """Go on with joining, exchange news with a few peers, and judge the silent ones."""
     if not conf.is_enabled():
+        return
+    if not confirmation.is_confirmed():
+        readmission.ask_members()
         return
     memory, before = worker_memory(), selectors.read()
     if before.own.node_id not in before.rows:

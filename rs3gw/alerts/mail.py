@@ -18,7 +18,7 @@ from replication.log.register_writes import delete_register, put_register
 from replication.regions import addresses
 from rs3gw.alerts.alert_registers import MAIL_SCOPE, PURPOSE
 from rs3gw.alerts.errors import AlertError, ChannelError
-from rs3gw.common import identity
+from rs3gw.common import confirmation, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.mail_server import MailServer
 from rs3gw.common.errors import Rs3gwError
@@ -108,6 +108,8 @@ def send(to: Sequence[str], subject: str, body: str, headers: dict[str, str]) ->
 def _send(
     server: MailServer, to: Sequence[str], subject: str, body: str, headers: dict[str, str]
 ) -> None:
+    if not confirmation.is_confirmed():
+        raise ChannelError(confirmation.NOTHING_SENT)
     connection = get_connection(
         host=server.host,
         port=server.port,

@@ -13,7 +13,7 @@ from django.conf import settings
 from replication.regions import addresses
 from rs3gw.alerts.core.messages import signature
 from rs3gw.alerts.errors import ChannelError
-from rs3gw.common import clock
+from rs3gw.common import clock, confirmation
 from rs3gw.common.errors import Rs3gwError
 
 CONNECT_SECONDS = 5.0
@@ -56,6 +56,7 @@ def post(url: str, secret: str, body: bytes) -> None:
 @contextmanager
 def connect(host: str, port: int, *, is_secure: bool) -> Iterator[http.client.HTTPConnection]:
     """Connect to the address that was checked: the name may resolve to another one by now."""
+    confirmation.require_confirmed()
     sock = connect_to_any(addresses.allowed(host, port, called=host), port)
     connection = http.client.HTTPConnection(host, port)
     if is_secure:

@@ -3,6 +3,7 @@
 import os
 import socket
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
@@ -15,12 +16,13 @@ from replication.repair import writer_ids
 from rs3gw.backup import keys, tables
 from rs3gw.backup.core.records import BackupBroken, BackupError, Consumer, Totals, Writer, read
 from rs3gw.backup.keys import BackupKey
-from rs3gw.common import clock, identity, ids
+from rs3gw.common import clock, confirmation, data_location, identity, ids
 from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.s3.tiers import reading
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import blobs, clock_shards, garbage_collector, rows, s3_bodies
+from rs3gw.storage.errors import BodyStoreDown
 
 READ_BYTES = 1024 * 1024
 SUFFIX = ".rs3gw-backup"
@@ -184,14 +186,25 @@ class _Restorer(Consumer):
         body = blobs.stage_stored(chunks)
         if body.inline is not None:
             rows.upsert_inline(sha256, body.inline)
+        # The original may still use its S3 body store, so nothing is written there yet.
+        if body.inline is None and settings.RS3GW_BODY_STORE == "s3" and _is_stored(sha256):
+            body.discard()
         body.install()
+
+
+def _is_stored(sha256: str) -> bool:
+    try:
+        return s3_bodies.is_intact(sha256)
+    except BodyStoreDown:
+        return False
 
 
 def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
     """Turn this node into the one in a backup; after an error, nothing has changed.
 
     The node gets a new writer id: other nodes may know changes that it made after the backup, under
-    the numbers that it would use again. In a region it joins as with a new disk.
+    the numbers that it would use again. In a region it joins as with a new disk. It is
+    unconfirmed until a person or its region confirms it.
     """
     _require_stopped()
     if identity.path().exists() and not is_replacing:
@@ -204,7 +217,7 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
         call_command("migrate", verbosity=0, interactive=False)
     consumer = _Restorer()
     try:
-        with transaction.atomic():
+        with _unconfirmed(), transaction.atomic():
             summary = _read(file, key, consumer)
             consumer.loader.reset_sequences()
             node = Identity(node_id=str(consumer.manifest["node_id"]), actor=ids.new_actor())
@@ -214,8 +227,21 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
     except DatabaseError as error:
         raise BackupError(f"The backup is inconsistent: {error}") from None
     identity.adopt_proposed()
+    data_location.record()
     clock_shards.shard_count.cache_clear()
     return summary
+
+
+@contextmanager
+def _unconfirmed() -> Iterator[None]:
+    """Mark this node before its data changes; an error takes the mark back, a crash does not."""
+    before = confirmation.current_mark()
+    confirmation.mark_unconfirmed()
+    try:
+        yield
+    except Exception:
+        confirmation.save(before)
+        raise
 
 
 def _require_stopped() -> None:

@@ -9,6 +9,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
+from rs3gw.common import data_location
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.text_files import text_of
 
@@ -57,6 +58,8 @@ class ReportCommand(BaseCommand):
     def execute(self, *args: Any, **options: Any) -> Any:
         self.is_json = options.get("json", False)
         try:
+            # A command may be the first to run on a copied data directory.
+            data_location.notice_copy()
             return super().execute(*args, **options)
         except Rs3gwError as error:
             raise CommandError(error.message) from None

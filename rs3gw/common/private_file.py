@@ -1,14 +1,19 @@
 """Small files that only the node's own user may read, and that survive a loss of power."""
 
+import fcntl
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 
-def write_durably(target: Path, text: str) -> None:
+def write_durably(target: Path, text: str, *, mode: int = 0o600) -> None:
     """Replace a file by one with this text; a crash leaves the old one or the new one."""
     target.parent.mkdir(parents=True, exist_ok=True)
     temporary = target.with_suffix(".new")
     with open(temporary, "w", encoding="utf-8", opener=_private) as file:
+        if mode != 0o600:
+            os.fchmod(file.fileno(), mode)
         file.write(text)
         file.flush()
         os.fsync(file.fileno())
@@ -21,6 +26,19 @@ def sync_directory(directory: Path) -> None:
     fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(fd)
+    finally:
+        os.close(fd)
+
+
+@contextmanager
+def locked_directory(directory: Path) -> Iterator[None]:
+    """Keep other threads and processes out, without a file that another user could own."""
+    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        # NFS cannot lock a directory.
+        with suppress(OSError):
+            fcntl.flock(fd, fcntl.LOCK_EX)
+        yield
     finally:
         os.close(fd)
 

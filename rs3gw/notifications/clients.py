@@ -15,7 +15,7 @@ from urllib.parse import unquote, urlsplit
 
 from replication.regions import addresses
 from rs3gw.alerts import webhook
-from rs3gw.common import clock
+from rs3gw.common import clock, confirmation
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications.core.messages import Message
@@ -68,6 +68,7 @@ def connect(target: NotificationTarget) -> Iterator[Send]:
     stack = ExitStack()
     try:
         with _as_target_failure():
+            confirmation.require_confirmed()
             endpoint = _Endpoint(target)
             require_library(endpoint.kind)
             send = _CLIENTS[endpoint.kind](endpoint, stack)

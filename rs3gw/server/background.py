@@ -8,7 +8,7 @@ from django.conf import settings
 
 from rs3gw.common import identity, shared_state, stopping
 from rs3gw.common.environment.broker_url import redis_program
-from rs3gw.server import migrating, token_startup
+from rs3gw.server import migrating, token_startup, unconfirmed_start
 from rs3gw.server.broker import EmbeddedBroker
 
 
@@ -25,6 +25,8 @@ def prepare() -> EmbeddedBroker | None:
     if not shared_state.has_supervisor():
         migrating.wait_for_tables()
     identity.load()
+    if not shared_state.has_supervisor():
+        unconfirmed_start.notice()
     program = redis_program()
     if settings.RS3GW_BROKER_URL or program is None:
         return None

@@ -20,7 +20,7 @@ from rs3gw.common.errors import SealError, SettingError
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts import users as accounts_users
 from rs3gw.s3.models import AccessKey
-from rs3gw.server import database_checks, migrating, resealing, token_startup
+from rs3gw.server import database_checks, migrating, resealing, token_startup, unconfirmed_start
 from rs3gw.storage import clock_shards, s3_bodies
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 
@@ -66,6 +66,7 @@ def prepare() -> FirstStart:
     migrating.ensure_tables()
     node = identity.ensure()
     clock_shards.init_clock()
+    unconfirmed_start.notice()
     admin_user, admin_password = _ensure_admin()
     created = FirstStart(node_id=node.node_id, admin_user=admin_user, admin_password=admin_password)
     if _has_access_key():
@@ -204,6 +205,7 @@ def check(*, has_tables: bool = False) -> None:
     for problem in resealing.check(["default"]):
         logger.warning("%s %s", problem.msg, problem.hint)
     clock_shards.init_clock()
+    unconfirmed_start.prepare()
     _check_body_endpoint()
 
 

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 
 from django.conf import settings
 
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, confirmation, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage.errors import BodyDiffers, BodyStoreRefused
@@ -66,7 +66,7 @@ def _opened(config: BodyEndpoint) -> "S3Endpoint":
         )
         logger.error(reason)
         raise BodyStoreRefused(reason)
-    if owner != own_id:
+    if owner != own_id and confirmation.is_confirmed():
         store.claim(own_id)
     return store
 
@@ -78,7 +78,7 @@ def take(sha256: str, file: Path) -> bool:
         BodyStoreDown: The endpoint has not confirmed it.
     """
     store = endpoint()
-    if store is None or _deleting(sha256).exists():
+    if store is None or _deleting(sha256).exists() or not confirmation.is_confirmed():
         return False
     try:
         store.put(sha256, file)
@@ -115,6 +115,14 @@ def read_whole(sha256: str) -> Iterator[bytes] | None:
     return None if size_bytes is None else open_range(sha256, size_bytes, 0, size_bytes)[0]
 
 
+def is_intact(sha256: str) -> bool:
+    """Return whether the endpoint has a body, by reading all of it."""
+    chunks, digest = read_whole(sha256), hashlib.sha256()
+    for chunk in chunks or ():
+        digest.update(chunk)
+    return chunks is not None and digest.hexdigest() == sha256
+
+
 def names(after: str = "") -> Iterator[str]:
     """Yield the names of the bodies at the endpoint that come after `after`, in order."""
     store = endpoint()
@@ -144,7 +152,7 @@ def drop(sha256: str, *, older_than: float) -> bool:
 def quarantine(sha256: str, target: Path) -> bool:
     """Move a damaged body to a file; return False if it is intact after all, or gone."""
     store, mark = endpoint(), _deleting(sha256)
-    if store is None or mark.exists():
+    if store is None or mark.exists() or not confirmation.is_confirmed():
         return False
     # From now on, a new copy stays a local file. Check whether one arrived before.
     _touch(mark)

@@ -22,7 +22,7 @@ from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError, HTTPClientError
 from django.db import OperationalError
 
-from rs3gw.common import clock
+from rs3gw.common import clock, confirmation
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage import capabilities
 from rs3gw.storage.core.capabilities import Capabilities
@@ -370,7 +370,7 @@ class S3Endpoint:
 
 
 def _client(config: BodyEndpoint) -> Any:
-    return boto3.session.Session().client(
+    client = boto3.session.Session().client(
         "s3",
         endpoint_url=config.url or None,
         aws_access_key_id=config.access_key,
@@ -391,6 +391,14 @@ def _client(config: BodyEndpoint) -> Any:
             response_checksum_validation="when_required",
         ),
     )
+    client.meta.events.register("before-call.s3", _require_confirmed)
+    return client
+
+
+def _require_confirmed(model: Any, **_: Any) -> None:
+    """Keep a restored or copied node from changing the bodies of the original."""
+    if not confirmation.allows_s3_operation(model.name):
+        raise BodyStoreDown(confirmation.NOTHING_SENT)
 
 
 def _status(error: ClientError) -> int:

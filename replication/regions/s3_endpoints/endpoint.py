@@ -31,6 +31,7 @@ from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused
 from replication.regions import addresses
 from replication.regions.s3_endpoints.errors import ignoring, is_absent, translated
+from rs3gw.common import confirmation
 from rs3gw.common.allowed_addresses import refusal_of
 from rs3gw.common.database import wait_for_sync
 
@@ -209,9 +210,16 @@ def _client(access: Access) -> Any:
             )
 
     client.meta.events.register("before-send.s3", refuse_other_hosts)
+    client.meta.events.register("before-call.s3", _require_confirmed)
     client.meta.events.register("before-call.s3", _disable_redirects)
     client.meta.events.register("before-call.s3", lambda **_: wait_for_sync())
     return client
+
+
+def _require_confirmed(model: Any, **_: Any) -> None:
+    """Let a restored or copied node only read."""
+    if not confirmation.allows_s3_operation(model.name):
+        raise PeerUnreachable(confirmation.NOTHING_SENT)
 
 
 def _disable_redirects(context: dict[str, Any], **_: Any) -> None:

@@ -21,7 +21,7 @@ from cluster import selectors as cluster_selectors
 from replication.log import consistency, multipart_uploads, object_writes
 from replication.log.errors import WriteRefused
 from replication.regions.importing.imports import is_exact_import_open
-from rs3gw.common import clock
+from rs3gw.common import clock, confirmation
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.core import object_lock
 from rs3gw.s3.lifecycle.core.rules import Deletion, DeletionKind, LifecycleRule, decide_upload
@@ -50,8 +50,8 @@ class _Changed(Rs3gwError):
 
 
 def run() -> None:
-    """Do the next part of the work, unless another thread does."""
-    if not _running.acquire(blocking=False):
+    """Do the next part of the work, unless another thread does or this node is unconfirmed."""
+    if not confirmation.is_confirmed() or not _running.acquire(blocking=False):
         return
     try:
         deadline = clock.monotonic() + SECONDS_A_RUN_MAX

@@ -9,7 +9,7 @@ from replication.log import ask_members, registers
 from replication.log.errors import ControlError
 from replication.log.register_writes import delete_register, put_register
 from replication.models import RegionKind, ReplicationRegion, StorageClass
-from rs3gw.common import cache, clock, identity
+from rs3gw.common import cache, clock, confirmation, identity
 from rs3gw.common.logs import audit_trail
 from rs3gw.s3.tiers import members, moved_versions
 from rs3gw.s3.tiers.errors import EndpointFailed, NoSuchStorageClass
@@ -76,7 +76,11 @@ def change(tier: StorageClass, *, brings_back: bool, author: str) -> StorageClas
 
 
 def confirm_restore(tier: StorageClass) -> None:
-    """Let a node that was restored from a backup write and delete at the endpoint."""
+    """Let a node that was restored from a backup write and delete at the endpoint.
+
+    The person says that the original is gone, which confirms the node too.
+    """
+    confirmation.confirm()
     StorageClass.objects.filter(uid=tier.uid).update(actor=identity.load().actor, problem="")
     audit_trail.note("storage class", tier.name, {"is_confirmed": False}, {"is_confirmed": True})
 

@@ -13,6 +13,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import connection, connections
 
 from cluster import certificates
+from rs3gw.common import data_location
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.server import first_buckets, first_start, supervisor, token_startup, web_process
 from rs3gw.server.http import HttpServer
@@ -48,6 +49,7 @@ class Command(BaseCommand):
             certificates.check()
             server = web_process.open_ports(certificate)
             # Only now: if the ports are taken, this node may be running already.
+            data_location.hold()
             _run_in_child(_join)
         except (Rs3gwError, OSError) as error:
             raise CommandError(str(error)) from error

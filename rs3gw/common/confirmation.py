@@ -1,0 +1,168 @@
+"""Whether this node is confirmed as a node of its region, or may be a second one beside it.
+
+A node that was restored or copied has the keys and the rules of the original, which may still run.
+Until it is confirmed it serves reads and acts on nothing outside its data directory. Three places
+enforce that: `rs3gw.celery` skips tasks, `cluster.peer.auth` refuses other nodes, and each client
+of another server asks here before it sends.
+
+The mark is a file and not a row, because a copied data directory may use the original's database.
+"""
+
+import json
+import logging
+import secrets
+from dataclasses import asdict, dataclass, replace
+from enum import StrEnum
+from pathlib import Path
+
+from django.conf import settings
+
+from rs3gw.common import clock, identity
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import audit_trail
+from rs3gw.common.private_file import locked_directory, sync_directory, write_durably
+
+logger = logging.getLogger(__name__)
+FILE_NAME = "unconfirmed.json"
+FRESH_SECONDS = 1.0
+HOW_TO_CONFIRM = "If it replaces the original, confirm it in the admin or with `rs3gw confirm`."
+EFFECT = "It serves reads, and deletes, expires, sends, moves and notifies nothing."
+NOTHING_SENT = f"This node was restored or copied, and sends nothing. {HOW_TO_CONFIRM}"
+_S3_READS = ("Get", "Head", "List")
+# When each data directory was last found without a mark.
+_confirmed_at: dict[Path, float] = {}
+
+
+class NodeUnconfirmed(Rs3gwError):
+    """This node may not do that until it is confirmed."""
+
+    code = "NodeUnconfirmed"
+    retryable = True
+    default_message = NOTHING_SENT
+
+
+class CannotConfirm(Rs3gwError):
+    """This node cannot be confirmed now."""
+
+    code = "CannotConfirm"
+
+
+class Cause(StrEnum):
+    RESTORED = "restored"
+    COPIED = "copied"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Mark:
+    """Why this node is unconfirmed.
+
+    Attributes:
+        reason: A sentence for people.
+        since: When it was marked, in Unix seconds.
+        token: Lets the node recognise itself when it asks who answers at an address.
+        shared_actor: The writer id that it has in common with the original; 0 if it has its own.
+        original_address: The cluster address that the original had.
+        obstacle: Why the members of its region have not confirmed it; "" while that is open.
+        needs_person: The members may not confirm it any more, because the original was running.
+    """
+
+    cause: str
+    reason: str
+    since: float = 0.0
+    token: str = ""
+    shared_actor: int = 0
+    original_address: str = ""
+    obstacle: str = ""
+    needs_person: bool = False
+
+
+def is_confirmed() -> bool:
+    """Return whether this node may act. A mark by another process counts within a second."""
+    directory, now = settings.RS3GW_DATA_DIR, clock.monotonic()
+    if 0 <= now - _confirmed_at.get(directory, float("-inf")) < FRESH_SECONDS:
+        return True
+    if _path().exists():
+        return False
+    _confirmed_at[directory] = now
+    return True
+
+
+def current_mark() -> Mark | None:
+    """Return why this node is unconfirmed; None if it is confirmed."""
+    if is_confirmed():
+        return None
+    try:
+        return Mark(**json.loads(_path().read_text(encoding="utf-8")))
+    except FileNotFoundError:
+        return None
+    except (OSError, ValueError, TypeError):
+        return Mark(cause=Cause.RESTORED, reason="It was restored or copied.")
+
+
+def mark_unconfirmed(
+    cause: Cause = Cause.RESTORED,
+    reason: str = "It was restored from a backup.",
+    *,
+    shared_actor: int = 0,
+) -> None:
+    """Keep this node from deleting, sending and notifying until `confirm` is called."""
+    token, now = secrets.token_hex(16), clock.now()
+    save(Mark(cause=cause, reason=reason, since=now, token=token, shared_actor=shared_actor))
+
+
+def note_obstacle(obstacle: str, *, needs_person: bool = False) -> None:
+    """Record why the members of the region do not confirm this node."""
+    mark = current_mark()
+    if mark is not None and (mark.obstacle, mark.needs_person) != (obstacle, needs_person):
+        if obstacle:
+            logger.warning("this node stays unconfirmed. %s", obstacle)
+        save(replace(mark, obstacle=obstacle, needs_person=needs_person), is_update=True)
+
+
+def save(mark: Mark | None, *, is_update: bool = False) -> None:
+    """Store a mark, or remove it. An update does not undo a confirmation made meanwhile."""
+    directory = Path(settings.RS3GW_DATA_DIR)
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with locked_directory(directory):
+        if mark is None:
+            _path().unlink(missing_ok=True)
+            sync_directory(directory)
+        elif not is_update or _path().exists():
+            write_durably(_path(), json.dumps(asdict(mark)), mode=0o644)
+    _confirmed_at.clear()
+
+
+def confirm(by: str = "a person") -> None:
+    """Let this node act as a node of its region; raises `CannotConfirm` if a setting forbids it."""
+    if is_confirmed():
+        return
+    if refusal := why_not_confirmable():
+        raise CannotConfirm(refusal)
+    save(None)
+    name = identity.load().node_id
+    audit_trail.note("node", name, {"is_confirmed": False}, {"is_confirmed": True})
+    logger.warning("this node was confirmed by %s: its background work starts", by)
+
+
+def why_not_confirmable() -> str:
+    if not settings.RS3GW_STAY_UNCONFIRMED:
+        return ""
+    return (
+        "RS3GW_STAY_UNCONFIRMED is set, as it is for `rs3gw backup open`. To confirm this node, "
+        "start it without that setting."
+    )
+
+
+def require_confirmed() -> None:
+    """Raise `NodeUnconfirmed` unless this node may send."""
+    if not is_confirmed():
+        raise NodeUnconfirmed
+
+
+def allows_s3_operation(name: str) -> bool:
+    """Return whether this node may call an operation of another S3 server, such as `PutObject`."""
+    return name.startswith(_S3_READS) or is_confirmed()
+
+
+def _path() -> Path:
+    return Path(settings.RS3GW_DATA_DIR) / FILE_NAME

@@ -1,0 +1,70 @@
+"""Finds out at a start whether this node was restored or copied, and says so in the log."""
+
+import logging
+from dataclasses import replace
+
+from django.conf import settings
+from django.db import connection
+
+from cluster import conf as cluster_conf
+from cluster.core.readmission import Occupant
+from cluster.services import member_table, readmission
+from rs3gw.backup import confirming
+from rs3gw.common import confirmation, data_location, identity
+from rs3gw.common.confirmation import Cause
+
+logger = logging.getLogger(__name__)
+
+
+def notice() -> None:
+    """Mark this node as unconfirmed if there is a reason; call it before any task runs."""
+    data_location.notice_copy()
+    row, actor = member_table.own_row(), identity.load().actor
+    if confirmation.is_confirmed():
+        if settings.RS3GW_STAY_UNCONFIRMED:
+            reason = "It was started with RS3GW_STAY_UNCONFIRMED."
+            confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=actor)
+        elif row is not None and row.actor not in {0, actor} and not data_location.is_recorded():
+            # An earlier release has restored it, and it has not run since.
+            confirmation.mark_unconfirmed()
+    data_location.record()
+
+
+def prepare() -> None:
+    """Do what an unconfirmed node needs before it serves; its ports are not open yet."""
+    notice()
+    row = member_table.own_row()
+    former_address = "" if row is None else str(row.address)
+    if confirmation.is_confirmed() and _is_original_at(former_address):
+        reason = f"A node with the same name and data runs at {former_address}."
+        confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
+    mark = confirmation.current_mark()
+    if mark is None:
+        return
+    # The members are asked again, and the node's row gets its new address in a moment.
+    address = mark.original_address or former_address
+    confirmation.save(replace(mark, obstacle="", original_address=address), is_update=True)
+    if _has_own_database():
+        confirming.take_own_writer_id()
+    logger.warning(
+        "this node is unconfirmed. %s %s %s",
+        mark.reason,
+        confirmation.EFFECT,
+        confirmation.why_not_confirmable() or confirmation.HOW_TO_CONFIRM,
+    )
+
+
+def _is_original_at(address: str) -> bool:
+    """Return whether this node has a new address while its name still answers at the old one.
+
+    That reveals a cloned machine, whose files look the same as before.
+    """
+    has_moved = address not in {"", settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
+    is_asked = has_moved and bool(cluster_conf.first_key()) and not data_location.may_be_served()
+    return is_asked and readmission.occupant_of(address) == Occupant.ORIGINAL
+
+
+def _has_own_database() -> bool:
+    """Return whether the database was copied with the data directory, and so is not shared."""
+    name = str(connection.settings_dict["NAME"])
+    return connection.vendor == "sqlite" and name.startswith(f"{settings.RS3GW_DATA_DIR}/")
