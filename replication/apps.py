@@ -11,7 +11,7 @@ class ReplicationConfig(AppConfig):
     def ready(self) -> None:
         from replication import job_kinds, receivers
         from replication.jobs import registers
-        from replication.regions import applied_registers
+        from replication.regions import applied_registers, rule_owners
         from replication.regions.failover import decisions, drills
         from replication.regions.grants import records as grants
         from replication.regions.openings import services as openings
@@ -28,3 +28,4 @@ class ReplicationConfig(AppConfig):
         job_kinds.define()
         receivers.connect()
         post_migrate.connect(triggers.install, sender=self)
+        post_migrate.connect(rule_owners.after_migration, sender=self)

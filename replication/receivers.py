@@ -2,6 +2,8 @@
 
 from functools import partial
 
+from django.db.models.signals import post_save
+
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeState
 from cluster.peer.auth import register_scope_secret
@@ -25,6 +27,7 @@ from replication.regions import (
     pairing_keys,
     replication_status,
     routing,
+    rule_owners,
     secrets_between_regions,
 )
 from replication.regions.copying.worker import resync
@@ -34,6 +37,7 @@ from replication.repair.anti_entropy import comparisons, gaps
 from replication.repair.healing import leaving
 from replication.repair.healing.worker import request_round
 from rs3gw.common import identity
+from rs3gw.storage.models import Bucket
 
 
 def connect() -> None:
@@ -53,6 +57,7 @@ def connect() -> None:
     )
     applier.on_damaged_rows.append(index_repair.repair_rows)
     node_state_changed.connect(_on_node_state_changed, dispatch_uid="replication-lanes")
+    post_save.connect(rule_owners.on_bucket_saved, sender=Bucket)
     hooks.on_joining.append(backfill.copy_from)
     hooks.on_catching_up.append(gaps.fetch_missing)
     hooks.on_copied.append(returned_members.review)

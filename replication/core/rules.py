@@ -72,6 +72,7 @@ class Rule:
     """A rule: the objects of a bucket go to a region.
 
     Attributes:
+        owner: The account whose bucket it was made for; "" until there is such a bucket.
         destination_bucket: Name of the bucket there; the same as here if empty.
         priority: 0 or more; of rules that select an object, the highest decides.
         is_enabled: While it is off, changes are skipped; a comparison finds them later.
@@ -99,6 +100,7 @@ class Rule:
     name: str
     bucket: str
     region: str
+    owner: str = ""
     destination_bucket: str = ""
     priority: int = 1
     is_enabled: bool = True
@@ -132,6 +134,11 @@ class Rule:
     def renames(self) -> tuple[Mapping[str, Any], ...]:
         """Return the transforms that change the keys of objects."""
         return tuple(step for step in self.transforms if step.get("kind") == "prefix")
+
+    def shares_route_with(self, other: "Rule") -> bool:
+        """Return whether both rules lead from one owner's bucket to one region."""
+        is_same_owner = self.owner == other.owner or not (self.owner and other.owner)
+        return is_same_owner and (self.bucket, self.region) == (other.bucket, other.region)
 
     def selection(self) -> tuple[object, ...]:
         """Return everything that decides which changes are sent where, but not how."""
@@ -172,7 +179,8 @@ class Rule:
         options["on_exit"] = OnExit(value.get("on_exit", OnExit.KEEP))
         options["priority_class"] = PriorityClass(value.get("priority_class", PriorityClass.NORMAL))
         bucket, region = str(value["bucket"]), str(value["region"])
-        return cls(name=name, bucket=bucket, region=region, **options)
+        owner = str(value.get("owner", ""))
+        return cls(name=name, bucket=bucket, region=region, owner=owner, **options)
 
 
 def by_rank(rules: Iterable[Rule]) -> list[Rule]:

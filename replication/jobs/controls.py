@@ -6,10 +6,11 @@ from typing import Any
 from django.db.models import QuerySet
 
 from replication.core.jobs import Order, Wish
-from replication.jobs.registers import JOB_SCOPE, publish_job
+from replication.jobs.registers import publish_job
 from replication.jobs.turns import kinds
-from replication.log import registers
+from replication.log import bucket_owners, registers
 from replication.log.errors import ControlError
+from replication.log.job_owners import JOB_SCOPE, is_of_former_owner
 from replication.models import (
     OPEN_STATES,
     CopyJob,
@@ -38,12 +39,13 @@ def start(order: Order, reason: str, *, author: str = "", is_anew: bool = False)
         raise ControlError(f"There is no remote region {order.region!r}. Add it first.")
     kinds[order.kind].check(order)
     previous = CopyJob.objects.filter(name=order.name).first()
-    if previous is not None and previous.is_open and not is_anew:
+    if previous and previous.is_open and not is_anew and not is_of_former_owner(previous):
         raise ControlError(f"{previous} is already running. Cancel it, or wait until it ends.")
     value = {
         "kind": str(order.kind),
         "region": order.region,
         "bucket": order.bucket,
+        "owner": bucket_owners.present_owner(order.bucket) or "",
         "key": order.key,
         "rule": order.rule,
         "former": former_of(order),
@@ -66,7 +68,9 @@ def former_of(order: Order) -> list[Mapping[str, Any]]:
     if order.former is None:
         return []
     open_job = CopyJob.objects.filter(name=order.name, state__in=OPEN_STATES).first()
-    former = [] if open_job is None else [one for one in open_job.former if one != order.former]
+    if open_job is None or is_of_former_owner(open_job):
+        return [order.former]
+    former = [one for one in open_job.former if one != order.former]
     if len(former) >= FORMER_MAX:
         raise ControlError(f"Wait until {open_job} is done, or cancel it; then edit the rule.")
     return [*former, order.former]

@@ -5,11 +5,11 @@ from typing import Any
 
 from replication.core.jobs import Wish, state_of
 from replication.log import registers
+from replication.log.job_owners import JOB_SCOPE
 from replication.log.register_writes import delete_register, put_register
 from replication.models import CopyJob, JobState
 from rs3gw.common import clock
 
-JOB_SCOPE = "job"
 PROGRESS_SCOPE = "job-progress"
 
 

@@ -9,8 +9,9 @@ from typing import Any, Generic, TypeVar
 
 from django.db.models import Q
 
-from replication.core.jobs import Order
-from replication.jobs.registers import publish_progress
+from replication.core.jobs import Order, Wish
+from replication.jobs.registers import publish_job, publish_progress
+from replication.log import job_owners, registers
 from replication.log.throttling import Halted
 from replication.models import CopyJob, Job, JobState
 from rs3gw.common import clock, identity, stopping
@@ -147,7 +148,9 @@ def work_on_all(jobs: Iterable[Job]) -> bool:
     ends_at = clock.monotonic() + ROUND_SECONDS_MAX
     is_cut_off = False
     for job in jobs:
-        if clock.monotonic() < ends_at and kinds[job.kind].is_due(job):
+        if clock.monotonic() >= ends_at:
+            break
+        if kinds[job.kind].is_due(job) or _is_of_former_owner(job):
             is_cut_off |= work_on(job)
     return is_cut_off
 
@@ -159,7 +162,10 @@ def work_on(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
     if turn is None:
         return False
     try:
-        kind.work(turn)
+        if _is_of_former_owner(job):
+            _cancel(turn)
+        else:
+            kind.work(turn)
     except Halted:
         # A bandwidth limit or a pause ended the transfer; the next turn repeats it.
         turn.set_error("")
@@ -176,3 +182,14 @@ def work_on(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
     finally:
         turn.release()
     return turn.is_cut_off()
+
+
+def _is_of_former_owner(job: Job) -> bool:
+    return isinstance(job, CopyJob) and job_owners.is_of_former_owner(job)
+
+
+def _cancel(turn: Turn[Any]) -> None:
+    """Cancel a job on every node, because another account has the name of its bucket now."""
+    turn.set_error(job_owners.loss_of(turn.job))
+    if order := registers.read(job_owners.JOB_SCOPE, turn.job.name):
+        publish_job(turn.job.name, {**order, "wish": str(Wish.CANCEL)}, author="")

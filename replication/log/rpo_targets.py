@@ -22,7 +22,7 @@ class MissedTarget:
 
 def missed() -> list[MissedTarget]:
     """Return the rules that miss their target now, the worst first."""
-    wanted = BucketReplicationConfig.objects.filter(is_enabled=True, rpo_seconds__gt=0)
+    wanted = BucketReplicationConfig.in_effect.filter(is_enabled=True, rpo_seconds__gt=0)
     rules = list(wanted.values_list("name", "bucket", "region__name", "rpo_seconds"))
     if not rules:
         return []
@@ -52,6 +52,6 @@ def _oldest_failed(buckets: Collection[str]) -> dict[tuple[str, str], datetime]:
 
 def strictest() -> dict[str, int]:
     """Return the strictest target of the rules to each region, in seconds."""
-    wanted = BucketReplicationConfig.objects.filter(is_enabled=True, rpo_seconds__gt=0)
+    wanted = BucketReplicationConfig.in_effect.filter(is_enabled=True, rpo_seconds__gt=0)
     by_region = wanted.values("region__name").annotate(least=Min("rpo_seconds"))
     return dict(by_region.values_list("region__name", "least"))

@@ -14,7 +14,7 @@ from django.conf import settings
 from django.db.models import Case, Count, Exists, Min, OuterRef, Q, Sum, Value, When
 
 from replication.core.rules import OnExit, Rule, by_rank, choose, choose_leaving
-from replication.log import event_log, region_hooks
+from replication.log import bucket_owners, event_log, region_hooks
 from replication.models import BucketReplicationConfig, Lane, ReplicationEventRecord, RulePause
 from rs3gw.common import clock
 
@@ -70,7 +70,7 @@ class Counter:
         unsent: dict[str, Unsent] = defaultdict(Unsent)
         for entry in event_log.read_rows(list(dates)):
             event, position = entry.event, max(position, entry.position)
-            rules = [rule for rule in ranked if rule.bucket == event.bucket]
+            rules = bucket_owners.rules_for(event, ranked)
             rule = choose(rules, event, own_region=own_region)
             rule = rule or choose_leaving(rules, event, own_region=own_region)
             name = rule.name if rule else SHARED_SETTINGS

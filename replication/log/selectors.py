@@ -15,7 +15,7 @@ from typing import Any
 from django.db.models import Count, Max, Min, OuterRef, Q, Subquery, Sum
 
 from replication.core.rules import Rule, by_rank
-from replication.log import rule_backlog
+from replication.log import job_owners, rule_backlog
 from replication.log.core.applied import AppliedRanges
 from replication.log.rule_backlog import Unsent
 from replication.models import (
@@ -128,7 +128,7 @@ def importing_buckets(region: str = "") -> frozenset[str]:
     )
     if region:
         jobs = jobs.filter(region=region)
-    return frozenset(jobs.values_list("bucket", flat=True))
+    return frozenset(job.bucket for job in jobs if not job_owners.bucket_status(job).is_lost)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -193,14 +193,20 @@ def highest_applied() -> dict[int, int]:
 
 def rules_of(bucket_name: str) -> list[Rule]:
     """Return the rules of a bucket in the order of their priority, disabled ones too."""
-    rows = BucketReplicationConfig.objects.filter(bucket=bucket_name).select_related("region")
+    rows = BucketReplicationConfig.in_effect.filter(bucket=bucket_name).select_related("region")
     return by_rank(row.to_rule() for row in rows)
+
+
+def names_of_former_rules(bucket_name: str) -> frozenset[str]:
+    """Return the names of the rules that were made for other accounts' buckets of this name."""
+    rows = BucketReplicationConfig.objects.filter(bucket=bucket_name)
+    return frozenset(rows.values_list("name", flat=True)).difference(rule_ids(bucket_name))
 
 
 def regions_by_bucket() -> dict[str, list[str]]:
     """Return the regions that enabled rules send each bucket to."""
     regions: dict[str, list[str]] = {}
-    enabled = BucketReplicationConfig.objects.filter(is_enabled=True)
+    enabled = BucketReplicationConfig.in_effect.filter(is_enabled=True)
     for bucket, region in enabled.order_by("region__name").values_list("bucket", "region__name"):
         if region not in regions.setdefault(bucket, []):
             regions[bucket].append(region)
@@ -208,7 +214,7 @@ def regions_by_bucket() -> dict[str, list[str]]:
 
 
 def rule_ids(bucket_name: str) -> dict[str, int]:
-    rows = BucketReplicationConfig.objects.filter(bucket=bucket_name)
+    rows = BucketReplicationConfig.in_effect.filter(bucket=bucket_name)
     return dict(rows.values_list("name", "pk"))
 
 

@@ -93,7 +93,7 @@ def tightest_limit(region: str) -> Bound | None:
 
 def tightest_rule_limit(region: str) -> Bound | None:
     """Return the limit of the only rule that leads to a region, None if there are several."""
-    enabled = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
+    enabled = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
     rules = list(enabled.select_related("region")[:2])
     bounds = rule_limits(rules[0].to_rule()) if len(rules) == 1 else ()
     return min(bounds, key=lambda bound: bound.bytes_per_second, default=None)

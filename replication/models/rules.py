@@ -4,11 +4,26 @@ from dataclasses import fields
 
 from django.core.validators import MaxValueValidator, MinValueValidator
 from django.db import models
+from django.db.models import Exists, OuterRef, Q
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import PRIORITY_MAX, OnExit, PriorityClass, Rule
 from replication.models.log import Lane
 from replication.models.regions import ReplicationRegion
+from rs3gw.storage.models import Bucket, BucketState
+
+
+class RulesInEffect(models.Manager["BucketReplicationConfig"]):
+    """All rules but those whose bucket's name has passed to another account.
+
+    Use it wherever a bucket's name leads to rules, or a rule to the bucket of that name.
+    """
+
+    def get_queryset(self) -> models.QuerySet["BucketReplicationConfig"]:
+        of_another = Bucket.objects.filter(
+            name=OuterRef("bucket"), state__in=[BucketState.LIVE, BucketState.DELETE_CONFLICT]
+        ).exclude(owner=OuterRef("owner"))
+        return super().get_queryset().filter(Q(owner="") | ~Exists(of_another))
 
 
 class BucketReplicationConfig(models.Model):
@@ -16,6 +31,14 @@ class BucketReplicationConfig(models.Model):
 
     name = models.CharField(max_length=63, unique=True)
     bucket = models.CharField(max_length=63, db_index=True, help_text="Name of a bucket here.")
+    owner = models.CharField(
+        max_length=80,
+        blank=True,
+        default="",
+        db_default="",
+        editable=False,
+        help_text="The account whose bucket it was made for; empty until there is such a bucket.",
+    )
     region = models.ForeignKey(
         ReplicationRegion, on_delete=models.PROTECT, verbose_name="destination region"
     )
@@ -103,6 +126,9 @@ class BucketReplicationConfig(models.Model):
     revision = models.BigIntegerField(default=0, editable=False)
     selects_since_ms = models.BigIntegerField(default=0, editable=False)
     places_since_ms = models.BigIntegerField(default=0, db_default=0, editable=False)
+
+    objects = models.Manager["BucketReplicationConfig"]()
+    in_effect = RulesInEffect()
 
     class Meta:
         verbose_name = "replication rule"

@@ -33,7 +33,7 @@ DRAFT_PURPOSE = "region-draft"
 def run_region_test(region: ReplicationRegion, *, author: str = "") -> RegionTest:
     """Test a region and save the result; takes up to a few minutes, and removes its objects."""
     if region.kind == RegionKind.S3:
-        rows = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
+        rows = BucketReplicationConfig.in_effect.filter(region=region, is_enabled=True)
         rules = by_rank(row.to_rule() for row in rows.select_related("region"))
         buckets = list(dict.fromkeys(rule.target_bucket for rule in rules))
         checks = _check_s3(region, buckets[:BUCKETS_MAX])

@@ -19,6 +19,7 @@ from replication.models import (
     StorageClass,
     UnconfirmedKey,
 )
+from replication.regions import rule_owners
 from rs3gw.common import clock, hlc
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage import clock_shards, rows
@@ -115,6 +116,7 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
         defaults={
             **options,
             "bucket": str(value["bucket"]),
+            "owner": rule_owners.owner_in(name, home, value),
             "region": region,
             "home": home,
             "saved_in": str(value.get("saved_in", "")),

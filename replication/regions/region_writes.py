@@ -14,7 +14,8 @@ from replication.core.jobs import Order
 from replication.core.rules import Left, Rule, RuleOptions, matches_more
 from replication.core.schedule import check_rate, parse_schedule
 from replication.jobs import controls
-from replication.log import registers, selectors
+from replication.log import bucket_owners, registers, selectors
+from replication.log.core.bucket_owners import BucketStatus
 from replication.log.errors import ControlError, ObjectsLeave
 from replication.log.register_writes import delete_register, put_register
 from replication.models import (
@@ -25,7 +26,7 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions import pauses, routing, share_agreements, shared_settings
+from replication.regions import pauses, routing, rule_owners, share_agreements, shared_settings
 from replication.regions.copying.removal import snapshot
 from replication.regions.core.rewriting import body_steps, check_rule, may_leave
 from replication.regions.core.shared_settings import (
@@ -101,7 +102,7 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
 def delete_region(
     *, region: ReplicationRegion, rules: Sequence[str] = (), author: str = ""
 ) -> None:
-    """Remove a remote region and the named rules to it; their copies stay.
+    """Remove a remote region with the named rules, and those of deleted buckets; copies stay.
 
     A shared S3 region is also removed in the paired region.
 
@@ -118,7 +119,8 @@ def delete_region(
             "first."
         )
     rows = BucketReplicationConfig.objects.filter(region=region)
-    if others := rows.exclude(name__in=rules).values_list("name", flat=True)[:5]:
+    unnamed = rows.exclude(name__in=rules)
+    if others := [rule.name for rule in unnamed if not bucket_status(rule).is_lost][:5]:
         raise ControlError(f"These rules still copy to {region}: {', '.join(others)}.")
     for rule in rows:
         delete_rule(rule=rule, author=author)
@@ -126,6 +128,10 @@ def delete_region(
         share_agreements.leave(region.name, author=author)
     scope, name = register_of(Share.REGIONS, region.name, region.home)
     delete_register(scope=scope, name=name, author=author)
+
+
+def bucket_status(rule: BucketReplicationConfig) -> BucketStatus:
+    return bucket_owners.status_of(rule.bucket, rule.owner)
 
 
 def checked_rule(
@@ -142,8 +148,14 @@ def checked_rule(
     related = BucketReplicationConfig.objects.filter(Q(name=name) | Q(bucket=bucket, region=region))
     rows = {row.name: row for row in related.select_related("region")}
     stored = rows.pop(name, None)
+    if stored is not None and stored.bucket == bucket:
+        rule = replace(rule, owner=stored.owner)
+    else:
+        rule = replace(rule, owner=bucket_owners.present_owner(bucket) or "")
+    # A rule that waits for its bucket has nothing to do with those of deleted buckets.
+    others = [row.to_rule() for row in rows.values() if row.owner in ("", rule.owner)]
     try:
-        check_rule(rule, [other.to_rule() for other in rows.values()])
+        check_rule(rule, others)
         check_rate(rule.bandwidth_bytes_per_second, "its bandwidth limit")
         parse_schedule(rule.schedule)
     except ValueError as error:
@@ -164,7 +176,8 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
 ) -> BucketReplicationConfig:
     """Create or change a rule that copies a bucket to a region.
 
-    A job copies the objects that the rule newly selects, also when it is enabled or resumed.
+    A job copies the objects that the rule newly selects, also when it is enabled or resumed. A rule
+    keeps its owner unless it gets another bucket.
 
     Args:
         copies_existing: Whether to copy existing objects; None keeps the setting, and means yes for
@@ -187,7 +200,8 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     wanted = replace(wanted, since_hlc=_since_hlc(former, copies_existing=copies_existing))
     if body_steps(wanted) and region.kind != RegionKind.S3:
         _refuse_lossy_ring(wanted, region)
-    if sends_offer and wanted.read_through and wanted.is_enabled:
+    is_in_effect = bucket_owners.status_of(bucket, wanted.owner) is not BucketStatus.OTHER_OWNER
+    if sends_offer and wanted.read_through and wanted.is_enabled and is_in_effect:
         allowed_buckets.send(wanted)
     removes_copies = former is not None and _removes_copies(former, wanted, left)
     selects_since_ms, places_since_ms = _change_times_ms(former, wanted)
@@ -196,6 +210,7 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     previous = (registers.read(scope, register) if stored else None) or {}
     value = {
         **wanted.to_json(),
+        **rule_owners.binding_to_save(stored, bucket, places_since_ms).to_json(),
         "saved_in": settings.RS3GW_REGION,
         "region_home": shared_settings.home_of(region),
         "bucket": bucket,
@@ -208,14 +223,15 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
         "created_ms": previous.get("created_ms", clock.now_ms()),
     }
     put_register(scope=scope, name=register, value=value, author=author)
-    _start_jobs(former, wanted, removal, author)
+    if removal is not None:
+        controls.start(removal, "the rule selects fewer objects", author=author, is_anew=True)
+    if is_in_effect:
+        _start_backfill(former, wanted, author)
     return BucketReplicationConfig.objects.select_related("region").get(name=name)
 
 
-def _start_jobs(former: Rule | None, wanted: Rule, removal: Order | None, author: str) -> None:
-    """Start jobs that remove copies which no longer match, and copy objects which now do."""
-    if removal is not None:
-        controls.start(removal, "the rule selects fewer objects", author=author, is_anew=True)
+def _start_backfill(former: Rule | None, wanted: Rule, author: str) -> None:
+    """Start a job that copies the objects which a saved rule newly selects, if there may be any."""
     is_resumed = former is not None and former.is_paused and not wanted.is_paused
     if matches_more(former, wanted) or (is_resumed and wanted.is_enabled):
         order = Order(

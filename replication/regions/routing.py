@@ -6,7 +6,7 @@ from django.conf import settings
 
 from replication.core.region import elected_order
 from replication.core.rules import Rule, by_rank, choose, choose_leaving
-from replication.log import transport
+from replication.log import bucket_owners, transport
 from replication.log.core.envelope import EVENTS_MAX
 from replication.log.event_log import LogEntry
 from replication.log.senders import Parcel, Route, Select, Sender
@@ -52,6 +52,7 @@ def _build_route(name: str, former: Sequence[Rule]) -> Route | None:
     region = ReplicationRegion.objects.filter(name=name, is_enabled=True).first()
     if region is None:
         return None
+    # With the rules of deleted buckets, whose last changes may still wait.
     enabled = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
     rules = by_rank(rule.to_rule() for rule in enabled.select_related("region"))
     if region.kind == RegionKind.S3:
@@ -77,7 +78,9 @@ def _s3_sender(region: ReplicationRegion, rules: Sequence[Rule]) -> Sender:
     # The client library takes seconds and 30 MiB: only nodes with such a region load it.
     from replication.regions.s3_endpoints import sender
 
-    return sender.sender_to(region, rules)
+    # The first rule's destination tests the link, and that of a deleted bucket may be gone too.
+    lost_last = sorted(rules, key=lambda r: bucket_owners.status_of(r.bucket, r.owner).is_lost)
+    return sender.sender_to(region, lost_last)
 
 
 def destination_of(region: ReplicationRegion) -> transport.Destination:
@@ -106,6 +109,7 @@ def _region_selector(
         rules = by_bucket.get(entry.event.bucket)
         if not rules:
             return Parcel(entry) if pairing_keys.goes_to(entry.event, region, shared) else None
+        rules = bucket_owners.rules_for(entry.event, rules)
         rule = choose(rules, entry.event, own_region=settings.RS3GW_REGION)
         if rule is not None:
             return None if rule.is_paused else Parcel(entry, rule)

@@ -22,7 +22,7 @@ from django.db.models import Count, F, Min, Q, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness
-from replication.log import bucket_state, lanes, paused_rules, progress, selectors
+from replication.log import bucket_owners, bucket_state, lanes, paused_rules, progress, selectors
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.progress import (
     CommonProgress,
@@ -36,7 +36,6 @@ from replication.log.selectors import LaneStatus
 from replication.models import (
     AppliedActor,
     BucketFarewell,
-    BucketReplicationConfig,
     Delivery,
     DeliveryState,
     DestinationKind,
@@ -255,12 +254,11 @@ def _forget_buckets(common: CommonProgress) -> int:
 
 
 def _may_be_named_again(bucket: Bucket) -> bool:
-    """Return whether a remote region may still name the bucket, or a renamed one needs it."""
+    """Return whether a region or a setting may still name the bucket, or a renamed one needs it."""
     name = bucket_state.base_name(bucket)
-    has_rules = BucketReplicationConfig.objects.filter(bucket=name).exists()
     is_remote = bucket.region != settings.RS3GW_REGION
     renamed = Bucket.objects.filter(state=BucketState.RENAMED, name__startswith=name)
-    return has_rules or is_remote or renamed.exists()
+    return is_remote or bucket_owners.is_referred_to(name) or renamed.exists()
 
 
 def _remove_entries(bucket: Bucket) -> bool:

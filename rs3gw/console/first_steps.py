@@ -63,7 +63,7 @@ def first_steps(*, has_others: bool, has_regions: bool) -> tuple[Step, ...]:
 def write_test_object(request: HttpRequest) -> HttpResponse:
     """Write a small object, if possible to a bucket with a rule, and show where it arrives."""
     served = Bucket.objects.filter(state__in=SERVED_STATES).order_by("pk")
-    rules = BucketReplicationConfig.objects.filter(is_enabled=True)
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True)
     replicated = list(rules.values_list("bucket", flat=True).distinct()[:100])
     bucket = served.filter(name__in=replicated).first() or served.first()
     if bucket is None:

@@ -55,7 +55,7 @@ def _pauses(links: Sequence[LinkFacts]) -> Iterator[Finding]:
         resume, query = resume_regions(*names), f"?regions={'+'.join(names)}"
         edit = Button("Change the pause", "admin:pause", query=query, permission=resume.permission)
         yield Finding("info", headline, f"{pause} No change is lost.", [resume, edit])
-    rules = BucketReplicationConfig.objects.filter(is_enabled=True, is_paused=True)
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, is_paused=True)
     if names := list(rules.values_list("name", flat=True)):
         query = "?is_paused__exact=1"
         button = open_list("Open rules", "replication_bucketreplicationconfig", query)

@@ -21,11 +21,12 @@ ENDPOINTS_MAX = 32
 ADDRESSINGS = ("path", "virtual")
 ENDPOINT = re.compile(r"https?://(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+)(:\d{1,5})?/?")
 SIGNING_REGION = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
-_CHARS_MAX = {"storage_class": 32, "label": 100}
+_CHARS_MAX = {"storage_class": 32, "label": 100, "owner": 64}
 _BIG_NUMBERS = frozenset(
     {
         "bandwidth_bytes_per_second",
         "created_ms",
+        "owner_since_ms",
         "places_since_ms",
         "revision",
         "selects_since_ms",
@@ -81,7 +82,7 @@ def _rule_problem(value: Mapping[str, Any]) -> str:
         return f"the rule cannot be read: {type(error).__name__} {error}"
     usual = Rule(name="", bucket="", region="").to_json()
     numbers = dict.fromkeys(_BIG_NUMBERS, 0)
-    texts = dict.fromkeys(("bucket", "region", "region_home", "saved_in"), "")
+    texts = dict.fromkeys(("bucket", "owner", "region", "region_home", "saved_in"), "")
     example = {**numbers, **texts, **usual}
     wrong = [
         name for name in example if name in value and not _is_like(name, value[name], example[name])
@@ -326,7 +327,7 @@ def _decide_rule(
         return Decided(offer, Standing.OTHER_REGION, why)
     try:
         rule = Rule.from_json(offer.name, offer.value)
-        siblings = [r for r in in_effect if (r.bucket, r.region) == (rule.bucket, rule.region)]
+        siblings = [other for other in in_effect if other.shares_route_with(rule)]
         check_rule(rule, siblings)
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         return Decided(offer, Standing.CANNOT_WORK, f"It cannot work here: {error}.")

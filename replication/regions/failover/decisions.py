@@ -54,7 +54,7 @@ def find(region: str, bucket: str) -> Decision | None:
 
 
 def rules_to(region: str) -> QuerySet[BucketReplicationConfig]:
-    return BucketReplicationConfig.objects.filter(region__name=region).select_related("region")
+    return BucketReplicationConfig.in_effect.filter(region__name=region).select_related("region")
 
 
 def record(region: str, decisions: Iterable[Decision]) -> None:

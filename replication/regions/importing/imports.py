@@ -11,7 +11,7 @@ from cluster.errors import PeerError
 from replication.core.jobs import Order
 from replication.jobs import controls
 from replication.jobs.turns import Turn
-from replication.log import bucket_writes, consistency, links
+from replication.log import bucket_writes, consistency, job_owners, links
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import (
     ControlError,
@@ -97,7 +97,8 @@ def find(bucket: str) -> CopyJob:
 
 def is_exact_import_open(bucket: str) -> bool:
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket, state__in=OPEN_STATES)
-    return any(Options.from_json(job.options).is_exact for job in jobs)
+    exact = (job for job in jobs if Options.from_json(job.options).is_exact)
+    return not all(map(job_owners.is_of_former_owner, exact))
 
 
 def exact_sources() -> set[str]:
@@ -121,6 +122,8 @@ def finish(job: CopyJob, *, author: str) -> None:
 
 def advice_of(job: CopyJob) -> str:
     """Return what an operator can do about an import now, "" to wait."""
+    if job.is_open and (loss := job_owners.loss_of(job)):
+        return f"{loss} Cancel the import."
     is_waiting = job.state == JobState.RUNNING and job.phase == Phase.READY
     if is_waiting and not Options.from_json(job.options).is_finishing:
         missing = f" except {job.left} that cannot be copied" if job.left else ""

@@ -11,11 +11,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
+from uuid import UUID
 
 from django.conf import settings
 
 from cluster.errors import PeerError
-from replication.log import consistency, links
+from replication.log import consistency, job_owners, links
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import EventRefused, KeyClaimed
 from replication.models import OPEN_STATES, CopyJob, CopyKind, ReplicationRegion
@@ -56,9 +57,15 @@ class SourceUnavailable(Rs3gwError):
     )
 
 
-def _read_imports() -> dict[str, CopyJob]:
-    """Return the imports that read through, by bucket."""
-    return {j.bucket: j for j in _open_imports() if Options.from_json(j.options).reads_through}
+def _read_imports() -> dict[UUID, CopyJob]:
+    """Return the imports that read through, by the incarnation of their bucket."""
+    by_incarnation = {}
+    for job in _open_imports():
+        bucket = selectors.find_bucket(job.bucket)
+        is_wanted = Options.from_json(job.options).reads_through
+        if is_wanted and bucket is not None and job_owners.owner_of(job) == bucket.owner:
+            by_incarnation[bucket.incarnation] = job
+    return by_incarnation
 
 
 _open_imports = prepared(CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=OPEN_STATES))
@@ -84,7 +91,7 @@ def seek(
         SourceUnavailable: The source does not answer.
         Rs3gwError: The object cannot be stored.
     """
-    job = _imports.get().get(bucket.name)
+    job = _imports.get().get(bucket.incarnation)
     if job is None or problem_of(key) or (held and version_id):
         return held
     if job.options.get("is_exact"):
@@ -148,7 +155,7 @@ def fetch(bucket: Bucket, entry: Entry) -> Entry:
 
     A large object stays at the source, and so does one whose older versions must be imported first.
     """
-    job = _imports.get().get(bucket.name)
+    job = _imports.get().get(bucket.incarnation)
     has_versions = job is None or Options.from_json(job.options).has_versions
     if has_versions or entry.size_bytes > WHOLE_BYTES_MAX:
         return entry
@@ -165,7 +172,7 @@ def is_at_source(entry: Entry) -> bool:
 
 def open_at_source(bucket: Bucket, entry: Entry, start: int, length: int) -> Iterator[bytes]:
     """Stream a range from the source; raise `SourceUnavailable` if it fails or has changed."""
-    job = _imports.get().get(bucket.name)
+    job = _imports.get().get(bucket.incarnation)
     if job is None:
         raise SourceUnavailable
     with _connected(job) as source:

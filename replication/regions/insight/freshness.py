@@ -101,7 +101,7 @@ def _ask(region: str) -> None:
 
 def _own_lags(region: str) -> list[RuleLag]:
     """Return for each rule to a region how long its oldest change has waited on this node."""
-    rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
+    rules = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
     rules = rules.select_related("region")
     if not rules:
         return []

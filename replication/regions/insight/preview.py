@@ -98,7 +98,7 @@ def try_key(rule: Rule, key: str, tags: Mapping[str, str]) -> Trial:
 
 def _rivals(rule: Rule) -> list[Rule]:
     """Return the other saved rules from the same bucket to the same region."""
-    others = BucketReplicationConfig.objects.filter(bucket=rule.bucket, region__name=rule.region)
+    others = BucketReplicationConfig.in_effect.filter(bucket=rule.bucket, region__name=rule.region)
     return [row.to_rule() for row in others.exclude(name=rule.name).select_related("region")]
 
 
@@ -141,7 +141,9 @@ def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
 def leaving(edited: Rule, *, seconds_max: float | None = None) -> Leaving:
     """Return the objects that the saved rule has copied and that no rule selects after the edit."""
     result = Leaving()
-    row = BucketReplicationConfig.objects.filter(name=edited.name).select_related("region").first()
+    row = (
+        BucketReplicationConfig.in_effect.filter(name=edited.name).select_related("region").first()
+    )
     former = edited if row is None else row.to_rule()
     bucket = selectors.find_bucket(former.bucket)
     if bucket is None or not may_leave(former, edited):

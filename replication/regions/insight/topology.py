@@ -57,7 +57,7 @@ def edge_of(rule: Rule) -> Edge:
 
 
 def own_edges() -> list[Edge]:
-    rules = BucketReplicationConfig.objects.filter(is_enabled=True).select_related("region")
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True).select_related("region")
     return [edge_of(row.to_rule()) for row in rules]
 
 

@@ -30,7 +30,7 @@ MEMBER_PATH = "/_cluster/read/offered"
 
 def made_to(region: str) -> list[str]:
     """Return the buckets of a region that may read through to this one."""
-    rules = BucketReplicationConfig.objects.filter(
+    rules = BucketReplicationConfig.in_effect.filter(
         region__name=region, is_enabled=True, read_through=True
     )
     return sorted({rule.destination_bucket or rule.bucket for rule in rules})

@@ -61,7 +61,7 @@ def _offered(
     region: str, question: Question, *, asks_members: bool
 ) -> Iterator[tuple[Rule, Entry, ReplicationEvent]]:
     """Yield each object that a rule would copy to the requested key, with its rule and event."""
-    rows = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
+    rows = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
     name, local = str(question["bucket"]), settings.RS3GW_REGION
     rows = rows.filter(destination_bucket=name) | rows.filter(destination_bucket="", bucket=name)
     ranked = by_rank(row.to_rule() for row in rows.select_related("region"))

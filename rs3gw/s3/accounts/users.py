@@ -14,6 +14,7 @@ from django.db.models import Count, Max, Q
 from cluster import selectors as cluster
 from replication.log import register_writes, registers
 from replication.models import Register
+from replication.regions import rule_owners
 from replication.regions.grants import records as grants
 from rs3gw.common import cache, clock, ids, shared_state
 from rs3gw.common.errors import Rs3gwError
@@ -278,6 +279,7 @@ def apply_user(name: str, value: registers.Value) -> None:
     else:
         created_at = clock.from_ms(number(value, "created_at_ms"))
         user, _ = S3User.objects.get_or_create(user_id=name, defaults={"created_at": created_at})
+        rule_owners.on_account_saved(name)
         user.created_at = created_at
         user.account_id = account_in(value) or name
         user.display_name = str(value["display_name"])

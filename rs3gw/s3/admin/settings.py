@@ -123,7 +123,7 @@ def show(request: HttpRequest) -> HttpResponse:
         "quotas": quotas.usage_of(bucket),
         "is_public": setting_summaries.is_open_to_all(bucket),
         "due": preview(bucket, rules_of(bucket)) if "due" in request.GET else None,
-        "rules": BucketReplicationConfig.objects.filter(bucket=bucket.name),
+        "rules": BucketReplicationConfig.in_effect.filter(bucket=bucket.name),
         "write_mode": str(consistency.write_mode(bucket)),
     }
     return respond(request, "s3/settings.html", context)

@@ -1,0 +1,106 @@
+"""Looks up whose bucket a name stood for; `replication.log.core.bucket_owners` decides."""
+
+from collections.abc import Iterable
+
+from django.db.models import Q, QuerySet
+
+from replication.core.events import ReplicationEvent
+from replication.core.rules import Rule
+from replication.log import registers
+from replication.log.core import bucket_owners as core
+from replication.log.core.bucket_names import conflict_name
+from replication.log.core.bucket_owners import BucketStatus, Tenure
+from replication.models import BucketReplicationConfig, CopyJob, Register
+from rs3gw.common import hlc
+from rs3gw.common.cache import cached
+from rs3gw.storage import selectors
+from rs3gw.storage.models import Bucket, BucketState
+
+ACCOUNT_SCOPE = "s3_user"
+# This account cannot be deleted, and each node creates its own record of it.
+_ROOT = "root"
+
+
+def owner_at(name: str, at_ms: int, account: str = "") -> str:
+    """Return the owner of the bucket that had a name at a time, or was the next; "" for none."""
+    generations = _generations(name)
+    if not account:
+        # A bucket that lost its name to an earlier one never had it.
+        renamed = Q(state=BucketState.RENAMED) | Q(alias_of__state=BucketState.RENAMED)
+        generations = generations.exclude(renamed)
+    return core.owner_at(map(_tenure, generations), at_ms, account)
+
+
+def owner_of_register(scope: str, register: str, bucket_name: str) -> str:
+    """Return the owner of the bucket for which a register was last written."""
+    return owner_at(bucket_name, hlc.physical_ms(registers.hlc_of(scope, register)))
+
+
+def present_owner(name: str) -> str | None:
+    """Return the owner of the bucket that has a name now; None if there is none."""
+    bucket = selectors.find_bucket(name)
+    return None if bucket is None else bucket.owner
+
+
+def status_of(name: str, owner: str) -> BucketStatus:
+    """Return what has become of an owner's bucket."""
+    return core.status_of(owner, present_owner(name))
+
+
+@cached
+def owner_of_incarnation(incarnation: str) -> str | None:
+    """Return the owner of a bucket, even of a deleted one; None if it is unknown."""
+    generation = selectors.find_generation(incarnation) if incarnation else None
+    if generation is None or not generation.create_seq:
+        return None
+    if generation.delete_hlc is None:
+        return generation.owner
+    return core.owner_of(_tenure(generation), map(_tenure, _generations(generation.name)))
+
+
+def rules_for(event: ReplicationEvent, rules: Iterable[Rule]) -> list[Rule]:
+    """Return the rules that were made for the bucket of an event in the log.
+
+    Its name may have passed to another account since the event was written.
+    """
+    named = [rule for rule in rules if rule.bucket == event.bucket]
+    owner = owner_of_incarnation(event.bucket_incarnation) if named else None
+    if owner is None:
+        return []
+    return [rule for rule in named if owner == (rule.owner or present_owner(rule.bucket))]
+
+
+def is_referred_to(name: str) -> bool:
+    """Return whether anything is set up for a name; then its deleted buckets must stay known."""
+    registers_of_name = Register.objects.filter(
+        Q(scope="write-hold", name=name)
+        | Q(scope="bandwidth", name=f"bucket/{name}")
+        | Q(scope="main-site", name__endswith=f"/{name}"),
+        is_deleted=False,
+    )
+    return (
+        BucketReplicationConfig.objects.filter(bucket=name).exists()
+        or CopyJob.objects.filter(bucket=name, finished_at=None).exists()
+        or registers_of_name.exists()
+    )
+
+
+def _generations(name: str) -> QuerySet[Bucket]:
+    named = Q(name=name) | Q(state=BucketState.RENAMED, name__startswith=conflict_name(name, ""))
+    return Bucket.objects.filter(named, create_seq__gt=0).order_by()
+
+
+def _tenure(generation: Bucket) -> Tenure:
+    # A bucket outlives its deletion if it holds objects that the delete had not seen.
+    deleted_hlc = None if generation.state == BucketState.DELETE_CONFLICT else generation.delete_hlc
+    return Tenure(
+        account=generation.owner,
+        created_ms=hlc.physical_ms(generation.create_hlc),
+        deleted_ms=None if deleted_hlc is None else hlc.physical_ms(deleted_hlc),
+        account_created_ms=0 if deleted_hlc is None else _account_created_ms(generation.owner),
+    )
+
+
+def _account_created_ms(account: str) -> int:
+    value = None if account == _ROOT else registers.read(ACCOUNT_SCOPE, account)
+    return int(str((value or {}).get("created_at_ms", 0)))

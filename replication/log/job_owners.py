@@ -1,0 +1,41 @@
+"""Tells whether a job still has its bucket: that of the owner at the job's start."""
+
+from django.conf import settings
+
+from replication.log import bucket_owners, registers
+from replication.log.core.bucket_owners import BucketStatus, describe
+from replication.models import CopyJob, CopyKind
+from rs3gw.common import hlc
+from rs3gw.storage.models import Bucket
+
+JOB_SCOPE = "job"
+UNKNOWN_OWNER = "an earlier owner"
+
+
+def owner_of(job: CopyJob) -> str:
+    """Return the owner of the bucket that a job was started for; "" if it had none."""
+    order = registers.read(JOB_SCOPE, job.name) or {}
+    started_ms = round(job.started_at.timestamp() * 1000)
+    if job.kind == CopyKind.IMPORT and "owner" not in order:
+        # An earlier release recorded no owner, and may have forgotten the deleted bucket.
+        latest_ms = started_ms + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000)
+        if not Bucket.objects.filter(name=job.bucket, create_hlc__lt=hlc.pack(latest_ms)).exists():
+            return UNKNOWN_OWNER
+    return bucket_owners.owner_at(job.bucket, started_ms, str(order.get("owner", "")))
+
+
+def bucket_status(job: CopyJob) -> BucketStatus:
+    """Return what has become of a job's bucket; a job for all buckets loses none."""
+    if not job.bucket:
+        return BucketStatus.PRESENT
+    return bucket_owners.status_of(job.bucket, owner_of(job))
+
+
+def is_of_former_owner(job: CopyJob) -> bool:
+    return bucket_status(job) is BucketStatus.OTHER_OWNER
+
+
+def loss_of(job: CopyJob) -> str:
+    """Return a sentence if a job has lost its bucket, else ""."""
+    status = bucket_status(job)
+    return describe(status, job.bucket, owner_of(job)) if status.is_lost else ""

@@ -1,0 +1,102 @@
+"""Keeps the owner in each rule's row: the account whose bucket the rule was made for.
+
+The register records the account and a time. It has no account if the rule was made before its
+bucket, and neither if an earlier release saved it. So the owner also depends on the buckets and
+accounts that this node knows, and is computed again when they change.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from django.apps.registry import Apps
+from django.db.models import QuerySet
+
+from replication.log import bucket_owners, bucket_state, registers
+from replication.log.core.bucket_owners import account_of
+from replication.models import BucketReplicationConfig, RegisterRevision
+from replication.regions.core.shared_settings import Share, register_of
+from rs3gw.storage.models import Bucket
+
+Value = Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Binding:
+    """When a rule was given its bucket, and the account that owned it; "" if unknown."""
+
+    account: str
+    since_ms: int
+
+    def to_json(self) -> dict[str, object]:
+        return {"owner": self.account, "owner_since_ms": self.since_ms}
+
+
+def binding_in(name: str, home: str, value: Value) -> Binding:
+    """Return the binding in a value of a rule's register."""
+    if "owner_since_ms" not in value:
+        value = _last_with_binding(name, home, value) or value
+    since_ms = value.get("owner_since_ms") or value.get("places_since_ms")
+    return Binding(str(value.get("owner", "")), int(since_ms or value.get("created_ms", 0)))
+
+
+def _last_with_binding(name: str, home: str, value: Value) -> Value | None:
+    """Return the revision that a node of an earlier release has saved again without its binding."""
+    scope, register = register_of(Share.RULES, name, home)
+    revisions = RegisterRevision.objects.filter(register__scope=scope, register__name=register)
+    for earlier in revisions.order_by("-hlc").values_list("value", flat=True):
+        is_same = earlier and all(earlier.get(f) == value.get(f) for f in ("bucket", "created_ms"))
+        if is_same and "owner_since_ms" in earlier:
+            return dict(earlier)
+    return None
+
+
+def owner_in(name: str, home: str, value: Value) -> str:
+    """Return the owner of a rule, given a value of its register; "" until it has a bucket."""
+    binding = binding_in(name, home, value)
+    return bucket_owners.owner_at(str(value["bucket"]), binding.since_ms, binding.account)
+
+
+def binding_to_save(stored: BucketReplicationConfig | None, bucket: str, now_ms: int) -> Binding:
+    """Return the binding of a rule that is saved; only another bucket gives it a new one."""
+    if stored is None or stored.bucket != bucket:
+        return Binding(bucket_owners.present_owner(bucket) or "", now_ms)
+    value = registers.read(*register_of(Share.RULES, stored.name, stored.home)) or {}
+    binding = binding_in(stored.name, stored.home, value)
+    return Binding(binding.account or account_of(stored.owner), binding.since_ms)
+
+
+def update(rules: QuerySet[BucketReplicationConfig]) -> None:
+    """Compute the owners of these rules again."""
+    for name, home, stored_owner in rules.values_list("name", "home", "owner"):
+        value = registers.read(*register_of(Share.RULES, name, home))
+        if value is not None and (owner := owner_in(name, home, value)) != stored_owner:
+            BucketReplicationConfig.objects.filter(name=name).update(owner=owner)
+
+
+def on_bucket_saved(instance: Bucket, **_: object) -> None:
+    """Follow the creation or deletion of a bucket."""
+    update(BucketReplicationConfig.objects.filter(bucket=bucket_state.base_name(instance)))
+
+
+def on_account_saved(account: str) -> None:
+    """Keep the rules of an earlier account of this name from the new one."""
+    update(BucketReplicationConfig.objects.filter(owner=account))
+
+
+def after_migration(apps: Apps | None = None, **_: object) -> None:
+    """Give the rules that an earlier release has stored their owners."""
+    if apps is not None and _has_all_fields(apps):
+        update(BucketReplicationConfig.objects.all())
+
+
+def _has_all_fields(apps: Apps) -> bool:
+    """Return whether the tables are those of this release: `migrate` may stop at earlier ones."""
+    for model in (BucketReplicationConfig, Bucket):
+        try:
+            migrated = apps.get_model(model._meta.label)
+        except LookupError:
+            return False
+        if len(migrated._meta.fields) < len(model._meta.fields):
+            return False
+    return True
