@@ -5,6 +5,7 @@ from django.urls import path
 from replication.log import peer_views as log
 from replication.regions import peer_views as regions
 from replication.regions.failover import peer_views as failover
+from replication.regions.gate import permission
 from replication.regions.insight import freshness
 from replication.regions.serving import allowed_buckets, source
 from replication.repair import peer_views as repair
@@ -21,6 +22,7 @@ urlpatterns = [
     path("digest", repair.digest),
     path("written", repair.written),
     path("copies", regions.copies),
+    path("permission", permission.answer),
     path("key", repair.key),
     path("claim", repair.claim),
     path("strategy", regions.strategy),

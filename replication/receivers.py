@@ -23,14 +23,13 @@ from replication.log import (
 from replication.log.direct_push import pusher
 from replication.log.peer_views import PAIR_PREFIX
 from replication.regions import (
-    delete_guard,
     pairing_keys,
     replication_status,
     routing,
     rule_owners,
-    secrets_between_regions,
 )
 from replication.regions.copying.worker import resync
+from replication.regions.gate.batches import Gate
 from replication.regions.pairing import INVITE_SCOPE, invite_secrets
 from replication.repair import eviction, index_repair, read_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparisons, gaps
@@ -50,9 +49,7 @@ def connect() -> None:
             region_route=routing.region_route,
             copy_again=partial(resync, author=""),
             accepted_secrets=pairing_keys.accepted_secrets,
-            opened=secrets_between_regions.from_region,
-            refusal=pairing_keys.refusal,
-            screen_deletes=delete_guard.screen,
+            gate=Gate,
         )
     )
     applier.on_damaged_rows.append(index_repair.repair_rows)

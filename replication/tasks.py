@@ -11,6 +11,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from replication.log import (
+    bucket_state,
     drain,
     lanes,
     large_transfers,
@@ -125,7 +126,8 @@ def send_canaries(**_: object) -> None:
 
 @shared_task(time_limit=600)
 def forget(**_: object) -> None:
-    """Remove tombstones that are no longer needed."""
+    """Remove tombstones that are no longer needed, and give hidden buckets their names back."""
+    bucket_state.restore_displaced_buckets()
     garbage_collection.forget_tombstones()
 
 

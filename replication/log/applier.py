@@ -2,7 +2,7 @@
 
 The events of a batch and the record that they were applied are committed in one transaction. So a
 batch that arrives again, in part or in another order, changes nothing. An event that cannot be
-applied does not stop the others.
+applied does not stop the others. Events of other regions pass a `Gate` first.
 """
 
 import json
@@ -19,7 +19,6 @@ from replication.core.failures import Cause, reason_text
 from replication.core.own_region import why_it_stays
 from replication.log import (
     bodies,
-    bucket_history,
     bucket_state,
     entries,
     event_log,
@@ -30,10 +29,11 @@ from replication.log import (
 from replication.log.bucket_state import Places
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.envelope import Batch, ItemResult
+from replication.log.core.lanes import DELIVERED_CODES
 from replication.log.doorbell import doorbell
 from replication.log.notification_hooks import NOTIFY
+from replication.log.region_hooks import Gate
 from rs3gw.common import clock, database, hlc
-from rs3gw.common.errors import SealError
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import attributes, clock_shards, commit, rows, versions
 from rs3gw.storage.attributes import VersionDot
@@ -93,14 +93,16 @@ class _BatchState:
     """What is known of a batch while its events are applied.
 
     Attributes:
+        gate: None for a batch of a member.
         newer: For events that readers do not see: what they see instead, by dot.
         logged: Dots of events from another region that this node's log has already.
         written: Dots of events that were written together, before the others.
         sent_through: The numbers up to which a node of another region has sent all its changes.
     """
 
-    def __init__(self, batch: Batch, sender: Sender) -> None:
+    def __init__(self, batch: Batch, sender: Sender, gate: Gate | None) -> None:
         self.batch = batch
+        self.gate = gate
         self.sender = sender
         self.is_member = sender.is_member()
         self.newer: dict[Dot, Newer] = {}
@@ -110,16 +112,23 @@ class _BatchState:
         self.sent_through = {} if self.is_member else batch.through
 
 
-def apply_batch(batch: Batch, sender: Sender) -> list[ItemResult]:
-    """Apply a batch and return the result of each of its events, in their order."""
-    accepted, results = _screen(batch, sender)
+def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> list[ItemResult]:
+    """Apply a batch and return the result of each of its events, in their order.
+
+    Args:
+        is_admitted: Whether the gate has admitted these events before, and held them back.
+    """
+    gate = None if sender.is_member() else region_hooks.known().gate(batch, sender.region)
+    accepted, results = (list(batch.events), {}) if is_admitted else _screen(batch, gate)
     try:
-        applied, shards = commit.run(lambda: _apply_all(accepted, _BatchState(batch, sender)))
+        applied, shards = commit.run(lambda: _apply_all(accepted, _BatchState(batch, sender, gate)))
     except _ApplyError:
         # This is rare, so only now does each event get a savepoint of its own.
         applied, shards = commit.run(
-            lambda: _apply_all(accepted, _BatchState(batch, sender), has_savepoints=True)
+            lambda: _apply_all(accepted, _BatchState(batch, sender, gate), has_savepoints=True)
         )
+    if gate is not None:
+        gate.record_refusals()
     # A lane back to the sender only skips these events, which can wait for the sweep.
     if shards and database.fetch_one(_OTHER_LANE, (sender.region,)):
         for shard in shards:
@@ -127,7 +136,7 @@ def apply_batch(batch: Batch, sender: Sender) -> list[ItemResult]:
     has_retries = False
     for result in applied:
         results[result.actor, result.seq] = result
-        has_retries |= result.code == "retry"
+        has_retries |= result.code == "retry" and not result.reason.startswith(Cause.LOCKED)
     if has_retries:
         for repair in on_damaged_rows:
             repair()
@@ -143,38 +152,35 @@ def _result(
     return ItemResult(actor=event.actor, seq=event.seq, code=code, reason=reason, newer=newer)
 
 
-def _screen(batch: Batch, sender: Sender) -> tuple[list[ReplicationEvent], dict[Dot, ItemResult]]:
+def _screen(
+    batch: Batch, gate: Gate | None
+) -> tuple[list[ReplicationEvent], dict[Dot, ItemResult]]:
     """Return the events that can be applied now, and the results of the others.
 
     This needs no lock, so it happens before the transaction.
     """
     accepted: list[ReplicationEvent] = []
     refused: dict[Dot, ItemResult] = {}
-    is_member, regions = sender.is_member(), region_hooks.known()
-    secrets = () if is_member else regions.accepted_secrets(sender.region)
     newest_hlc = hlc.pack(clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
-    for event in batch.events:
-        result = _refused_register(event, sender) if event.kind in REGISTER_KINDS else None
-        if not is_member and event.origin_region == settings.RS3GW_REGION:
-            result = result or _result(event, "parked", reason_text(Cause.WRONG_ORIGIN))
+    for arrived in batch.events:
+        result = _refused_register(arrived) if arrived.kind in REGISTER_KINDS else None
+        event = arrived if result or gate is None else gate.admit(arrived)
+        if isinstance(event, ItemResult):
+            refused[event.actor, event.seq] = event
+            continue
         if event.hlc > newest_hlc or PLACED in event.payload:
             result = result or _refused_clock(event)
         if event.kind == EventKind.PUT_OBJECT:
-            result = result or _refused_bodies(event, batch, is_member=is_member)
-        try:
-            if result is None:
-                accepted.append(event if is_member else regions.opened(event, secrets))
-        except SealError as error:
-            result = _result(event, "parked", reason_text(Cause.SEALED, error.message))
-        if result is not None:
+            result = result or _refused_bodies(event, batch, is_member=gate is None)
+        if result is None:
+            accepted.append(event)
+        else:
             refused[event.actor, event.seq] = result
-    if not is_member:
-        accepted, against_history = bucket_history.screen(accepted)
-        refused |= against_history
-        accepted, held_deletes = regions.screen_deletes(accepted, sender.region)
-        for event in held_deletes:
+    if gate is not None:
+        accepted, held_deletes = gate.hold_deletes(accepted)
+        for held in held_deletes:
             # This delete waits for a decision here; the sender has delivered it.
-            refused[event.actor, event.seq] = _result(event, "applied", "held for a decision")
+            refused[held.actor, held.seq] = _result(held, "applied", "held for a decision")
     return accepted, refused
 
 
@@ -187,15 +193,12 @@ def _refused_clock(event: ReplicationEvent) -> ItemResult | None:
     return _result(event, "parked", reason_text(Cause.CLOCK_SKEW, message))
 
 
-def _refused_register(event: ReplicationEvent, sender: Sender) -> ItemResult | None:
+def _refused_register(event: ReplicationEvent) -> ItemResult | None:
     scope = str(event.payload.get("scope", ""))
-    if not registers.is_defined(scope):
-        message = f"the destination does not support settings of kind {scope!r}"
-        return _result(event, "parked", reason_text(Cause.NEEDS_UPGRADE, message))
-    if sender.is_member():
+    if registers.is_defined(scope):
         return None
-    code, reason = region_hooks.known().refusal(event, sender.region)
-    return _result(event, code, reason_text(Cause.NOT_SHARED, reason)) if code else None
+    message = f"the destination does not support settings of kind {scope!r}"
+    return _result(event, "parked", reason_text(Cause.NEEDS_UPGRADE, message))
 
 
 def _refused_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> ItemResult | None:
@@ -256,21 +259,36 @@ def _apply_all(
             continue
         try:
             with transaction.atomic() if has_savepoints else nullcontext():
-                code, shard = _apply(event, state)
+                result, shard = _apply_unless_protected(event, state)
         except Exception as error:
             if not has_savepoints:
                 raise _ApplyError from error
             results.append(_failure(event, error))
             continue
-        if not is_copy:
+        if not is_copy and result.code in DELIVERED_CODES:
             new[event.actor].add(event.seq)
-        results.append(_result(event, code, newer=state.newer.get((event.actor, event.seq))))
+        results.append(result)
         if shard is not None:
             shards.add(shard)
     _save_ranges(ranges, new, regions)
     for actor, seq in state.sent_through.items():
         database.execute(_NOTE_SETTLED, (seq, actor, seq))
     return results, shards
+
+
+def _apply_unless_protected(
+    event: ReplicationEvent, state: _BatchState
+) -> tuple[ItemResult, int | None]:
+    """Apply an event, unless the gate refuses it for the versions that its key holds here."""
+    dot = event.actor, event.seq
+    is_checked = event.kind in entries.KEY_KINDS and dot not in state.written
+    if state.gate is not None and is_checked and (place := state.places.find(event)):
+        checked = state.gate.protect(event, place.bucket)
+        if isinstance(checked, ItemResult):
+            return checked, None
+        event = checked
+    code, shard = _apply(event, state)
+    return _result(event, code, newer=state.newer.get(dot)), shard
 
 
 def _write_together(

@@ -8,8 +8,10 @@ with the same buckets. `create_seq` is 0 while only the delete of a generation h
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from uuid import UUID
 
+from django.conf import settings
 from django.db.models import F, Q
 
 from cluster import selectors as cluster_selectors
@@ -25,9 +27,9 @@ from replication.log.core.bucket_names import (
 )
 from replication.models import AppliedActor
 from rs3gw.common import clock, hlc
-from rs3gw.common.database import fetch_one
+from rs3gw.common.database import fetch_all, fetch_one
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import buckets
+from rs3gw.storage import buckets, commit
 from rs3gw.storage import selectors as storage_selectors
 from rs3gw.storage.core.objects import NULL_VERSION
 from rs3gw.storage.core.siblings import Stamp
@@ -36,6 +38,11 @@ from rs3gw.storage.models import Bucket, BucketState, ObjectState, ObjectVersion
 _HAS_EARLIER = (
     "SELECT 1 FROM storage_bucket b JOIN storage_bucket earlier "
     "ON earlier.name = b.name AND earlier.delete_hlc < b.create_hlc WHERE b.incarnation = %s"
+)
+_HAS_ALIAS = "SELECT 1 FROM storage_bucket WHERE alias_of_id = %s"
+_OTHER_INCARNATIONS = (
+    "SELECT other.incarnation FROM storage_bucket b JOIN storage_bucket other "
+    "ON other.name = b.name AND other.owner = b.owner AND other.id <> b.id WHERE b.incarnation = %s"
 )
 _UNKNOWN = Stamp(0, 0, 0)
 SHARD_MASK = 0xFF
@@ -170,9 +177,9 @@ def seen_of_earlier_buckets(incarnation: str) -> VectorClock:
     return VectorClock({actor: seq for actor, seq in seen.items() if actor not in others})
 
 
-def _seen_by_deletes(generations: Iterable[Bucket]) -> VectorClock:
+def _seen_by_deletes(rows: Iterable[Bucket]) -> VectorClock:
     seen = VectorClock()
-    for generation in generations:
+    for generation in rows:
         seen = seen.merge(VectorClock.from_json(generation.delete_context))
     return seen
 
@@ -213,10 +220,33 @@ class Places:
         self._known.clear()
 
 
+def generations(bucket: Bucket) -> list[Bucket]:
+    """Return all generations of a bucket, deleted ones too."""
+    # Each batch from another region asks, and most buckets have one generation.
+    if fetch_one(_HAS_ALIAS, (bucket.pk,)) is None:
+        return [bucket]
+    return list(Bucket.objects.filter(Q(pk=bucket.pk) | Q(alias_of=bucket)))
+
+
 def undeleted_generations(bucket: Bucket) -> list[Bucket]:
     """Return the generations of a bucket that were not deleted; their settings are the bucket's."""
-    generations = Bucket.objects.filter(Q(pk=bucket.pk) | Q(alias_of=bucket))
-    return [generation for generation in generations if generation.delete_hlc is None] or [bucket]
+    found = Bucket.objects.filter(Q(pk=bucket.pk) | Q(alias_of=bucket))
+    return [generation for generation in found if generation.delete_hlc is None] or [bucket]
+
+
+def other_incarnations(incarnation: str) -> list[str]:
+    """Return the other incarnations of a bucket's name and owner, deleted ones too."""
+    found = fetch_all(_OTHER_INCARNATIONS, (UUID(incarnation).hex,))
+    return sorted(str(UUID(str(one))) for (one,) in found)
+
+
+def restore_displaced_buckets() -> None:
+    """Give buckets their names back that an earlier release gave to copies from other regions."""
+    own = settings.RS3GW_REGION
+    for hidden in Bucket.objects.filter(state=BucketState.RENAMED, region=own):
+        holder = storage_selectors.find_bucket(base_name(hidden))
+        if holder is not None and all(one.region != own for one in generations(holder)):
+            commit.run(partial(settle, holder.name))
 
 
 def served_since_hlc(bucket: Bucket) -> int:
@@ -231,10 +261,10 @@ def settle(name: str) -> None:
     """Compute the rows of a name from all that is known of it."""
     similar = Bucket.objects.filter(Q(name=name) | Q(name__startswith=conflict_name(name, "")))
     rows = {str(row.incarnation): row for row in similar if base_name(row) == name}
-    generations = [_generation(row, name) for row in rows.values()]
-    with_objects = [(name, one.owner) for one in families(generations, ()) if _gather(one, rows)]
+    known = [_generation(row, name) for row in rows.values()]
+    with_objects = [(name, one.owner) for one in families(known, ()) if _gather(one, rows)]
     # Rows that lose the name go first: two rows must never be served under one name.
-    for family in sorted(families(generations, with_objects), key=lambda f: f.standing in _SERVED):
+    for family in sorted(families(known, with_objects), key=lambda f: f.standing in _SERVED):
         _write_family(family, rows, name)
 
 
@@ -290,6 +320,7 @@ def _generation(row: Bucket, name: str) -> BucketGeneration:
         created=stamp if row.create_seq else None,
         deleted_hlc=row.delete_hlc or 0,
         delete_seen=VectorClock.from_json(row.delete_context),
+        is_copy=row.region != settings.RS3GW_REGION,
     )
 
 

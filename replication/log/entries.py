@@ -104,6 +104,12 @@ def _changes(attributes: Iterable[Attribute]) -> dict[str, object]:
     return {"changes": found} if found else {}
 
 
+def with_changes(event: ReplicationEvent, changes: Iterable[Attribute]) -> ReplicationEvent:
+    """Return the event of an entry with these changed attributes instead of its own."""
+    payload = {name: value for name, value in event.payload.items() if name != "changes"}
+    return replace(event, payload=payload | _changes(changes))
+
+
 def event_changes(event: ReplicationEvent) -> list[Attribute]:
     """Return the changed attributes that the event of an entry carries."""
     changes: list[list[Any]] = event.payload.get("changes", [])

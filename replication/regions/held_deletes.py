@@ -146,8 +146,8 @@ def _apply_deletes(hold: DeleteHold, events: Sequence[ReplicationEvent]) -> None
         events=tuple(map(entries.as_copy, events)),
     )
     sender = applier.Sender(node_id=hold.node_id, region=hold.region)
-    for result in applier.apply_batch(batch, sender):
-        if result.code == "parked":
+    for result in applier.apply_batch(batch, sender, is_admitted=True):
+        if result.code in ("parked", "retry"):
             logger.error("a released delete cannot be applied: %s", result.reason)
 
 

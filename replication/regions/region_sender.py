@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from functools import cache
 
 from django.conf import settings
 
@@ -37,6 +38,7 @@ class RegionSender(PeerSender):
     ) -> None:
         super().__init__(client)
         self._secret = destination.secret
+        self._other_incarnations = cache(bucket_state.other_incarnations)
 
     def prepare(self, parcels: Sequence[Parcel]) -> Callable[[], tuple[int, list[ItemResult]]]:
         """Encode a batch, and return the function that sends it."""
@@ -56,7 +58,7 @@ class RegionSender(PeerSender):
             events,
             coding=coding,
             settled=progress.own_settled(),
-            records=_renamed_buckets(buckets, parcels),
+            records=self._renamed_buckets(buckets, parcels),
         )
 
         def deliver() -> tuple[int, list[ItemResult]]:
@@ -64,6 +66,21 @@ class RegionSender(PeerSender):
             return sent_bytes, _results(originals, outgoing, answers)
 
         return deliver
+
+    def _renamed_buckets(self, buckets: Records, parcels: Sequence[Parcel]) -> Records:
+        """Return the buckets' records under their names and incarnations at the destination."""
+        rules = {parcel.entry.event.bucket_incarnation: parcel.rule for parcel in parcels}
+        records = {}
+        for incarnation, record in buckets.items():
+            if rule := rules[incarnation]:
+                passage = core.route_of(rule, settings.RS3GW_REGION)
+                # So the receiver tells a bucket that was created again from another bucket.
+                same_as = list(map(passage.incarnation, self._other_incarnations(incarnation)))
+                there = {"name": passage.other_bucket, "same_as": same_as}
+                records[passage.incarnation(incarnation)] = {**record, **there}
+            else:
+                records[incarnation] = dict(record)
+        return records
 
     def _outgoing(self, parcel: Parcel, former: Mapping[str, VectorClock]) -> Outgoing:
         rule, original = parcel.rule, parcel.entry.event
@@ -126,16 +143,3 @@ def _with_earlier_context(
     shard = event.actor & SHARD_MASK
     same = {actor: seq for actor, seq in seen.items() if actor & SHARD_MASK == shard}
     return replace(event, context=event.context.merge(same))
-
-
-def _renamed_buckets(buckets: Records, parcels: Sequence[Parcel]) -> Records:
-    """Return the buckets' records under their names and incarnations at the destination."""
-    rules = {parcel.entry.event.bucket_incarnation: parcel.rule for parcel in parcels}
-    records = {}
-    for incarnation, record in buckets.items():
-        if rule := rules[incarnation]:
-            passage = core.route_of(rule, settings.RS3GW_REGION)
-            records[passage.incarnation(incarnation)] = {**record, "name": passage.other_bucket}
-        else:
-            records[incarnation] = dict(record)
-    return records

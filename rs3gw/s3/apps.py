@@ -22,10 +22,11 @@ class S3Config(AppConfig):
         from cluster.services import hooks
         from replication.jobs.turns import kinds
         from replication.models import CopyKind
+        from replication.regions.gate import s3_rules
         from replication.regions.grants import services as grants
         from replication.regions.importing import storing
         from replication.regions.insight import rule_draft
-        from rs3gw.s3 import quotas
+        from rs3gw.s3 import arriving_changes, quotas
         from rs3gw.s3.accounts import access_keys, last_use, policies, sessions, users
         from rs3gw.s3.objects import emptying, jobs, moving, restoring
         from rs3gw.storage import quota_usage
@@ -38,6 +39,7 @@ class S3Config(AppConfig):
         kinds[CopyKind.RESTORE] = jobs.kind(restoring.restore_objects, "restore")
         kinds[CopyKind.MOVE] = jobs.kind(moving.move_objects, "move")
         kinds[CopyKind.DELETE] = jobs.kind(moving.delete_objects, "delete-objects")
+        s3_rules.connect(arriving_changes.BucketRules())
         storing.bucket_defaults.append(_apply_defaults)
         hooks.gossip_sections[last_use.SECTION] = (last_use.for_gossip, last_use.save_from_gossip)
         grants.account_checks.append(users.require_account)

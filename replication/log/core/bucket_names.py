@@ -11,8 +11,11 @@ serve the same buckets.
   is left, the bucket stays in state `delete_conflict` until a person decides.
 - If two owners have the name at the same time, the earlier creation keeps it and the other bucket
   is renamed. "At the same time" means that neither creation follows the other's deletion.
+- A copy from another region never takes the name from a bucket of this region. It has the name
+  while no other bucket has it.
 """
 
+import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -41,6 +44,7 @@ class BucketGeneration:
         created: Stamp of the creation; None while only its delete has arrived.
         deleted_hlc: Time of the latest delete; 0 if there was none.
         delete_seen: Everything that its deletes had seen.
+        is_copy: Whether it was created in another region.
     """
 
     incarnation: str
@@ -49,6 +53,7 @@ class BucketGeneration:
     created: Stamp | None = None
     deleted_hlc: int = 0
     delete_seen: VectorClock = field(default_factory=VectorClock)
+    is_copy: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -132,8 +137,9 @@ def _first_with_name(
 ) -> set[str]:
     """Return the generations that were alone with the name when they were created."""
     kept: list[BucketGeneration] = []
-    for generation in sorted(rivals, key=_creation_order):
-        created_hlc = _creation_order(generation)[0]
+    for generation in sorted(rivals, key=lambda one: (one.is_copy, _creation_order(one))):
+        # A copy arrives long after its creation, so only today's buckets stand in its way.
+        created_hlc = math.inf if generation.is_copy else _creation_order(generation)[0]
         is_free = all(
             other.owner == generation.owner
             or (other.incarnation not in current_holders and other.deleted_hlc < created_hlc)

@@ -21,6 +21,7 @@ from replication.log import (
     transport,
 )
 from replication.regions.failover import peer_views as failover
+from replication.regions.gate import permission
 from replication.regions.peer_views import copies, shares
 from replication.regions.routing import region_route
 from rs3gw.common import identity
@@ -56,11 +57,14 @@ TABLES = (
     rows.PeerLink,
     rows.RegionPairing,
     rows.SiteReport,
+    rows.BucketOpening,
+    rows.Refusal,
 )
 VIEWS = {
     "/_cluster/events": peer_views.events,
     "/_cluster/blobs/wanted": peer_views.blobs_wanted,
     "/_cluster/copies": copies,
+    permission.PATH: permission.answer,
     "/_cluster/pair/shares": shares,
     "/_cluster/failover": failover.region,
 }

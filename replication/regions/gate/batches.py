@@ -1,0 +1,152 @@
+"""Takes a batch of another region through the gate, and records what was refused."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Any
+from uuid import UUID
+
+from django.conf import settings
+
+from replication.core.events import REGISTER_KINDS, EventKind, ReplicationEvent
+from replication.core.failures import Cause, reason_text
+from replication.core.own_region import why_it_stays
+from replication.log import entries
+from replication.log.core.envelope import Batch, ItemResult
+from replication.log.core.lanes import DELIVERED_CODES
+from replication.models import RefusalCause
+from replication.regions import delete_guard, pairing_keys, secrets_between_regions
+from replication.regions.gate import buckets, protection, rights
+from replication.regions.gate.buckets import Admitted
+from replication.regions.gate.core.admission import Refused, Source
+from replication.regions.gate.core.refusal import Refusal
+from replication.regions.refusals import services as refusals
+from rs3gw.common.errors import SealError
+from rs3gw.storage import selectors
+from rs3gw.storage.core.siblings import Dot
+from rs3gw.storage.models import Bucket
+
+# A batch from outside may have anything in the place of a record or a payload.
+_MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
+
+
+class Gate:
+    """The gate for one batch; `replication.log.region_hooks.Gate` explains its methods."""
+
+    def __init__(self, batch: Batch, region: str) -> None:
+        self._records = batch.bucket_records
+        self._region = region
+        self._secrets = pairing_keys.accepted_secrets(region)
+        self._decisions: dict[tuple[str, str, str], tuple[Source, Admitted | Refusal]] = {}
+        self._first: dict[str, Source] = {}
+        self._accounts: dict[Dot, str] = {}
+        self._refused: dict[Dot, tuple[ReplicationEvent, Refusal]] = {}
+
+    def admit(self, event: ReplicationEvent) -> ReplicationEvent | ItemResult:
+        try:
+            checked = self._check(event)
+            if isinstance(checked, Refusal):
+                return self._result(event, checked)
+            return secrets_between_regions.from_region(checked, self._secrets)
+        except SealError as error:
+            return self._result(event, Refusal("parked", Cause.SEALED, error.message))
+        except _MALFORMED as error:
+            return self._result(event, Refusal("parked", Cause.MALFORMED, repr(error)))
+
+    def hold_deletes(
+        self, events: Sequence[ReplicationEvent]
+    ) -> tuple[list[ReplicationEvent], list[ReplicationEvent]]:
+        return delete_guard.screen(events, self._region)
+
+    def protect(self, event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | ItemResult:
+        checked = protection.check(event, bucket)
+        return self._result(event, checked) if isinstance(checked, Refusal) else checked
+
+    def record_refusals(self) -> None:
+        counts: Counter[tuple[str, str, str]] = Counter()
+        examples = {}
+        for dot, (event, refusal) in self._refused.items():
+            group = event.bucket, self._accounts.get(dot, ""), refusal.cause
+            counts[group] += 1
+            examples[group] = event.key, refusal.message
+        for (bucket, account, cause), count in counts.items():
+            key, message = examples[bucket, account, cause]
+            refusals.record(
+                region=self._region,
+                bucket=bucket,
+                account=account,
+                cause=str(cause),
+                message=message,
+                key=key,
+                count=count,
+            )
+        for source, decision in self._decisions.values():
+            is_refused = (source.name, source.account, Cause.NOT_ALLOWED) in counts
+            if isinstance(decision, Admitted) and not is_refused:
+                refusals.clear(region=self._region, bucket=source.name, account=source.account)
+
+    def _check(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
+        if event.kind in REGISTER_KINDS:
+            code, reason = pairing_keys.refusal(event, self._region)
+            if code:
+                return Refusal(code, Cause.NOT_SHARED, reason)
+        if event.origin_region == settings.RS3GW_REGION:
+            return Refusal("parked", Cause.WRONG_ORIGIN)
+        if event.kind in REGISTER_KINDS:
+            return event
+        if why_it_stays(event.kind, event.payload):
+            return Refusal("superseded")
+        decision = self._decide(event)
+        if isinstance(decision, Refusal):
+            return decision
+        checked = rights.check(event, decision)
+        bucket = decision.bucket
+        is_delete = event.kind in entries.TOMBSTONE_KINDS
+        if is_delete and bucket and bucket.history and not isinstance(checked, Refusal):
+            # `protect` checks this again, but the delete guard is not to count such deletes.
+            refusal = protection.refused_replacement(checked, bucket)
+            if refusal is not None and refusal.code == "superseded":
+                return refusal
+        return checked
+
+    def _decide(self, event: ReplicationEvent) -> Admitted | Refusal:
+        """Decide about the bucket of an event, once for each bucket of the batch."""
+        created_by = event.payload.get("owner") if event.kind == EventKind.CREATE_BUCKET else ""
+        cache_key = event.bucket, event.bucket_incarnation, str(created_by)
+        if cache_key not in self._decisions:
+            source = self._source_of(event)
+            if source is None:
+                return Refusal("stale_bucket")
+            self._decisions[cache_key] = source, self._admit(source)
+        source, decision = self._decisions[cache_key]
+        self._accounts[event.actor, event.seq] = source.account
+        return decision
+
+    def _admit(self, source: Source) -> Admitted | Refusal:
+        decision = buckets.admit(self._region, source, self._first.get(source.name))
+        if isinstance(decision, Refused):
+            return Refusal("parked", Cause.NOT_ALLOWED, decision.reason)
+        self._first.setdefault(source.name, source)
+        return decision
+
+    def _source_of(self, event: ReplicationEvent) -> Source | None:
+        """Return what the batch says of an event's bucket; None if that is unknown."""
+        incarnation = str(UUID(event.bucket_incarnation))
+        record: Mapping[str, Any] | None = self._records.get(event.bucket_incarnation)
+        if event.kind == EventKind.CREATE_BUCKET:
+            created = {"owner": "root", "region": event.origin_region, **event.payload}
+            record = {**(record or {}), **created, "name": event.bucket}
+        elif record is None:
+            known = selectors.find_generation(incarnation)
+            if known is None or not known.create_seq:
+                return None
+            record = {"name": event.bucket, "owner": known.owner, "region": known.region}
+        if record["name"] != event.bucket:
+            raise ValueError("the change and its bucket have different names")
+        return Source.from_record(incarnation, record)
+
+    def _result(self, event: ReplicationEvent, refusal: Refusal) -> ItemResult:
+        if refusal.cause in RefusalCause.values:
+            self._refused[event.actor, event.seq] = event, refusal
+        is_kept = refusal.code not in DELIVERED_CODES
+        reason = reason_text(Cause(refusal.cause), refusal.message) if is_kept else ""
+        return ItemResult(actor=event.actor, seq=event.seq, code=refusal.code, reason=reason)

@@ -1,0 +1,111 @@
+"""Finds the bucket into which the changes of another region's bucket go."""
+
+from dataclasses import dataclass
+
+from django.conf import settings
+
+from replication.log import bucket_state
+from replication.models import ReplicationRegion
+from replication.regions.gate import s3_rules
+from replication.regions.gate.core import admission as core
+from replication.regions.gate.core.admission import Holder, Refused, Source, Way
+from replication.regions.openings import services as openings
+from rs3gw.common.cache import cached
+from rs3gw.storage import selectors
+from rs3gw.storage.models import Bucket
+
+
+@dataclass(frozen=True, slots=True)
+class Admitted:
+    """A source whose changes may reach a bucket here.
+
+    Attributes:
+        bucket: None if the name is free, so that the batch makes a copy.
+        incarnation: What the changes name here.
+        is_copy: Whether that bucket is a copy of the source. Any other bucket was here before.
+    """
+
+    source: Source
+    way: Way
+    bucket: Bucket | None
+    incarnation: str
+    is_copy: bool
+
+
+def admit(region: str, source: Source, first: Source | None = None) -> Admitted | Refused:
+    """Decide about the changes that a paired region sends for one of its buckets.
+
+    Args:
+        first: A bucket that the same batch has admitted before, and that gets the name if it is
+            free.
+    """
+    bucket = selectors.find_bucket(source.name)
+    is_known = bucket is not None and str(bucket.incarnation) == source.incarnation
+    if not is_known and (known := selectors.find_generation(source.incarnation)):
+        is_known = known.create_seq > 0
+        is_same = bucket_state.base_name(known) == source.name and known.owner == source.account
+        if is_known and not is_same:
+            return Refused("the source bucket is known there by another name or owner")
+    holder, holder_incarnation = None, ""
+    if bucket is not None:
+        holder, holder_incarnation = (
+            _holder(bucket, region, source.account),
+            str(bucket.incarnation),
+        )
+    elif first is not None:
+        holder, holder_incarnation = Holder.copy_of(first), first.incarnation
+    way = core.admit(
+        source,
+        holder,
+        sender=region,
+        has_same_accounts=_has_same_accounts(region),
+        is_known=is_known,
+    )
+    if isinstance(way, Refused):
+        return way
+    homes = {source.home_region} if holder is None else holder.home_regions
+    is_copy = way is Way.SAME_BUCKET and settings.RS3GW_REGION not in homes
+    incarnation = source.incarnation if way is Way.SAME_BUCKET else holder_incarnation
+    return Admitted(source, way, bucket, incarnation, is_copy)
+
+
+def destination(region: str, name: str, incarnation: str, account: str = "") -> Bucket | None:
+    """Return the bucket here into which a region's changes for a name and incarnation go.
+
+    Args:
+        account: The owner of the bucket there. With it, the result is None if the changes are
+            refused. Without it, tell that region only about its own writes in the result.
+    """
+    if not account:
+        return selectors.find_bucket(name)
+    source = Source(name=name, incarnation=incarnation, account=account, home_region=region)
+    decision = admit(region, source)
+    return decision.bucket if isinstance(decision, Admitted) else None
+
+
+def takes_object_acl(bucket: Bucket, account: str = "") -> bool:
+    """Return whether every access list of an account's objects is applied in a bucket here."""
+    if account not in ("", bucket.owner):
+        return False
+    is_own = bucket.region == settings.RS3GW_REGION
+    return not (is_own and s3_rules.known().blocks_public_acls(bucket))
+
+
+def _holder(bucket: Bucket, region: str, account: str) -> Holder:
+    generations = bucket_state.generations(bucket)
+    undeleted = [one for one in generations if one.delete_hlc is None] or [bucket]
+    is_own = bucket.owner == account
+    # Each batch asks, and most are for a bucket of the same account.
+    needs_opening = not (is_own and _has_same_accounts(region))
+    return Holder(
+        owner=bucket.owner,
+        incarnations=frozenset(str(one.incarnation) for one in generations),
+        home_regions=frozenset(one.region for one in undeleted),
+        is_opened=needs_opening and openings.is_open(region, account, bucket),
+        is_opened_by_policy=not is_own and s3_rules.known().is_opened_to(bucket, account),
+    )
+
+
+@cached
+def _has_same_accounts(region: str) -> bool:
+    return not ReplicationRegion.objects.filter(name=region, has_same_accounts=False).exists()

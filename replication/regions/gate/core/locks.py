@@ -1,0 +1,48 @@
+"""Decides which changes of a lock another region may make.
+
+No region weakens a compliance retention. Any other lock that was set here can be weakened only
+here. So that another region cannot first extend such a lock and then end it as its own, the
+extension is marked with the region that keeps the lock.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+from rs3gw.storage.core.attributes import COMPLIANCE, LEGAL_HOLD
+
+KEPT_BY = "kept_by"
+Lock = Mapping[str, Any]
+
+
+def is_retained(lock: Lock, now: str) -> bool:
+    """Return whether a retention is in force; dates are texts that sort by time."""
+    return bool(lock.get("mode")) and str(lock.get("until", "")) > now
+
+
+def is_held(lock: Lock) -> bool:
+    return lock.get("hold") == "ON"
+
+
+def is_final(lock: Lock, now: str) -> bool:
+    """Return whether nobody can end a lock before its date."""
+    return is_retained(lock, now) and lock["mode"] == COMPLIANCE
+
+
+def describe(lock: Lock, now: str) -> str:
+    """Return what locks a version, for people; "" if nothing does."""
+    if is_retained(lock, now):
+        return f"a {str(lock['mode']).lower()} retention until {str(lock['until'])[:10]}"
+    return "a legal hold" if is_held(lock) else ""
+
+
+def is_in_force(name: str, lock: Lock, now: str) -> bool:
+    """Return whether the legal hold, or else the retention, protects a version now."""
+    return is_held(lock) if name == LEGAL_HOLD else is_retained(lock, now)
+
+
+def weakens(name: str, lock: Lock, value: Lock) -> bool:
+    """Return whether a new legal hold or retention protects less than the one in force."""
+    if name == LEGAL_HOLD:
+        return not is_held(value)
+    is_as_strict = value.get("mode") in (COMPLIANCE, lock["mode"])
+    return not is_as_strict or str(value.get("until", "")) < str(lock["until"])

@@ -1,0 +1,85 @@
+"""Asks a paired region whether it would accept a bucket's changes, and answers that question."""
+
+import json
+from dataclasses import dataclass
+from uuid import UUID
+
+from django.conf import settings
+from django.http import HttpRequest, HttpResponse, JsonResponse
+
+from cluster.errors import PeerError
+from cluster.peer.auth import signed
+from replication.log import bucket_state, transport
+from replication.log.peer_views import refuse, sender_of
+from replication.models import RegionKind, ReplicationRegion
+from replication.regions import routing
+from replication.regions.core.rewriting import Passage
+from replication.regions.gate import buckets
+from replication.regions.gate.core.admission import Refused, Source
+from rs3gw.storage.models import Bucket
+
+PATH = "/_cluster/permission"
+ASK_SECONDS = 3.0
+REASON_CHARS_MAX = 500
+WHAT_TO_DO = (
+    "Choose another destination bucket, or have it opened: by an admin there, or by a bucket "
+    "policy that allows s3:ReplicateObject."
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Permission:
+    """A region's answer about a destination bucket.
+
+    Attributes:
+        is_allowed: A bucket policy there may still refuse single keys, or deletes.
+        reason: Why not and what to do, in sentences; "" if it is allowed.
+        takes_access_settings: Whether the bucket there is, or will be, a copy of this one.
+    """
+
+    is_allowed: bool
+    reason: str = ""
+    takes_access_settings: bool = False
+
+
+def ask(region: str, *, bucket: Bucket, destination_bucket: str) -> Permission | None:
+    """Return whether a bucket may be copied there; None if the region cannot be asked."""
+    paired = ReplicationRegion.objects.filter(name=region, kind=RegionKind.RS3GW)
+    row = paired.exclude(sealed_pairing_key="").first()
+    if row is None:
+        return None
+    passage = Passage(settings.RS3GW_REGION, bucket.name, region, destination_bucket or bucket.name)
+    incarnation = str(bucket.incarnation)
+    question = {
+        "name": passage.other_bucket,
+        "incarnation": passage.incarnation(incarnation),
+        "owner": bucket.owner,
+        "region": bucket.region,
+        "same_as": [passage.incarnation(i) for i in bucket_state.other_incarnations(incarnation)],
+    }
+    try:
+        client = transport.reachable_client(routing.destination_of(row))
+        body = json.dumps(question).encode()
+        reply = json.loads(
+            client.request("POST", PATH, body=body, timeout_seconds=ASK_SECONDS).body
+        )
+        refusal, is_copy = str(reply["refusal"])[:REASON_CHARS_MAX], reply["is_copy"] is True
+    except (PeerError, ValueError, KeyError, TypeError):
+        return None
+    if refusal:
+        return Permission(is_allowed=False, reason=f"{region} refuses: {refusal}. {WHAT_TO_DO}")
+    return Permission(is_allowed=True, takes_access_settings=is_copy)
+
+
+@signed(body="hash", scopes=("pair",))
+def answer(request: HttpRequest) -> HttpResponse:
+    """Answer what the gate would decide about a bucket of the region that asks."""
+    try:
+        question = json.loads(request.peer_body)  # type: ignore[attr-defined]
+        source = Source.from_record(str(UUID(question["incarnation"])), question)
+        decision = buckets.admit(sender_of(request).region, source)
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+        return refuse(400, "MalformedRequest", "Send name, incarnation, owner and region.")
+    if isinstance(decision, Refused):
+        return JsonResponse({"refusal": decision.reason, "is_copy": False})
+    return JsonResponse({"refusal": "", "is_copy": decision.is_copy})

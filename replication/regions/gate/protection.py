@@ -1,0 +1,199 @@
+"""Keeps the versions that a lock or a bucket's history protects from changes of other regions."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from django.conf import settings
+
+from replication.core.events import EventKind, ReplicationEvent
+from replication.core.failures import Cause
+from replication.log import entries
+from replication.models import AppliedActor
+from replication.regions.gate.core import locks
+from replication.regions.gate.core.refusal import Refusal
+from rs3gw.common import clock, database
+from rs3gw.storage import attributes, history, rows, versions
+from rs3gw.storage.attributes import VersionDot
+from rs3gw.storage.core.attributes import LEGAL_HOLD, RETENTION, Attribute, supersedes
+from rs3gw.storage.core.history import needed_versions
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.placing import HERE, is_away
+from rs3gw.storage.core.siblings import NULL_VERSION, Sibling, join
+from rs3gw.storage.models import Bucket
+
+_BY_DOT = "SELECT id FROM storage_objectversion WHERE actor = %s AND seq = %s"
+_HAS_LOCK = (
+    "SELECT 1 FROM storage_objectversion WHERE bucket_id = %s AND key = %s AND version_id = %s "
+    "AND CAST(headers AS TEXT) LIKE %s"
+)
+_HISTORY = "the bucket's history"
+_NEEDS_VERSIONING = "Turn on versioning at the source, and write the object again"
+
+
+def why_protected(bucket: Bucket, entry: Entry) -> str:
+    """Return what protects a version from deletes, for people; "" if nothing does."""
+    if entry.is_tombstone or is_away(entry.placing):
+        return ""
+    if lock := locks.describe(entry.headers.lock, _now()):
+        return lock
+    if bucket.history and entry.version_id in _needed(bucket, entry.key):
+        return _HISTORY
+    return ""
+
+
+def check(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
+    """Return a change of a key as it is applied here, or why it is not.
+
+    Call this in the transaction that applies it: the event before it may have ended a lock.
+    """
+    if event.kind in entries.ATTRIBUTE_NAMES:
+        return _check_attribute(event, bucket)
+    refusal = _refused_move(event, bucket) or refused_replacement(event, bucket)
+    if refusal is None and "changes" in event.payload:
+        return _without_weaker_locks(event, bucket)
+    return refusal or event
+
+
+def refused_replacement(event: ReplicationEvent, bucket: Bucket) -> Refusal | None:
+    """Refuse a write or delete that would take the place of a protected version."""
+    if not bucket.history and not _has_lock(bucket, event):
+        return None
+    change = entries.event_entry(event, bucket)
+    siblings = rows.read_siblings(bucket.pk, event.key)
+    for old in rows.read_entries([one.row_id for one in _replaced(siblings, change)]):
+        protection = why_protected(bucket, old)
+        if not protection or (old.is_delete_marker and change.is_delete_marker):
+            continue
+        if event.kind == EventKind.PUT_OBJECT and _has_same_bytes(old, change):
+            is_same_write = (old.actor, old.seq) == (change.actor, change.seq)
+            # A rule may confirm its copy. The same version under a new dot would lose its lock.
+            if is_same_write or (protection == _HISTORY and old.version_id != NULL_VERSION):
+                continue
+            if old.version_id != NULL_VERSION:
+                return Refusal("superseded")
+        return _refusal(old, change, protection)
+    return None
+
+
+def _has_lock(bucket: Bucket, event: ReplicationEvent) -> bool:
+    if event.version_id == NULL_VERSION and not bucket.versioning:
+        return False
+    values = (bucket.pk, event.key, event.version_id, '%"lock"%')
+    return database.fetch_one(_HAS_LOCK, values) is not None
+
+
+def _replaced(siblings: Sequence[Sibling], entry: Entry) -> Sequence[Sibling]:
+    """Return the values that a change would remove or hide."""
+    change = versions.sibling_of(entry)
+    same = [one for one in siblings if one.version_id == change.version_id]
+    result = join(same, change)
+    if result.outcome != "applied":
+        return ()
+    # A copy that a rule removes hides no concurrent write.
+    return result.dropped if change.is_away else same
+
+
+def _has_same_bytes(old: Entry, new: Entry) -> bool:
+    return (old.sha256, old.parts) == (new.sha256, new.parts) and not old.is_delete_marker
+
+
+def _refusal(old: Entry, change: Entry, protection: str) -> Refusal:
+    message = f"{protection} protects it"
+    is_shown = not change.is_tombstone or old.is_latest
+    if old.version_id == NULL_VERSION and is_shown and not is_away(change.placing):
+        return Refusal("parked", Cause.LOCKED, f"{message}. {_NEEDS_VERSIONING}")
+    if protection == _HISTORY:
+        # Keeping what the source deletes is the purpose of history, so the sender need not act.
+        return Refusal("superseded", Cause.LOCKED, message)
+    # The end of any other lock may still be on its way, from another node of the sender.
+    code = "parked" if locks.is_final(old.headers.lock, _now()) else "retry"
+    return Refusal(code, Cause.LOCKED, message)
+
+
+def _refused_move(event: ReplicationEvent, bucket: Bucket) -> Refusal | None:
+    """Refuse to move a protected copy: an edited rule takes it away from its former key."""
+    placing = entries.placing_of(event)
+    old = None if placing == HERE else _stored(VersionDot(event.actor, event.seq))
+    if old is None or (old.bucket_id, old.key) == (bucket.pk, event.key) or old.placing >= placing:
+        return None
+    former = Bucket.objects.get(pk=old.bucket_id)
+    if protection := why_protected(former, old):
+        message = f"{protection} protects its copy in {former.name}, which the rule would remove"
+        return Refusal("parked", Cause.LOCKED, message)
+    return None
+
+
+def _check_attribute(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
+    version, attribute = entries.event_attribute(event)
+    entry = _version_at(bucket, event.key, version)
+    if entry is None:
+        # The event names its version by the dot, and the gate has admitted it to one bucket only.
+        return event if _stored(version) is None else Refusal("superseded")
+    checked = _checked_lock(entry, attribute)
+    if checked is None:
+        what = "legal hold" if attribute.name == LEGAL_HOLD else "retention"
+        return Refusal("parked", Cause.LOCKED, f"the source may not end or shorten its {what}")
+    return replace(event, payload={**event.payload, "value": dict(checked.value)})
+
+
+def _without_weaker_locks(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent:
+    """Return a version that brings its later changes along, without those that are refused."""
+    stored = _version_at(bucket, event.key, VersionDot(event.actor, event.seq))
+    entry = stored or entries.event_entry(event, bucket)
+    checked = filter(None, (_checked_lock(entry, one) for one in entries.event_changes(event)))
+    return entries.with_changes(event, list(checked))
+
+
+def _checked_lock(entry: Entry, change: Attribute) -> Attribute | None:
+    """Return a changed attribute as it is stored; None if it would weaken a lock of this region."""
+    lock, now, own = entry.headers.lock, _now(), settings.RS3GW_REGION
+    if change.name not in (RETENTION, LEGAL_HOLD) or not locks.is_in_force(change.name, lock, now):
+        return change
+    current = next(_attributes(entry, change.name), None)
+    if current is not None and not supersedes(change, current):
+        return change
+    is_final = change.name == RETENTION and locks.is_final(lock, now)
+    if not is_final and not _is_kept_here(entry, change.name, current):
+        return change
+    if locks.weakens(change.name, lock, change.value):
+        return None
+    return replace(change, value={**change.value, locks.KEPT_BY: own})
+
+
+def _is_kept_here(entry: Entry, name: str, current: Attribute | None) -> bool:
+    """Return whether this region set a lock; `current` is None if it came with the version."""
+    own = settings.RS3GW_REGION
+    value = entry.headers.lock if current is None else current.value
+    if value.get(locks.KEPT_BY) == own and (current is not None or name == RETENTION):
+        return True
+    actor = entry.actor if current is None else current.stamp.actor
+    if current is None and entry.origin_region:
+        return entry.origin_region == own
+    return not AppliedActor.objects.filter(actor=actor, is_remote=True).exists()
+
+
+def _attributes(entry: Entry, name: str) -> Iterator[Attribute]:
+    return (one for one in attributes.read(VersionDot(entry.actor, entry.seq)) if one.name == name)
+
+
+def _version_at(bucket: Bucket, key: str, version: VersionDot) -> Entry | None:
+    siblings = rows.read_siblings(bucket.pk, key)
+    found = [
+        one.row_id for one in siblings if VersionDot(one.stamp.actor, one.stamp.seq) == version
+    ]
+    return next(iter(rows.read_entries(found)), None) if found else None
+
+
+def _stored(version: VersionDot) -> Entry | None:
+    row = database.fetch_one(_BY_DOT, (version.actor, version.seq))
+    return None if row is None else next(iter(rows.read_entries([row[0]])), None)
+
+
+def _needed(bucket: Bucket, key: str) -> set[str]:
+    oldest_hlc = history.last_hlc(history.oldest_kept(bucket))
+    return needed_versions(rows.read_siblings(bucket.pk, key), oldest_hlc)
+
+
+def _now() -> str:
+    """Return the time in the form in which locks are stored."""
+    return clock.utcnow().isoformat(timespec="milliseconds").replace("+00:00", "Z")

@@ -1,0 +1,111 @@
+"""Decides what a change of another region may do in the bucket that it was admitted to.
+
+A copy follows its source. A bucket that was here before keeps its access settings and its Object
+Lock configuration, and one of another account keeps all its settings and owns what arrives.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from django.conf import settings
+
+from replication.core.events import EventKind, ReplicationEvent
+from replication.core.failures import Cause
+from replication.log import entries
+from replication.regions.gate import s3_rules
+from replication.regions.gate.buckets import Admitted
+from replication.regions.gate.core.admission import Way
+from replication.regions.gate.core.locks import KEPT_BY
+from replication.regions.gate.core.refusal import SETTINGS_STAY, Refusal
+from rs3gw.common import clock, hlc
+from rs3gw.storage.core.attributes import ACL
+from rs3gw.storage.models import Bucket
+
+ACCESS_SETTINGS = {
+    "policy": "policy",
+    "acl": "access control list",
+    "ownership": "object ownership",
+    "public_access_block": "public access block",
+    "object_lock": "Object Lock configuration",
+}
+_POLICY_KINDS = frozenset({EventKind.PUT_BUCKET_POLICY, EventKind.DELETE_BUCKET_POLICY})
+_DELETE_KINDS = entries.OBJECT_KINDS - {EventKind.PUT_OBJECT}
+_IGNORED = Refusal("superseded")
+
+
+def check(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:
+    """Return an event as it is applied here, or why it is not."""
+    bucket = admitted.bucket
+    if admitted.is_copy:
+        return event
+    if event.kind not in entries.KEY_KINDS:
+        if refusal := _refused_bucket_change(event, admitted):
+            return refusal
+    elif bucket is not None:
+        if refusal := _refused_by_policy(event, admitted, bucket):
+            return refusal
+        is_acl = event.kind == EventKind.PUT_OBJECT_ACL
+        if is_acl and not _takes_acl(event.payload.get("value"), admitted, bucket):
+            return _IGNORED
+        if event.kind in entries.OBJECT_KINDS:
+            event = _with_bucket_rules(event, admitted, bucket)
+    return replace(event, bucket_incarnation=admitted.incarnation)
+
+
+def _refused_bucket_change(event: ReplicationEvent, admitted: Admitted) -> Refusal | None:
+    if event.kind == EventKind.CREATE_BUCKET:
+        return None if admitted.way is Way.SAME_BUCKET else Refusal("duplicate")
+    name = "policy" if event.kind in _POLICY_KINDS else str(event.payload.get("name", ""))
+    if name in ACCESS_SETTINGS:
+        reason = f"{event.bucket} is not a copy, so it keeps its own {ACCESS_SETTINGS[name]}"
+        return Refusal("superseded", SETTINGS_STAY, reason)
+    return _IGNORED if admitted.way in (Way.OPENED, Way.BY_POLICY) else None
+
+
+def _refused_by_policy(
+    event: ReplicationEvent, admitted: Admitted, bucket: Bucket
+) -> Refusal | None:
+    rules, account = s3_rules.known(), admitted.source.account
+    action = "s3:ReplicateDelete" if event.kind in _DELETE_KINDS else "s3:ReplicateObject"
+    if admitted.way is Way.BY_POLICY:
+        is_allowed = rules.allows(bucket, account, action, event.key)
+    else:
+        is_allowed = not rules.denies(bucket, account, action, event.key)
+    if is_allowed:
+        return None
+    reason = f"the policy of {bucket.name} does not allow {action} to {account} for this key"
+    return Refusal("parked", Cause.NOT_ALLOWED, reason)
+
+
+def _takes_acl(acl: object, admitted: Admitted, bucket: Bucket) -> bool:
+    if admitted.way in (Way.OPENED, Way.BY_POLICY) or not isinstance(acl, Mapping):
+        return False
+    rules = s3_rules.known()
+    return not (rules.blocks_public_acls(bucket) and rules.is_public_acl(acl))
+
+
+def _with_bucket_rules(
+    event: ReplicationEvent, admitted: Admitted, bucket: Bucket
+) -> ReplicationEvent:
+    """Return an object with the owner, access list and retention that its bucket here gives it."""
+    payload: dict[str, Any] = dict(event.payload)
+    headers = dict(payload.get("headers", {}))
+    if admitted.way in (Way.OPENED, Way.BY_POLICY):
+        headers["owner"] = bucket.owner
+    if "acl" in headers and not _takes_acl(headers["acl"], admitted, bucket):
+        del headers["acl"]
+    if "changes" in payload:
+        payload["changes"] = [
+            change
+            for change in payload["changes"]
+            if change[0] != ACL or _takes_acl(change[1], admitted, bucket)
+        ]
+    lock = headers.get("lock", {})
+    is_other_bucket = admitted.way is not Way.SAME_BUCKET
+    if is_other_bucket and event.kind == EventKind.PUT_OBJECT and not lock.get("mode"):
+        # Counted from the write, so that every node that receives it stores the same date.
+        written_at = clock.from_ms(hlc.physical_ms(event.hlc))
+        if retention := s3_rules.known().default_retention(bucket, written_at):
+            headers["lock"] = {**lock, **retention, KEPT_BY: settings.RS3GW_REGION}
+    return replace(event, payload={**payload, "headers": headers})

@@ -1,0 +1,36 @@
+"""What the gate asks of a bucket's S3 settings. The S3 endpoint, a layer above, answers."""
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any, Protocol
+
+from rs3gw.storage.models import Bucket
+
+
+class S3Rules(Protocol):
+    def is_opened_to(self, bucket: Bucket, account: str) -> bool:
+        """Return whether a bucket's policy lets another account replicate any objects."""
+
+    def allows(self, bucket: Bucket, account: str, action: str, key: str) -> bool:
+        """Return whether a bucket's policy lets another account do an action to a key."""
+
+    def denies(self, bucket: Bucket, account: str, action: str, key: str) -> bool:
+        """Return whether a statement about replication in a bucket's policy denies an action."""
+
+    def blocks_public_acls(self, bucket: Bucket) -> bool: ...
+
+    def is_public_acl(self, value: Mapping[str, Any]) -> bool: ...
+
+    def default_retention(self, bucket: Bucket, written_at: datetime) -> Mapping[str, str]:
+        """Return `mode` and `until` for a version that has no retention; empty for none."""
+
+
+_known: list[S3Rules] = []
+
+
+def connect(rules: S3Rules) -> None:
+    _known[:] = [rules]
+
+
+def known() -> S3Rules:
+    return _known[0]
