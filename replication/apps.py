@@ -15,6 +15,7 @@ class ReplicationConfig(AppConfig):
         from replication.regions.failover import decisions, drills
         from replication.regions.grants import records as grants
         from replication.regions.openings import services as openings
+        from replication.regions.refusals import refused_buckets
         from replication.regions.refusals import services as refusals
         from replication.repair.anti_entropy import triggers
 
@@ -25,6 +26,7 @@ class ReplicationConfig(AppConfig):
         grants.define_registers()
         openings.define_registers()
         refusals.define_registers()
+        refused_buckets.define_registers()
         job_kinds.define()
         receivers.connect()
         post_migrate.connect(triggers.install, sender=self)

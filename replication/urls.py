@@ -9,6 +9,7 @@ from replication.regions.api import (
     insight,
     jobs,
     node_removal,
+    openings,
     pairing,
     regions,
     rules,
@@ -68,6 +69,14 @@ urlpatterns = [
     api_path("failures", failures.FailuresView.as_view(), name="failures"),
     api_path("failures/retry", failures.RetryFailuresView.as_view(), name="failures-retry"),
     api_path("failures/skip", failures.SkipFailuresView.as_view(), name="failures-skip"),
+    api_path("openings", openings.OpeningsView.as_view(), name="openings"),
+    api_path(
+        "openings/<str:region>/<str:bucket>/<str:account>",
+        openings.OpeningView.as_view(),
+        name="opening",
+    ),
+    api_path("refusals", openings.RefusalsView.as_view(), name="refusals"),
+    api_path("refusals/dismiss", openings.DismissRefusalsView.as_view(), name="refusals-dismiss"),
     *failover.urlpatterns,
     *router.urls,
 ]

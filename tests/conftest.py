@@ -59,6 +59,7 @@ def _fresh_node(request):
     from replication.log.throttling import meter
     from replication.regions import replication_status
     from replication.regions.importing import read_through
+    from replication.regions.refusals import services as refusals
     from replication.repair import index_repair, read_repair
     from rs3gw.common import cache, confirmation, data_location, identity
     from rs3gw.s3 import bucket_settings
@@ -78,6 +79,7 @@ def _fresh_node(request):
         meter.forget,
         replication_status.forget,
         read_through.forget,
+        refusals.forget,
         usage.forget,
         cache.forget,
     ):

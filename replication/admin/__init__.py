@@ -7,6 +7,7 @@ from replication.regions.admin import (
     conflicts,
     connect,
     jobs,
+    openings,
     outage,
     pauses,
     regions,

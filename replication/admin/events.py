@@ -51,6 +51,7 @@ class GroupForm(forms.Form):
     kind = forms.CharField(max_length=6, required=False)
     destination = forms.CharField(max_length=63, required=False)
     state = forms.CharField(max_length=7, required=False)
+    bucket = forms.CharField(max_length=63, required=False)
     delivery = forms.IntegerField(min_value=1, max_value=2**62, required=False)
     reason = forms.CharField(max_length=200, required=False)
 
@@ -94,7 +95,8 @@ def _changes(request: HttpRequest) -> HttpResponse:
     if asked.get("delivery"):
         rows = Delivery.objects.filter(pk=asked["delivery"])
     else:
-        rows = failures.deliveries(**{name: asked.get(name, "") for name in GROUP_FIELDS})
+        names = (*GROUP_FIELDS, "bucket")
+        rows = failures.deliveries(**{name: asked.get(name, "") for name in names})
     shown = list(rows.select_related("lane", "event")[:PAGE_ROWS])
     failure = failures.of_delivery(shown[0]) if shown else None
     context = {
@@ -102,6 +104,7 @@ def _changes(request: HttpRequest) -> HttpResponse:
         "asked": asked,
         "rows": shown,
         "count": rows.count() if shown else 0,
+        "buckets": failures.buckets_of(rows) if shown else [],
         "failure": failure,
         "page": _page_of(failure) if failure else None,
         "view": "changes",

@@ -220,6 +220,8 @@ CATALOGUE: dict[Cause, Advice] = {
         shows_message=True,
     ),
 }
+# A paired region refuses such changes for their bucket's sake; its link is in good order.
+OF_ONE_BUCKET = (Cause.NOT_ALLOWED, Cause.LOCKED)
 NO_ANSWER = "no answer"
 _KNOWN = {cause.value: cause for cause in Cause}
 

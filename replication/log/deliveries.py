@@ -134,31 +134,41 @@ def record(
 
 
 def _save_failures(lane: Lane, by_position: Mapping[int, LogEntry], settlement: Settlement) -> None:
+    """Save the rows of a batch at once: a commit for each would hold up the events behind them."""
     now = clock.utcnow()
 
-    def save(position: int, answer: str, **columns: object) -> None:
+    def row(position: int, answer: str, **columns: object) -> Delivery:
         if answer.startswith(UNFINISHED_CODE):
             columns |= {"cause": "", "reason": answer.removeprefix(UNFINISHED_CODE).strip()}
         else:
             cause, message = failures.read(answer)
             columns |= {"cause": cause.value, "reason": message}
-        Delivery.objects.update_or_create(
-            lane=lane,
-            event_id=by_position[position].row_id,
-            defaults=columns,
-            create_defaults={**columns, "created_at": now},
+        return Delivery(lane=lane, event_id=by_position[position].row_id, created_at=now, **columns)
+
+    def save(rows: list[Delivery], *columns: str) -> None:
+        Delivery.objects.bulk_create(
+            rows,
+            update_conflicts=True,
+            unique_fields=["lane", "event"],
+            update_fields=["state", "cause", "reason", *columns],
         )
 
-    for plan in settlement.retry:
-        save(
+    retried = [
+        row(
             plan.position,
             plan.reason,
             state=DeliveryState.RETRY,
             attempts=plan.attempts,
             next_attempt_at=clock.from_ms(int(plan.next_at * 1000)),
         )
-    for parked in settlement.parked:
-        save(parked.position, parked.reason, state=DeliveryState.PARKED, settled_at=now)
+        for plan in settlement.retry
+    ]
+    parked = [
+        row(plan.position, plan.reason, state=DeliveryState.PARKED, settled_at=now)
+        for plan in settlement.parked
+    ]
+    save(retried, "attempts", "next_attempt_at")
+    save(parked, "settled_at")
 
 
 def log_sent(

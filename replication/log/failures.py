@@ -12,7 +12,7 @@ from typing import Any
 
 from django.db.models import CharField, Count, Min, Q, QuerySet, Sum, Value
 
-from replication.core.failures import Advice, Cause, advice_on, explain, with_help
+from replication.core.failures import OF_ONE_BUCKET, Advice, Cause, advice_on, explain, with_help
 from replication.log import progress, selectors
 from replication.log.core.circuit_breaker import FATAL
 from replication.models import (
@@ -35,6 +35,7 @@ from rs3gw.common import clock
 from rs3gw.storage.models import ConflictRecord, ConflictState
 
 GROUPS_MAX = 200
+BUCKETS_MAX = 20
 WAITING = "waiting"
 
 
@@ -98,19 +99,42 @@ def parked() -> list[Failure]:
     return sorted(groups, key=lambda failure: (-failure.count, failure.destination, failure.cause))
 
 
-def deliveries(*, cause: str, kind: str, destination: str, state: str = "") -> QuerySet[Delivery]:
+def deliveries(
+    *, cause: str, kind: str, destination: str, state: str = "", bucket: str = ""
+) -> QuerySet[Delivery]:
     """Return the events that failed for one reason, the newest first.
 
-    The arguments are fields of a `Failure`; without a `state`, parked events and retries count.
+    The arguments are fields of a `Failure`; without a `state`, parked events and retries count,
+    and without a `bucket`, all buckets do.
     """
     states = [state] if state else [DeliveryState.PARKED, DeliveryState.RETRY]
     has_cause = Q(cause=cause)
     if cause == Cause.OTHER:
         # Rows of an earlier release have no cause.
         has_cause |= Q(cause="", state=DeliveryState.PARKED)
-    return Delivery.objects.filter(
+    rows = Delivery.objects.filter(
         has_cause, state__in=states, lane__destination_kind=kind, lane__destination=destination
-    ).order_by("-pk")
+    )
+    return (rows.filter(event__bucket=bucket) if bucket else rows).order_by("-pk")
+
+
+def buckets_of(rows: QuerySet[Delivery]) -> list[tuple[str, int]]:
+    """Return the buckets of some failed events with their numbers, the largest first."""
+    counted = rows.exclude(event__bucket="").values_list("event__bucket").annotate(n=Count("pk"))
+    return list(counted.order_by("-n", "event__bucket")[:BUCKETS_MAX])
+
+
+def refusal_reasons() -> dict[tuple[str, str, str], str]:
+    """Return a message of the events that regions refuse, by region, bucket and cause."""
+    rows = Delivery.objects.filter(state=DeliveryState.PARKED, cause__in=OF_ONE_BUCKET)
+    groups = rows.values_list("lane__destination", "event__bucket", "cause").annotate(Min("reason"))
+    return {(region, bucket, cause): reason for region, bucket, cause, reason in groups}
+
+
+def refused_counts() -> dict[int, int]:
+    """Return how many events of each lane are parked for a cause that concerns one bucket."""
+    rows = Delivery.objects.filter(state=DeliveryState.PARKED, cause__in=OF_ONE_BUCKET)
+    return dict(rows.values_list("lane_id").annotate(Count("pk")))
 
 
 def _by_destination(groups: Sequence[Any]) -> list[Failure]:

@@ -97,7 +97,19 @@ def _reload_and_wake(link: PeerLink) -> None:
         doorbell.ring(shard)
 
 
-def retry_failures(*, cause: str, kind: str, destination: str, state: str = "") -> int:
+def retry_all(parked: QuerySet[Delivery]) -> int:
+    """Send the events of a query for parked ones again, as many as `SECONDS_MAX` allow."""
+    return sum(retry_parked(batch) for batch in _batches(parked))
+
+
+def skip_all(parked: QuerySet[Delivery], *, reason: str) -> int:
+    """Skip the events of a query for parked ones, as many as `SECONDS_MAX` allow."""
+    return sum(skip_parked(batch, reason=reason) for batch in _batches(parked))
+
+
+def retry_failures(
+    *, cause: str, kind: str, destination: str, state: str = "", bucket: str = ""
+) -> int:
     """Send again what failed for one reason; return the number of events.
 
     The arguments are those of `failures.deliveries`; the state `waiting` retries the whole link.
@@ -107,27 +119,30 @@ def retry_failures(*, cause: str, kind: str, destination: str, state: str = "") 
         for lane in lanes:
             retry_lane(lane)
         return len(lanes)
-    failed = failures.deliveries(cause=cause, kind=kind, destination=destination, state=state)
+    failed = failures.deliveries(
+        cause=cause, kind=kind, destination=destination, state=state, bucket=bucket
+    )
     # Retries are sent now instead of later.
     waiting = failed.filter(state=DeliveryState.RETRY)
     count = waiting.update(next_attempt_at=clock.utcnow()) if waiting.exists() else 0
     for lane in lanes:
         retry_lane(lane)
-    parked = failed.filter(state=DeliveryState.PARKED)
-    return count + sum(retry_parked(batch) for batch in _batches(parked))
+    return count + retry_all(failed.filter(state=DeliveryState.PARKED))
 
 
-def skip_failures(*, cause: str, kind: str, destination: str, reason: str, author: str) -> int:
-    """Skip what is parked for one reason; return the number of events.
+def skip_failures(
+    *, cause: str, kind: str, destination: str, reason: str, author: str, bucket: str = ""
+) -> int:
+    """Skip what is parked for one reason, of one bucket or of all; return the number of events.
 
     Raises:
         ControlError: No reason was given.
     """
     signed = _signed_reason(reason, author)
     parked = failures.deliveries(
-        cause=cause, kind=kind, destination=destination, state=DeliveryState.PARKED
+        cause=cause, kind=kind, destination=destination, state=DeliveryState.PARKED, bucket=bucket
     )
-    return sum(skip_parked(batch, reason=signed) for batch in _batches(parked))
+    return skip_all(parked, reason=signed)
 
 
 def skip_one(delivery: int, *, reason: str, author: str) -> int:

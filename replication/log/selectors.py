@@ -14,6 +14,7 @@ from typing import Any
 
 from django.db.models import Count, Max, Min, OuterRef, Q, Subquery, Sum
 
+from replication.core.failures import OF_ONE_BUCKET
 from replication.core.rules import Rule, by_rank
 from replication.log import job_owners, rule_backlog
 from replication.log.core.applied import AppliedRanges
@@ -285,7 +286,8 @@ def _open_deliveries() -> tuple[dict[int, dict[str, Any]], dict[int, datetime]]:
         .annotate(
             parked=Count("pk", filter=Q(state=DeliveryState.PARKED)),
             retrying=Count("pk", filter=Q(state=DeliveryState.RETRY) & ~IS_IN_STREAM),
-            oldest=Min("event_id"),
+            # A refused bucket has its own lag, which says nothing about the link.
+            oldest=Min("event_id", filter=~Q(cause__in=OF_ONE_BUCKET)),
             in_streams=Count("pk", filter=IS_IN_STREAM),
             oldest_in_streams=Min("event_id", filter=IS_IN_STREAM),
         )

@@ -190,6 +190,31 @@ class Refusal(models.Model):
         return f"changes of {self.account} in {self.region} for {self.bucket}"
 
 
+class RefusedBucket(models.Model):
+    """A bucket of this region that a paired region refuses as a whole.
+
+    `reason` says why, and what to do. Versions that were written from `since` on count as failed.
+    Rows are copies of registers.
+    """
+
+    region = models.CharField(max_length=63)
+    bucket = models.CharField(max_length=63)
+    destination_bucket = models.CharField(max_length=63)
+    reason = models.TextField()
+    since = models.DateTimeField()
+
+    class Meta:
+        ordering = ["region", "bucket"]
+        constraints = [
+            models.UniqueConstraint(
+                fields=["region", "bucket"], name="replication_one_refused_bucket"
+            ),
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.bucket} to {self.region}"
+
+
 class SiteReport(models.Model):
     """A region's last report of its buckets: all that is known of them once it is cut off.
 

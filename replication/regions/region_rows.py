@@ -54,6 +54,7 @@ def _rs3gw_fields(value: Value) -> dict[str, object]:
     key = secretbox.unseal_from_cluster(str(value["pairing_key"]), purpose="pairing")
     return {
         "kind": RegionKind.RS3GW,
+        "has_same_accounts": bool(value.get("has_same_accounts", True)),
         "sealed_pairing_key": secretbox.seal(key, purpose="pairing"),
     }
 

@@ -39,6 +39,8 @@ from replication.regions.core.shared_settings import (
 )
 from replication.regions.core.topology import lossy_ring
 from replication.regions.insight import preview, topology
+from replication.regions.openings import services as openings
+from replication.regions.refusals import services as refusals
 from replication.regions.region_rows import CREDENTIALS, credentials_of
 from replication.regions.serving import allowed_buckets
 from rs3gw.common import clock, hlc
@@ -60,6 +62,7 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
     label: str = "",
     priority: int = 1,
     pairing_key: str | None = None,
+    has_same_accounts: bool | None = None,
     is_enabled: bool = True,
     author: str = "",
 ) -> ReplicationRegion:
@@ -69,6 +72,8 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
         endpoints: Cluster addresses of its nodes, `host:port` or `http(s)://host:port`.
         priority: 1 or more; lower goes first.
         pairing_key: The secret of both regions; None keeps the stored one.
+        has_same_accounts: Whether accounts of the same name there are the same accounts; None
+            keeps the setting, and means yes for a new region.
 
     Raises:
         ControlError: The name is this region's own, or endpoints or key are missing.
@@ -88,8 +93,15 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
         key = secretbox.unseal(current.sealed_pairing_key, purpose="pairing")
     else:
         raise ControlError("A new region needs a pairing key: the same one on both sides.")
+    had_same_accounts = current is None or current.has_same_accounts
+    if has_same_accounts is False and had_same_accounts:
+        openings.require_gate_on_all_nodes()
+    if current is None or not current.sealed_pairing_key:
+        # A node of an older release may have removed a former region of this name.
+        openings.close_all(name, author=author)
     value = {
         "label": label,
+        "has_same_accounts": had_same_accounts if has_same_accounts is None else has_same_accounts,
         "endpoints": list(endpoints),
         "priority": priority,
         "pairing_key": secretbox.seal_for_cluster(key, purpose="pairing"),
@@ -126,6 +138,8 @@ def delete_region(
         delete_rule(rule=rule, author=author)
     if region.kind == RegionKind.RS3GW:
         share_agreements.leave(region.name, author=author)
+        openings.close_all(region.name, author=author)
+        refusals.dismiss_all(region.name, author=author)
     scope, name = register_of(Share.REGIONS, region.name, region.home)
     delete_register(scope=scope, name=name, author=author)
 
@@ -394,7 +408,12 @@ def save_region_form(values: Mapping[str, Any], *, author: str) -> ReplicationRe
     names = ("name", "label", "endpoints", "priority", "is_enabled")
     common = {name: values[name] for name in names if name in values}
     if values.get("kind") != RegionKind.S3:
-        return save_region(**common, pairing_key=values.get("pairing_key") or None, author=author)
+        return save_region(
+            **common,
+            pairing_key=values.get("pairing_key") or None,
+            has_same_accounts=values.get("has_same_accounts"),
+            author=author,
+        )
     return save_s3_region(**common, options=S3Options.among(values), author=author)
 
 

@@ -22,7 +22,15 @@ from django.db.models import Count, F, Min, Q, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness
-from replication.log import bucket_owners, bucket_state, lanes, paused_rules, progress, selectors
+from replication.log import (
+    bucket_owners,
+    bucket_state,
+    failures,
+    lanes,
+    paused_rules,
+    progress,
+    selectors,
+)
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.progress import (
     CommonProgress,
@@ -360,9 +368,12 @@ def _exceeded_limit(kind: str, link: Sequence[LaneStatus]) -> str:
         size_bytes=getattr(settings, f"{prefix}_BYTES"),
         age_seconds=getattr(settings, f"{prefix}_AGE_SECONDS"),
     )
+    # One refused bucket must not stop the link for all others.
+    refused = failures.refused_counts()
+    events = sum(status.pending + status.retrying + status.parked for status in link)
     return exceeded(
         limits,
-        events=sum(status.pending + status.retrying + status.parked for status in link),
+        events=events - sum(refused.get(status.lane.pk, 0) for status in link),
         size_bytes=sum(status.pending_bytes for status in link),
         age_seconds=max(status.waiting_seconds for status in link),
     )

@@ -17,6 +17,7 @@ from cluster import certificates
 from cluster import selectors as cluster
 from cluster.core import shared_settings
 from cluster.services import foreign_seeds, tokens
+from replication.core.failures import Cause
 from replication.core.link_history import Figures
 from replication.log import (
     backlog,
@@ -30,12 +31,12 @@ from replication.log import (
 from replication.log import selectors as replication
 from replication.log.core.backpressure import decide
 from replication.log.link_history import History
-from replication.models import ReplicationRegion
+from replication.models import RefusedBucket, ReplicationRegion
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common import clock, identity
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.pages import respond
-from rs3gw.console import replication_map, work
+from rs3gw.console import refusals, replication_map, work
 from rs3gw.console.core.buttons import Button, retry_parked
 from rs3gw.console.core.charts import Chart, Spark, lag_chart, spark
 from rs3gw.console.core.findings import (
@@ -219,8 +220,19 @@ def _signals() -> Signals:
         certificate=certificates.problem(),
         differing_settings=shared_settings.describe(cluster.differing_settings()),
         late_rule=_late_rule(link_history.late_rules(sample)),
-        parked=[_parked(failure) for failure in failures.parked()[:PARKED_GROUPS_MAX]],
+        parked=_refused(),
+        refusals=list(refusals.of_other_regions()),
     )
+
+
+def _refused() -> list[Finding]:
+    """Return the findings about this region's buckets and changes that destinations refuse."""
+    buckets = list(RefusedBucket.objects.all())
+    explained = {("region", one.region, Cause.NOT_ALLOWED.value) for one in buckets}
+    parked = [
+        one for one in failures.parked() if (one.kind, one.destination, one.cause) not in explained
+    ]
+    return [*refusals.of_own_buckets(buckets), *map(_parked, parked[:PARKED_GROUPS_MAX])]
 
 
 def _parked(failure: failures.Failure) -> Finding:

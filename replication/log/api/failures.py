@@ -42,6 +42,9 @@ class _NamesFailure(Serializer):
     # Not a ChoiceField: the OpenAPI description has other enums with this name.
     kind = serializers.CharField(max_length=6, help_text="member or region.")
     destination = serializers.CharField(max_length=63)
+    bucket = serializers.CharField(
+        max_length=63, default="", allow_blank=True, help_text="Only its changes; empty for all."
+    )
 
 
 class RetrySerializer(_NamesFailure):

@@ -18,6 +18,7 @@ from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions import region_writes, share_agreements
 from replication.regions.admin.connect import VERDICTS
+from replication.regions.admin.openings import incoming
 from replication.regions.connecting import run_region_test, verdict_of
 from replication.regions.core.region_checks import Verdict
 from replication.regions.core.shared_settings import (
@@ -34,6 +35,7 @@ from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text, secret_p
 from rs3gw.storage.models import EndpointCapabilities
 
 COMMON_FIELDS = ["name", "label", "kind", "endpoints", "priority", "is_enabled"]
+PAIRING_FIELDS = ["pairing_key", "has_same_accounts"]
 S3_FIELDS = ["access_key", "secret_key", "signing_region", "addressing", "creates_buckets"]
 STANDINGS = {
     Standing.IN_EFFECT: ("In effect", "ok"),
@@ -80,6 +82,20 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
         ),
     )
 
+    # Not a check box: a form that leaves it out must not turn it off.
+    has_same_accounts = forms.TypedChoiceField(
+        label="Accounts with the same name",
+        required=False,
+        choices=[(True, "are the same accounts"), (False, "are different accounts")],
+        coerce=lambda text: text == "True",
+        empty_value=None,
+        help_text=(
+            "The same: an account there may copy into new buckets here, and into the buckets of "
+            "its name. Different: that region may write only to buckets that are opened to it, "
+            "and to the copies that it has already made."
+        ),
+    )
+
     access_key = forms.CharField(
         required=False,
         max_length=128,
@@ -108,7 +124,7 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
 
     class Meta:
         model = ReplicationRegion
-        fields = [*COMMON_FIELDS, "pairing_key", *S3_FIELDS, "shares"]
+        fields = [*COMMON_FIELDS, *PAIRING_FIELDS, *S3_FIELDS, "shares"]
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -221,7 +237,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
         """Show only the fields for this kind of region."""
         common = (None, {"fields": [*COMMON_FIELDS, "home"] if obj and obj.home else COMMON_FIELDS})
-        pairing = ("Another rs3gw region", {"fields": ["pairing_key"]})
+        pairing = ("Another rs3gw region", {"fields": PAIRING_FIELDS})
         s3 = ("An S3 endpoint", {"fields": S3_FIELDS})
         test_title = "Connection test from this node"
         if obj is None:
@@ -230,6 +246,15 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
             return [common, s3, (test_title, {"fields": ["limits", "tested", "checks"]})]
         sharing = ("What both regions share", {"fields": ["shares", "their_shares", "received"]})
         return [common, pairing, sharing, (test_title, {"fields": ["tested", "checks"]})]
+
+    def render_change_form(
+        self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any
+    ) -> HttpResponse:
+        """Add what this region refuses from a paired one, and has opened to it."""
+        region = kwargs.get("obj")
+        if region is not None and region.kind == RegionKind.RS3GW:
+            context["incoming"] = incoming(region=region.name)
+        return super().render_change_form(request, context, *args, **kwargs)
 
     def get_urls(self) -> list[URLPattern]:
         view = self.admin_site.admin_view(require_POST(self.test_view))

@@ -17,6 +17,7 @@ from replication.regions.admin.filter_field import FilterWidget, editors_context
 from replication.regions.core.conditions import Conditions
 from replication.regions.core.rule_wording import SINCE
 from replication.regions.insight.rule_draft import parse_tags, preview_draft
+from replication.regions.insight.rule_states import states
 from rs3gw.common import clock, hlc
 from rs3gw.common.web.admin import AdminMixin
 from rs3gw.common.web.pages import respond
@@ -53,6 +54,15 @@ class RulePreviewMixin(AdminMixin):
             _other_editor(request),
         ]
         return HttpResponse("".join(parts))
+
+    def render_change_form(
+        self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any
+    ) -> HttpResponse:
+        """Add why the destination refuses the saved rule's changes, if it does."""
+        saved = self.get_object(request, context.get("object_id") or "0")
+        if saved is not None:
+            context["refusal"] = states([saved])[saved.pk].refusal
+        return super().render_change_form(request, context, *args, **kwargs)
 
     def get_changeform_initial_data(self, request: HttpRequest) -> dict[str, Any]:
         """Choose the region of a new rule where there is only one."""

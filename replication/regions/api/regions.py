@@ -125,6 +125,7 @@ class RegionSerializer(ModelSerializer):
             "pause",
             "pairing_key",
             "has_pairing_key",
+            "has_same_accounts",
             "signing_region",
             "addressing",
             "creates_buckets",
@@ -136,6 +137,12 @@ class RegionSerializer(ModelSerializer):
             "capabilities",
         ]
         read_only_fields = ["home"]
+
+    def get_fields(self) -> dict[str, Any]:
+        """Keep `has_same_accounts` as it is if form data leaves it out."""
+        fields = super().get_fields()
+        fields["has_same_accounts"].default_empty_html = serializers.empty
+        return fields
 
     def get_has_pairing_key(self, region: ReplicationRegion) -> bool:
         """Return whether a pairing key is stored."""

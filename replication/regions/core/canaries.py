@@ -17,6 +17,7 @@ class Evidence:
         waiting: Changes that have not arrived there.
         waiting_seconds: Age of the oldest of them.
         parked: Those of them that need a person.
+        refusals: The buckets whose changes a paired region refuses, why, and what to do.
         compared_age_seconds: When the indexes were last compared.
         is_equal: What that comparison found.
         canary_age_seconds: When a canary was last tried.
@@ -26,6 +27,7 @@ class Evidence:
     waiting: int = 0
     waiting_seconds: float = 0.0
     parked: int = 0
+    refusals: tuple[str, ...] = ()
     compared_age_seconds: float | None = None
     is_equal: bool = False
     canary_age_seconds: float | None = None
@@ -58,7 +60,7 @@ def judge(evidence: Evidence, limits: Limits) -> Truth:
 
 
 def _waiting(evidence: Evidence) -> list[str]:
-    found = []
+    found = list(evidence.refusals)
     if evidence.parked:
         found.append(f"{evidence.parked} changes are parked and need an operator.")
     if evidence.waiting:

@@ -8,7 +8,8 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
-from replication.log import routes, selectors
+from replication.core.failures import Cause
+from replication.log import failures, routes, selectors
 from replication.models import (
     Comparison,
     CopyJob,
@@ -17,8 +18,10 @@ from replication.models import (
     JobState,
     Lane,
     LinkCanary,
+    RefusedBucket,
 )
 from replication.regions.core.canaries import Evidence, Limits, Truth, judge
+from replication.regions.core.refusals import describe
 from rs3gw.common import clock
 
 # Evidence expires after two missed canaries or three missed comparisons.
@@ -28,6 +31,7 @@ COMPARISON_SECONDS_MIN = 3600.0
 # A working link delivers a small change within this time.
 SETTLE_SECONDS = 4.0
 POLL_SECONDS = 0.25
+REFUSALS_MAX = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -96,7 +100,7 @@ def links() -> list[LinkTruth]:
     now = clock.utcnow()
     canaries = {(row.kind, row.destination): row for row in LinkCanary.objects.all()}
     compared = _comparisons()
-    limits = _limits()
+    limits, refusals = _limits(), _refusals()
     by_destination: dict[tuple[str, str], list[selectors.LaneStatus]] = {}
     for status in selectors.lanes_overview():
         key = str(status.lane.destination_kind), status.lane.destination
@@ -109,6 +113,7 @@ def links() -> list[LinkTruth]:
             waiting=sum(lane.pending + lane.retrying for lane in lanes),
             waiting_seconds=max(lane.lag_seconds for lane in lanes),
             parked=sum(lane.parked for lane in lanes),
+            refusals=refusals.get(destination, ()) if kind == DestinationKind.REGION else (),
             compared_age_seconds=_age(compared_at, now),
             is_equal=is_equal,
             canary_age_seconds=None if canary is None else _age(canary.sent_at, now),
@@ -117,6 +122,20 @@ def links() -> list[LinkTruth]:
         truth = judge(evidence, limits)
         report.append(LinkTruth(kind=kind, destination=destination, evidence=evidence, truth=truth))
     return report
+
+
+def _refusals() -> dict[str, tuple[str, ...]]:
+    """Return for each region which buckets' changes it refuses, why, and what to do."""
+    reasons = {
+        (region, bucket, cause): describe(cause, message, region=region)
+        for (region, bucket, cause), message in failures.refusal_reasons().items()
+    }
+    for row in RefusedBucket.objects.all():
+        reasons[row.region, row.bucket, Cause.NOT_ALLOWED] = row.reason
+    lines: dict[str, tuple[str, ...]] = {}
+    for (region, bucket, _), reason in sorted(reasons.items()):
+        lines[region] = (*lines.get(region, ()), f"{bucket}: {reason}")[:REFUSALS_MAX]
+    return lines
 
 
 def _age(moment: datetime | None, now: datetime) -> float | None:

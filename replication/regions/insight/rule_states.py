@@ -6,6 +6,7 @@ from datetime import datetime
 
 from django.db.models import Count, Max, Min
 
+from replication.core.failures import OF_ONE_BUCKET
 from replication.log import rule_backlog
 from replication.models import (
     BucketReplicationConfig,
@@ -13,7 +14,9 @@ from replication.models import (
     DeliveryState,
     DestinationKind,
     Lane,
+    RefusedBucket,
 )
+from replication.regions.core.refusals import describe
 from rs3gw.common import clock
 
 
@@ -25,6 +28,7 @@ class RuleState:
         waiting: Changes to send, without parked ones.
         lag_seconds: Age of the oldest change; 0 if there is none.
         problem: The last error; "" if there is none.
+        refusal: Why a paired region refuses its changes, and what to do; "" if it does not.
     """
 
     waiting: int = 0
@@ -32,6 +36,7 @@ class RuleState:
     parked: int = 0
     problem: str = ""
     problem_at: datetime | None = None
+    refusal: str = ""
 
 
 def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
@@ -39,10 +44,13 @@ def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
     rules = list(rules)
     in_log = rule_backlog.of_rules(rules[0].bucket if len(rules) == 1 else "")
     deliveries, failing = _open_deliveries(), _failing_lanes()
+    refused_buckets = {(row.region, row.bucket): row for row in RefusedBucket.objects.all()}
     now = clock.utcnow()
     by_id = {}
     for rule in rules:
         state, oldest = deliveries.get((rule.region.name, rule.bucket), (RuleState(), None))
+        if refused := refused_buckets.get((rule.region.name, rule.bucket)):
+            state = replace(state, problem=refused.reason, refusal=refused.reason)
         if not state.problem:
             error, error_at = failing.get(rule.region.name, ("", None))
             state = replace(state, problem=error, problem_at=error_at)
@@ -64,15 +72,16 @@ def _open_deliveries() -> dict[tuple[str, str], tuple[RuleState, datetime]]:
     grouped = deliveries.values_list("lane__destination", "event__bucket", "state")
     groups = list(grouped.annotate(Count("pk"), Min("event__created_at"), Max("pk")))
     newest = Delivery.objects.filter(pk__in=[last_id for *_, last_id in groups])
-    reasons = {row.pk: (row.reason, row.created_at) for row in newest}
+    reasons = {row.pk: (row.cause, row.reason, row.created_at) for row in newest}
     # The problem of a parked change matters more than that of a retried one.
     groups.sort(key=lambda group: group[2] != DeliveryState.PARKED)
     sums: dict[tuple[str, str], tuple[RuleState, datetime]] = {}
     for region, bucket, delivery_state, count, created_at, last_id in groups:
         state, oldest = sums.get((region, bucket), (RuleState(), created_at))
-        reason, noted_at = reasons.get(last_id, ("", None))
+        cause, reason, noted_at = reasons.get(last_id, ("", "", None))
         if delivery_state == DeliveryState.PARKED:
-            state = replace(state, parked=count)
+            refusal = describe(cause, reason, region=region) if cause in OF_ONE_BUCKET else ""
+            state = replace(state, parked=count, refusal=refusal)
         else:
             state = replace(state, waiting=count)
         state = replace(

@@ -8,13 +8,12 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.register_writes import delete_register, put_register
-from replication.models import BucketOpening, RegionKind, ReplicationRegion
-from replication.regions.core.shared_settings import REGION_SCOPE
+from replication.models import BucketOpening, RefusalCause, RegionKind, ReplicationRegion
 from replication.regions.refusals import services as refusals
+from replication.regions.refusals import storing
 from rs3gw.common import clock
 from rs3gw.storage.models import Bucket
 
@@ -39,13 +38,14 @@ def open_bucket(*, bucket: Bucket, region: str, account: str, author: str) -> Bu
     Raises:
         ControlError: The region is not paired, or the account's name is invalid.
     """
-    _paired(region)
+    _require_paired(region)
     check_account(account)
     if not is_open(region, account, bucket):
         value = {"owner": bucket.owner, "opened_by": author, "opened_ms": clock.now_ms()}
         name = _name(region, bucket.name, account)
         put_register(scope=SCOPE, name=name, value=value, author=author)
-    refusals.clear(region=region, bucket=bucket.name, account=account)
+    cause = RefusalCause.NOT_ALLOWED
+    refusals.dismiss_all(region, bucket=bucket.name, account=account, cause=cause, author=author)
     return BucketOpening.objects.get(region=region, bucket=bucket.name, account=account)
 
 
@@ -67,23 +67,9 @@ def close_all(region: str, *, author: str) -> None:
         close_bucket(bucket=opening.bucket, region=region, account=opening.account, author=author)
 
 
-def set_same_accounts(region: str, *, has_same_accounts: bool, author: str) -> None:
-    """Set whether accounts of a paired region count as the accounts of the same name here.
-
-    Raises:
-        ControlError: The region is not paired, or a node here is too old for this.
-    """
-    if _paired(region).has_same_accounts == has_same_accounts:
-        return
-    if not has_same_accounts:
-        require_gate_on_all_nodes()
-    value = {**(registers.read(REGION_SCOPE, region) or {}), "has_same_accounts": has_same_accounts}
-    put_register(scope=REGION_SCOPE, name=region, value=value, author=author)
-
-
 def require_gate_on_all_nodes() -> None:
     """Raise `ControlError` if a node here would still accept every change of a paired region."""
-    if older := cluster.nodes_without(refusals.FEATURE):
+    if older := storing.older_nodes():
         raise ControlError(
             f"Upgrade {', '.join(older)} first: older releases accept the changes of every account "
             "of a paired region."
@@ -99,11 +85,10 @@ def check_account(account: str) -> None:
         )
 
 
-def _paired(name: str) -> ReplicationRegion:
+def _require_paired(name: str) -> None:
     region = ReplicationRegion.objects.filter(name=name, kind=RegionKind.RS3GW).first()
     if region is None or not region.sealed_pairing_key:
         raise ControlError(f"{name} is not a paired rs3gw region. Pair with it first.")
-    return region
 
 
 def _name(region: str, bucket: str, account: str) -> str:

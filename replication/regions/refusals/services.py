@@ -7,22 +7,20 @@ from typing import Any
 from django.db import DatabaseError
 from django.db.models import QuerySet
 
-from cluster import selectors as cluster
 from replication.log import registers
-from replication.log.register_writes import put_register
 from replication.models import Refusal, RefusalCause
 from replication.regions.core import refusals as core
+from replication.regions.refusals import storing
 from rs3gw.common import cache, clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.storage import commit
 
 logger = logging.getLogger(__name__)
 SCOPE = "refusal"
-FEATURE = "gate"
-_TEXT_CHARS_MAX = 1024
+CAUSES = frozenset(RefusalCause.values)
 _UNSTORED_MAX = 1000
 # Changes that this process has refused since it last stored their refusal.
 _unstored: dict[tuple[str, int], int] = {}
+_clearings = core.Clearings()
 
 
 def define_registers() -> None:
@@ -45,11 +43,11 @@ def record(  # noqa: PLR0913  (the fields of a refusal)
         key: The key of one of the changes, "" if it has none.
     """
     identity = {
-        "bucket": _storable(bucket, 63),
-        "account": _storable(account, 64),
+        "bucket": storing.storable(bucket, 63),
+        "account": storing.storable(account, 64),
         "cause": str(cause),
     }
-    example = {"message": _storable(message), "key": _storable(key)}
+    example = {"message": storing.storable(message), "key": storing.storable(key)}
     try:
         _record(region, identity, example, max(count, 1))
     except (Rs3gwError, DatabaseError, OSError) as error:
@@ -59,22 +57,29 @@ def record(  # noqa: PLR0913  (the fields of a refusal)
 def clear(*, region: str, bucket: str, account: str) -> None:
     """End the refusal of an account that may write to a bucket now. It never raises."""
     try:
-        if (bucket, account) in _not_allowed(region):
-            rows = Refusal.objects.filter(region=region, bucket=bucket, account=account)
-            for refusal in rows.filter(cause=RefusalCause.NOT_ALLOWED):
-                dismiss(refusal, author="")
+        is_refused = (bucket, account) in _not_allowed(region)
+        if is_refused and _clearings.take((region, bucket, account), clock.utcnow()):
+            cause = RefusalCause.NOT_ALLOWED
+            dismiss_all(region, bucket=bucket, account=account, cause=cause, author="")
     except (Rs3gwError, DatabaseError, OSError) as error:
         logger.warning("could not end a refusal of changes from %s: %s", region, error)
 
 
-def dismiss(refusal: Refusal, *, author: str) -> None:
-    """Remove a refusal from all nodes; it is shown again if it happens again."""
-    _store(refusal.region, refusal.slot, None, author)
+def dismiss_all(region: str, *, author: str, **fields: str) -> int:
+    """Dismiss a region's refusals, or those with a `bucket`, `account` or `cause`; count them.
+
+    Each is shown again if it happens again.
+    """
+    slots = list(Refusal.objects.filter(region=region, **fields).values_list("slot", flat=True))
+    for slot in slots:
+        _store(region, slot, None, author)
+    return len(slots)
 
 
-def dismiss_all(region: str, *, author: str) -> None:
-    for refusal in Refusal.objects.filter(region=region):
-        dismiss(refusal, author=author)
+def forget() -> None:
+    """For tests."""
+    _unstored.clear()
+    _clearings.clear()
 
 
 @cache.cached
@@ -110,12 +115,7 @@ def _record(
 
 
 def _store(region: str, slot: int, value: registers.Value, author: str) -> None:
-    name = f"{region}/{slot}"
-    if cluster.nodes_without(FEATURE):
-        # An older node would refuse the register, and its lane would show a problem.
-        commit.run(lambda: _apply(name, value))
-    else:
-        put_register(scope=SCOPE, name=name, value=value, author=author)
+    storing.store(SCOPE, f"{region}/{slot}", value, _apply, author=author)
 
 
 def _apply(name: str, value: Mapping[str, Any] | None) -> None:
@@ -132,8 +132,3 @@ def _apply(name: str, value: Mapping[str, Any] | None) -> None:
             **{field: value[field] for field in copied},
         )
     cache.invalidate()
-
-
-def _storable(text: str, chars_max: int = _TEXT_CHARS_MAX) -> str:
-    """Return a text of another region as every database can store it."""
-    return text[:chars_max].replace("\x00", "?").encode(errors="replace").decode()

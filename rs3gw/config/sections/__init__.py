@@ -6,6 +6,7 @@ from rs3gw.config.sections.buckets import BUCKETS
 from rs3gw.config.sections.drills import DRILLS
 from rs3gw.config.sections.keys import ACCESS_KEYS
 from rs3gw.config.sections.notifications import NOTIFICATION_TARGETS
+from rs3gw.config.sections.openings import OPENINGS
 from rs3gw.config.sections.policies import GROUPS, POLICIES
 from rs3gw.config.sections.regions import REGIONS
 from rs3gw.config.sections.rules import RULES
@@ -20,6 +21,7 @@ SECTIONS = (
     NOTIFICATION_TARGETS,
     BUCKETS,
     REGIONS,
+    OPENINGS,
     RULES,
     BANDWIDTH,
     DRILLS,

@@ -10,7 +10,8 @@ from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import SECRET, Section, check_fields, rest_defaults
 
 _S3 = ("signing_region", "addressing", "creates_buckets")
-_STORED = ("kind", "label", "endpoints", "priority", "is_enabled", *_S3)
+_SAME_ACCOUNTS = "has_same_accounts"
+_STORED = ("kind", "label", "endpoints", "priority", "is_enabled", *_S3, _SAME_ACCOUNTS)
 _ACCESS_KEY = "access_key"
 _REST = rest_defaults(RegionSerializer)
 # An export begins with kind and endpoints.
@@ -23,6 +24,8 @@ def _check(name: str, fields: Fields) -> Fields:
     check_fields(row, {"name", *_STORED})
     endpoints = [str(endpoint) for endpoint in fields["endpoints"]]
     if fields["kind"] == RegionKind.S3:
+        if not fields[_SAME_ACCOUNTS]:
+            raise ValueError(f"{_SAME_ACCOUNTS} is for regions of kind rs3gw")
         check_s3_region(endpoints, S3Options(**{n: fields[n] for n in _S3}))
         return {**fields, "endpoints": [endpoint.rstrip("/") for endpoint in endpoints]}
     for endpoint in endpoints:
@@ -65,6 +68,7 @@ REGIONS = Section(
         noun="region",
         defaults=_DEFAULTS,
         create_only=frozenset({_ACCESS_KEY, SECRET}),
+        kept=frozenset({_SAME_ACCOUNTS}),
         fixed=frozenset({"kind"}),
         check=_check,
     ),

@@ -45,6 +45,7 @@ class Signals:
         newcomers: New nodes that wait for approval.
         late_rule: The rule that misses its RPO target most.
         parked: Changes that a destination refuses, by destination and cause.
+        refusals: Changes of other regions that this one refuses.
         risks: What other pages warn of.
     """
 
@@ -63,6 +64,7 @@ class Signals:
     differing_settings: str = ""
     late_rule: str = ""
     parked: Sequence[Finding] = ()
+    refusals: Sequence[Finding] = ()
     alerts: Sequence[Finding] = ()
     risks: Sequence[Finding] = ()
 
@@ -77,6 +79,7 @@ def list_problems(
         *_of_replication(links, signals),
         *_of_settings(signals),
         *_of_open_questions(signals, now),
+        *signals.refusals,
         *_of_links(nodes, links),
         *signals.risks,
         *signals.alerts,

@@ -102,8 +102,10 @@ _CHANGES = tuple(
         (r"jobs(/|$)", "replication.change_copyjob"),
         (r"lanes(/|$)", "replication.change_lane"),
         (r"minio(/|$)", "s3.change_accesskey"),
+        (r"openings(/|$)", "replication.change_replicationregion"),
         (r"outage/?$", "cluster.view_node"),
         (r"quarantine(/|$)", "replication.change_quarantinedversion"),
+        (r"refusals(/|$)", "replication.delete_refusal"),
         (r"(regions/[^/]+|replication)/(pause|resume)(/|$)", "replication.change_lane"),
         (r"regions(/|$)", "replication.change_replicationregion"),
         # Each kind of work also needs its own permission.

@@ -12,6 +12,7 @@ from django.views.decorators.http import require_POST, require_safe
 from replication.log import consistency
 from replication.log.errors import WriteIndeterminate
 from replication.models import BucketReplicationConfig
+from replication.regions.admin.openings import incoming
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import page, respond
@@ -124,6 +125,7 @@ def show(request: HttpRequest) -> HttpResponse:
         "is_public": setting_summaries.is_open_to_all(bucket),
         "due": preview(bucket, rules_of(bucket)) if "due" in request.GET else None,
         "rules": BucketReplicationConfig.in_effect.filter(bucket=bucket.name),
+        "incoming": incoming(bucket=bucket.name),
         "write_mode": str(consistency.write_mode(bucket)),
     }
     return respond(request, "s3/settings.html", context)

@@ -269,7 +269,7 @@ def test_a_replicated_bucket_keeps_its_versions_until_its_rules_are_gone(wanted,
             "regions",
             "{kind: rs3gw, endpoints: [], label: '', priority: 1, is_enabled: true, "
             "signing_region: us-east-1, addressing: path, creates_buckets: true, "
-            "access_key: '', secret_from_env: ''}",
+            "has_same_accounts: true, access_key: '', secret_from_env: ''}",
         ),
     ],
 )

@@ -225,7 +225,7 @@ def test_many_links_cost_as_many_queries_as_few(console, region, make_events, pa
     many, page = cost()
     assert 'class="matrix"' in page
     assert "more links, none in a worse state" in page
-    assert many <= few <= 58
+    assert many <= few <= 60
 
 
 def test_what_waits_on_another_node_or_comes_from_another_region_is_shown(

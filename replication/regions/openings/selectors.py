@@ -1,0 +1,115 @@
+"""Openings and refusals as people see them: whether each applies, and what to do."""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+
+from replication.models import BucketOpening, Refusal, RefusalCause, ReplicationRegion
+from replication.regions.core.refusals import advice_on, title_of
+from replication.regions.refusals import services as refusals
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Opening:
+    """A bucket here into which an account of a paired region may replicate."""
+
+    region: str
+    bucket: str
+    account: str
+    owner: str
+    is_in_effect: bool
+    why_not: str
+    opened_by: str
+    opened_at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RefusedChanges:
+    """Changes that an account of a paired region sent for a bucket here, and that were refused."""
+
+    region: str
+    bucket: str
+    account: str
+    cause: str
+    is_problem: bool
+    title: str
+    message: str
+    fix: str
+    can_be_opened: bool
+    key: str
+    count: int
+    first_at: datetime
+    last_at: datetime
+
+
+def openings(*, region: str = "", bucket: str = "") -> list[Opening]:
+    """Return the openings for a region and a bucket; "" means all."""
+    rows = list(BucketOpening.objects.filter(**_given(region=region, bucket=bucket)))
+    owners = _owners({row.bucket for row in rows})
+    return [_opening(row, owners.get(row.bucket)) for row in rows]
+
+
+def refused_changes(*, region: str = "", bucket: str = "") -> list[RefusedChanges]:
+    """Return the refusals for a region and a bucket, the latest first; "" means all."""
+    rows = list(refusals.current().filter(**_given(region=region, bucket=bucket)))
+    if not rows:
+        return []
+    owners = _owners({row.bucket for row in rows})
+    opened = BucketOpening.objects.filter(bucket__in=list(owners))
+    writers = set(opened.values_list("region", "account", "bucket", "owner"))
+    same = ReplicationRegion.objects.filter(has_same_accounts=True).values_list("name", flat=True)
+    writers |= {(name, owner, bucket, owner) for name in same for bucket, owner in owners.items()}
+    return [_refused_changes(row, owners.get(row.bucket), writers) for row in rows]
+
+
+def _refused_changes(
+    row: Refusal, owner: str | None, writers: Collection[tuple[str, ...]]
+) -> RefusedChanges:
+    may_write = (row.region, row.account, row.bucket, owner) in writers
+    is_closed = row.cause == RefusalCause.NOT_ALLOWED and owner is not None and not may_write
+    return RefusedChanges(
+        region=row.region,
+        bucket=row.bucket,
+        account=row.account,
+        cause=row.cause,
+        is_problem=row.cause != RefusalCause.SETTINGS_STAY,
+        title=title_of(row.cause, region=row.region, bucket=row.bucket, account=row.account),
+        message=row.message,
+        fix=advice_on(row.cause, region=row.region, owner=owner, may_write=may_write),
+        can_be_opened=is_closed and bool(row.account),
+        key=row.key,
+        count=row.count,
+        first_at=row.first_at,
+        last_at=row.last_at,
+    )
+
+
+def _opening(row: BucketOpening, owner: str | None) -> Opening:
+    why_not = ""
+    if owner is None:
+        why_not = f"The bucket was deleted. This applies again if {row.owner} creates it again."
+    elif owner != row.owner:
+        why_not = f"It was opened for a bucket of {row.owner}. The name now belongs to {owner}."
+    return Opening(
+        region=row.region,
+        bucket=row.bucket,
+        account=row.account,
+        owner=row.owner,
+        is_in_effect=not why_not,
+        why_not=why_not,
+        opened_by=row.opened_by,
+        opened_at=row.opened_at,
+    )
+
+
+def _owners(names: Collection[str]) -> Mapping[str, str]:
+    if not names:
+        return {}
+    buckets = Bucket.objects.filter(name__in=names, state__in=SERVED_STATES)
+    return dict(buckets.values_list("name", "owner"))
+
+
+def _given(**values: str) -> dict[str, str]:
+    return {name: value for name, value in values.items() if value}

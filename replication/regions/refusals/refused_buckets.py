@@ -1,0 +1,68 @@
+"""The buckets of this region that a paired region refuses as a whole, known to all nodes.
+
+While a bucket is refused, no large body is sent for it and copy jobs pass it over.
+`replication.regions.resending` begins and ends that.
+"""
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any
+
+from replication.core.rules import Rule
+from replication.log import registers
+from replication.models import RefusedBucket
+from replication.regions.refusals import storing
+from rs3gw.common import cache, clock
+
+SCOPE = "refused-bucket"
+
+
+def define_registers() -> None:
+    registers.define(SCOPE, _apply)
+
+
+def of_rule(rule: Rule) -> RefusedBucket | None:
+    """Return why a rule's destination refuses its bucket, None if it does not; cached."""
+    refused = _of_region(rule.region).get(rule.bucket)
+    return refused if refused and refused.destination_bucket == rule.target_bucket else None
+
+
+def note(rule: Rule, reason: str, *, since: datetime) -> None:
+    """Note that a rule's destination refuses what was written from `since` on, and why."""
+    reason = storing.storable(reason)
+    if known := RefusedBucket.objects.filter(region=rule.region, bucket=rule.bucket).first():
+        is_same = (known.destination_bucket, known.reason) == (rule.target_bucket, reason)
+        if is_same and known.since <= since:
+            return
+        since = min(since, known.since)
+    value = {
+        "destination_bucket": rule.target_bucket,
+        "reason": reason,
+        "since_ms": int(since.timestamp() * 1000) - 1,
+    }
+    storing.store(SCOPE, f"{rule.region}/{rule.bucket}", value, _apply)
+
+
+def end(region: str, bucket: str) -> None:
+    """Note that a region no longer refuses a bucket."""
+    if RefusedBucket.objects.filter(region=region, bucket=bucket).exists():
+        storing.store(SCOPE, f"{region}/{bucket}", None, _apply)
+
+
+@cache.cached
+def _of_region(region: str) -> Mapping[str, RefusedBucket]:
+    return {row.bucket: row for row in RefusedBucket.objects.filter(region=region)}
+
+
+def _apply(name: str, value: Mapping[str, Any] | None) -> None:
+    region, _, bucket = name.partition("/")
+    if value is None:
+        RefusedBucket.objects.filter(region=region, bucket=bucket).delete()
+    else:
+        fields = {
+            "destination_bucket": value["destination_bucket"],
+            "reason": value["reason"],
+            "since": clock.from_ms(value["since_ms"]),
+        }
+        RefusedBucket.objects.update_or_create(region=region, bucket=bucket, defaults=fields)
+    cache.invalidate()

@@ -1,0 +1,53 @@
+"""Buckets here that are open to accounts of paired regions, by `REGION/BUCKET`."""
+
+from replication.models import BucketOpening
+from replication.regions.openings import services
+from rs3gw.config.core.document import BadField, Fields, Kind
+from rs3gw.config.core.plan import Change
+from rs3gw.config.sections.section import Section, sorted_names
+from rs3gw.storage.core.names import check_bucket_name
+from rs3gw.storage.selectors import get_bucket
+
+
+def _check(name: str, fields: Fields) -> Fields:
+    region, _, bucket = name.partition("/")
+    if not region or check_bucket_name(bucket):
+        raise BadField("the name must be REGION/BUCKET, such as eu-west-1/photos")
+    checked = sorted_names(fields, "accounts")
+    if not checked["accounts"]:
+        raise BadField("give the accounts of that region that may write, or leave it out")
+    for account in checked["accounts"]:
+        services.check_account(account)
+    return checked
+
+
+def _read() -> dict[str, Fields]:
+    # Those that do not apply count too: a file must not open a bucket of a new owner unnoticed.
+    accounts: dict[str, list[str]] = {}
+    for row in BucketOpening.objects.all():
+        accounts.setdefault(f"{row.region}/{row.bucket}", []).append(row.account)
+    return {name: {"accounts": sorted(names)} for name, names in accounts.items()}
+
+
+def _save(change: Change, author: str) -> None:
+    region, _, name = change.name.partition("/")
+    before, after = set(change.before.get("accounts", ())), set(change.after["accounts"])
+    for account in sorted(before - after):
+        services.close_bucket(bucket=name, region=region, account=account, author=author)
+    for account in sorted(after - before):
+        services.open_bucket(bucket=get_bucket(name), region=region, account=account, author=author)
+
+
+def _remove(name: str, author: str) -> None:
+    region, _, bucket = name.partition("/")
+    for row in BucketOpening.objects.filter(region=region, bucket=bucket):
+        services.close_bucket(bucket=bucket, region=region, account=row.account, author=author)
+
+
+OPENINGS = Section(
+    kind=Kind(section="openings", noun="opened bucket", defaults={"accounts": []}, check=_check),
+    right="replication.change_replicationregion",
+    read=_read,
+    save=_save,
+    remove=_remove,
+)

@@ -1,0 +1,51 @@
+"""Findings of the overview about changes that one region refuses from another."""
+
+from collections.abc import Iterator, Sequence
+from urllib.parse import urlencode
+
+from replication.models import RefusedBucket
+from replication.regions.openings import selectors
+from rs3gw.console.core.buttons import Button, open_list
+from rs3gw.console.core.findings import Finding
+
+SHOWN_MAX = 5
+
+
+def of_own_buckets(rows: Sequence[RefusedBucket]) -> list[Finding]:
+    """Return the buckets of this region that another one refuses."""
+    findings = [
+        Finding(
+            "bad",
+            f"{row.region} refuses the changes of {row.bucket}",
+            row.reason,
+            [_open_rules(f"?{urlencode({'q': row.bucket})}")],
+        )
+        for row in rows[:SHOWN_MAX]
+    ]
+    if (more := len(rows) - SHOWN_MAX) > 0:
+        findings.append(Finding("bad", f"Other refused buckets: {more:,}", "", [_open_rules("")]))
+    return findings
+
+
+def _open_rules(query: str) -> Button:
+    return open_list("Open rules", "replication_bucketreplicationconfig", query)
+
+
+def of_other_regions() -> Iterator[Finding]:
+    """Yield the changes of paired regions that this one refuses."""
+    problems = [one for one in selectors.refused_changes() if one.is_problem]
+    for one in problems[:SHOWN_MAX]:
+        show = Button("Show it", "admin:refusals", query=f"?{urlencode({'region': one.region})}")
+        query = urlencode({"region": one.region, "bucket": one.bucket, "account": one.account})
+        open_bucket = Button(
+            f"Open this bucket to {one.account}",
+            "admin:open-bucket",
+            query=f"?{query}",
+            permission="replication.change_replicationregion",
+        )
+        buttons = [open_bucket, show] if one.can_be_opened else [show]
+        yield Finding("warn", one.title, one.fix, buttons)
+    if (more := len(problems) - SHOWN_MAX) > 0:
+        regions = open_list("Open regions", "replication_replicationregion")
+        headline = f"Other refusals of changes from paired regions: {more:,}"
+        yield Finding("warn", headline, "The page of each region lists them.", [regions])
