@@ -5,7 +5,7 @@ raises `WriteIndeterminate` if it was made here, but too few nodes confirmed it 
 """
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from uuid import uuid4
 
@@ -17,6 +17,7 @@ from replication.log.core.backpressure import limits_from_json
 from replication.log.core.consistency import Consistency
 from replication.log.errors import BucketStillFilling, ControlError
 from replication.log.register_writes import local_event
+from replication.models import AppliedActor, Register
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
 from rs3gw.storage import clock_shards, commit, rows, selectors
@@ -66,6 +67,7 @@ SETTINGS = frozenset(
     }
 )
 BACKPRESSURE = "backpressure"
+_ACCESS = ("policy", "acl")
 
 
 def setting_scope(bucket: Bucket) -> str:
@@ -145,18 +147,32 @@ def delete_bucket(*, bucket: Bucket) -> None:
 
 def get_bucket_setting(bucket: Bucket, name: str) -> str | None:
     """Return the text of a setting as it was put, None if there is none."""
-    scopes = [
-        setting_scope(generation) for generation in bucket_state.undeleted_generations(bucket)
-    ]
-    value = registers.read_newest(scopes, name)
-    return None if value is None else str(value["text"])
+    generations = bucket_state.undeleted_generations(bucket)
+    value = registers.read_newest(map(setting_scope, generations), name)
+    return None if value is None or name in _ended_access(generations) else str(value["text"])
 
 
 def get_bucket_settings(bucket: Bucket) -> dict[str, str]:
-    scopes = [
-        setting_scope(generation) for generation in bucket_state.undeleted_generations(bucket)
-    ]
-    return {name: str(value["text"]) for name, value in registers.read_all(scopes).items()}
+    generations = bucket_state.undeleted_generations(bucket)
+    values, ended = registers.read_all(map(setting_scope, generations)), _ended_access(generations)
+    return {name: str(value["text"]) for name, value in values.items() if name not in ended}
+
+
+def _ended_access(generations: Sequence[Bucket]) -> set[str]:
+    """Return the settings of a copy that gave access to a source bucket which was deleted since.
+
+    A deletion stays in its region, so the copy of a bucket that was created again has several
+    generations. The policy of the earlier bucket must not open the objects of the later one.
+    """
+    homes = {generation.region for generation in generations}
+    if len(generations) == 1 or len(homes) > 1 or settings.RS3GW_REGION in homes:
+        return set()
+    created_hlc = max(generation.create_hlc for generation in generations)
+    scopes = list(map(setting_scope, generations))
+    found = Register.objects.filter(scope__in=scopes, name__in=_ACCESS)
+    newest = {row.name: row for row in found.order_by("hlc", "actor", "seq")}
+    writers = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
+    return {name for name, row in newest.items() if row.hlc < created_hlc and row.actor in writers}
 
 
 def put_bucket_setting(*, bucket: Bucket, name: str, value: str, author: str = "") -> None:

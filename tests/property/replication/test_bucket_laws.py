@@ -1,5 +1,7 @@
 """Buckets: what nodes know of a life grows the same everywhere, and what is served follows."""
 
+from dataclasses import replace
+
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -153,6 +155,17 @@ def test_a_name_given_back_before_is_free_for_the_next_owner():
     anna, bob = families([gone, born(1)], ())
     assert (anna.name, anna.standing) == ("photos", BucketStanding.LIVE)
     assert bob.standing == BucketStanding.DELETED
+
+
+@given(lives_of_a_name, showing_sets)
+def test_copies_change_nothing_for_the_buckets_of_another_owner(lives, showing):
+    def served(found):
+        return {f.owner for f in found if f.name == "photos" and f.standing != "deleted"}
+
+    bobs = [life for life in lives if life.owner == "bob"]
+    annas = [replace(life, is_copy=True) for life in lives if life.owner == "anna"]
+    alone = served(families(bobs, showing)) or served(families(annas, showing))
+    assert served(families(bobs + annas, showing)) == alone
 
 
 def test_a_deleted_bucket_with_something_unseen_waits_for_a_person():

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any
 
+from replication.log.core.bucket_names import conflict_name
 from rs3gw.storage.core.names import check_bucket_name, check_new_bucket_name
 
 
@@ -117,7 +118,7 @@ def admit(
 def _admit_new(source: Source, *, has_same_accounts: bool, is_known: bool) -> Way | Refused:
     # A copy keeps its name, even if that name was reserved later.
     check = check_bucket_name if is_known else check_new_bucket_name
-    if check(source.name):
+    if check(source.name) or source.name.endswith(conflict_name("", source.incarnation)):
         return Refused(f"no bucket can have the name {source.name}")
     if not has_same_accounts:
         return Refused(

@@ -1,0 +1,281 @@
+"""The receiving region decides into which bucket another region's changes go."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from replication import tasks
+from replication.log import bucket_state, bucket_writes, event_log, object_writes
+from replication.log.applier import Sender, apply_batch
+from replication.log.core.envelope import Batch
+from replication.log.transport import bucket_records
+from replication.models import Refusal, ReplicationRegion
+from replication.regions import region_writes
+from replication.regions.gate import permission
+from replication.regions.openings import services as openings
+from rs3gw.s3.core.policies import acl
+from rs3gw.storage import blobs
+from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import find_bucket, find_entry, get_bucket
+from tests.integration.copying.regions import EAST, WEST, deliver, put, texts
+
+BLOCK = (
+    "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls>"
+    "</PublicAccessBlockConfiguration>"
+)
+PUBLIC_ACL = acl.to_json(acl.canned_acl("public-read", owner="alice", bucket_owner="alice"))
+
+
+def policy(effect, principal, action, resource="*"):
+    statement = {"Effect": effect, "Principal": principal, "Action": action, "Resource": resource}
+    return json.dumps({"Statement": [statement]})
+
+
+PUBLIC = policy("Allow", "*", "s3:GetObject")
+
+
+def create(name, owner, **texts_by_setting):
+    bucket_writes.create_bucket(name=name, owner=owner)
+    for setting, text in texts_by_setting.items():
+        bucket_writes.put_bucket_setting(bucket=get_bucket(name), name=setting, value=text)
+    return get_bucket(name)
+
+
+def copy_to(region, source, destination):
+    row = ReplicationRegion.objects.get(name=region)
+    region_writes.save_rule(name=source, bucket=source, region=row, destination_bucket=destination)
+
+
+def settings_of(name):
+    return bucket_writes.get_bucket_settings(get_bucket(name))
+
+
+def refusals():
+    return set(Refusal.objects.values_list("bucket", "account", "cause"))
+
+
+def ask(source, destination):
+    return permission.ask(WEST, bucket=get_bucket(source), destination_bucket=destination)
+
+
+def put_public(bucket, key):
+    headers = ObjectHeaders(owner="alice", acl=PUBLIC_ACL)
+    object_writes.put_object(bucket=bucket, key=key, body=blobs.stage([b"x"]), headers=headers)
+
+
+@pytest.fixture
+def alices(regions):
+    """Alice's bucket in the east, which is older than any in the west."""
+    return create("photos", "alice", policy=PUBLIC, tagging="{}")
+
+
+@pytest.mark.parametrize("name", ["photos", "other"])
+def test_another_accounts_bucket_is_refused_and_other_buckets_arrive(regions, alices, name):
+    with regions.at(WEST):
+        put(create(name, "bob"), "old", "of bob")
+    put(alices, "planted")
+    put(create("films", "alice"), "film")
+    copy_to(WEST, "photos", name)
+    copy_to(WEST, "films", "films")
+    assert deliver(WEST) == ["parked"] * 4 + ["applied"] * 2
+    answer = ask("photos", name)
+    assert not answer.is_allowed
+    assert "s3:ReplicateObject" in answer.reason
+    assert "bob" not in answer.reason
+    with regions.at(WEST):
+        assert (texts(name), settings_of(name)) == ({"old": "of bob"}, {})
+        assert set(Bucket.objects.values_list("name", "owner")) == {(name, "bob"), ("films", "alice")}
+        assert refusals() == {(name, "alice", "not_allowed")}
+
+
+def test_a_deleted_copy_does_not_return_in_place_of_another_accounts_bucket(regions, alices):
+    copy_to(WEST, "photos", "photos")
+    deliver(WEST)
+    with regions.at(WEST):
+        bucket_writes.delete_bucket(bucket=get_bucket("photos"))
+        put(create("photos", "bob"), "old", "of bob")
+    put(alices, "planted")
+    assert deliver(WEST) == ["parked"]
+    with regions.at(WEST):
+        assert texts("photos") == {"old": "of bob"}
+
+
+def test_a_copy_gets_a_name_that_another_account_has_given_up(regions):
+    with regions.at(WEST):
+        create("photos", "bob")
+    put(create("photos", "alice"), "a")
+    with regions.at(WEST):
+        bucket_writes.delete_bucket(bucket=get_bucket("photos"))
+    copy_to(WEST, "photos", "photos")
+    deliver(WEST)
+    with regions.at(WEST):
+        assert (get_bucket("photos").owner, texts("photos")) == ("alice", {"a": "x"})
+
+
+def test_of_two_accounts_in_one_batch_only_the_first_gets_a_free_name(regions, alices):
+    put(alices, "a")
+    put(create("films", "carol"), "c")
+    copy_to(WEST, "photos", "all")
+    copy_to(WEST, "films", "all")
+    assert deliver(WEST)[-2:] == ["parked", "parked"]
+    with regions.at(WEST):
+        assert (Bucket.objects.get().owner, texts("all")) == ("alice", {"a": "x"})
+
+
+@pytest.mark.parametrize("name", ["photos--at-20260101-1200", "xn--photos"])
+def test_a_reserved_name_is_refused(regions, alices, name):
+    events = [replace(entry.event, bucket=name) for entry in event_log.read_after(0, 0, 9)]
+    events = [event for event in events if event.bucket_incarnation]
+    records = bucket_records({str(alices.incarnation)})
+    batch = Batch(
+        sender_node="n",
+        sender_region=EAST,
+        cluster_id="c",
+        events=tuple(events),
+        bucket_records={one: {**record, "name": name} for one, record in records.items()},
+    )
+    with regions.at(WEST):
+        assert {r.code for r in apply_batch(batch, Sender(node_id="n", region=EAST))} == {"parked"}
+        assert not Bucket.objects.exists()
+
+
+def test_an_own_bucket_takes_objects_and_keeps_its_access_settings(regions, alices):
+    with regions.at(WEST):
+        before = create("payroll", "alice", public_access_block=BLOCK)
+    put_public(alices, "report")
+    bucket_writes.delete_bucket_setting(bucket=alices, name="public_access_block")
+    copy_to(WEST, "photos", "payroll")
+    assert "parked" not in deliver(WEST)
+    assert ask("photos", "payroll") == permission.Permission(is_allowed=True)
+    with regions.at(WEST):
+        assert Bucket.objects.get().incarnation == before.incarnation
+        assert settings_of("payroll") == {"public_access_block": BLOCK, "tagging": "{}"}
+        assert find_entry(before, "report").headers.acl == {}
+        assert refusals() == {("payroll", "alice", "settings_stay")}
+
+
+def test_a_second_source_does_not_change_the_policy_of_a_copy(regions, alices):
+    create("payroll", "alice")
+    copy_to(WEST, "payroll", "payroll")
+    deliver(WEST)
+    put(alices, "a")
+    copy_to(WEST, "photos", "payroll")
+    deliver(WEST)
+    with regions.at(WEST):
+        assert "policy" not in settings_of("payroll")
+        assert texts("payroll") == {"a": "x"}
+
+
+def test_a_copy_follows_the_policy_of_its_source_but_not_the_other_way_round(regions, alices):
+    copy_to(WEST, "photos", "photos")
+    deliver(WEST)
+    assert ask("photos", "").takes_access_settings
+    with regions.at(WEST):
+        assert settings_of("photos")["policy"] == PUBLIC
+        bucket_writes.delete_bucket_setting(bucket=get_bucket("photos"), name="policy")
+        put(get_bucket("photos"), "back")
+        copy_to(EAST, "photos", "photos")
+        assert deliver(EAST) == ["superseded", "applied"]
+    assert (settings_of("photos")["policy"], texts("photos")) == (PUBLIC, {"back": "x"})
+
+
+def test_the_copy_of_a_bucket_that_was_created_again_has_the_new_buckets_policy(regions, alices):
+    copy_to(WEST, "photos", "photos")
+    deliver(WEST)
+    bucket_writes.delete_bucket(bucket=alices)
+    again = create("photos", "alice")
+    put(again, "private")
+    deliver(WEST)
+    with regions.at(WEST):
+        assert "policy" not in settings_of("photos")
+        assert texts("photos") == {"private": "x"}
+    bucket_writes.put_bucket_setting(bucket=again, name="policy", value=PUBLIC)
+    deliver(WEST)
+    with regions.at(WEST):
+        assert settings_of("photos")["policy"] == PUBLIC
+
+
+def test_an_opened_bucket_owns_what_arrives_and_takes_no_setting(regions, alices):
+    with regions.at(WEST):
+        inbox = create("inbox", "bob")
+        openings.open_bucket(bucket=inbox, region=EAST, account="alice", author="olga")
+    put_public(alices, "a")
+    copy_to(WEST, "photos", "inbox")
+    assert "parked" not in deliver(WEST)
+    with regions.at(WEST):
+        headers = find_entry(inbox, "a").headers
+        assert (headers.owner, headers.acl, settings_of("inbox")) == ("bob", {}, {})
+        assert Bucket.objects.get().owner == "bob"
+    object_writes.delete_object(bucket=alices, key="a")
+    assert deliver(WEST) == ["applied"]
+
+
+@pytest.mark.parametrize("principal", ["root", "role/copy"])
+def test_a_bucket_policy_opens_the_keys_and_actions_that_it_names(regions, alices, principal):
+    alice = {"AWS": f"arn:aws:iam::alice:{principal}"}
+    with regions.at(WEST):
+        text = policy("Allow", alice, "s3:ReplicateObject", "arn:aws:s3:::inbox/in/*")
+        create("inbox", "bob", policy=text)
+    create("films", "carol")
+    assert ask("photos", "inbox").is_allowed
+    assert not ask("films", "inbox").is_allowed
+    copy_to(WEST, "photos", "inbox")
+    deliver(WEST)
+    put(alices, "in/a")
+    put(alices, "out/b")
+    assert deliver(WEST) == ["applied", "parked"]
+    object_writes.delete_object(bucket=alices, key="in/a")
+    assert deliver(WEST) == ["parked"]
+    with regions.at(WEST):
+        assert texts("inbox") == {"in/a": "x"}
+
+
+@pytest.mark.parametrize(("action", "code"), [("s3:Replicate*", "parked"), ("s3:*", "applied")])
+def test_only_a_deny_about_replication_stops_the_own_account(regions, alices, action, code):
+    with regions.at(WEST):
+        create("vault", "alice", policy=policy("Deny", "*", action))
+    put(alices, "a")
+    copy_to(WEST, "photos", "vault")
+    assert deliver(WEST)[-1] == code
+
+
+def test_a_region_with_other_accounts_reaches_only_its_copies_and_opened_buckets(regions, alices):
+    copy_to(WEST, "photos", "photos")
+    deliver(WEST)
+    with regions.at(WEST):
+        create("own", "alice")
+        openings.set_same_accounts(EAST, has_same_accounts=False, author="olga")
+    create("films", "alice")
+    assert ask("photos", "").is_allowed
+    assert not ask("films", "own").is_allowed
+    assert not ask("films", "new").is_allowed
+    with regions.at(WEST):
+        openings.open_bucket(bucket=get_bucket("own"), region=EAST, account="alice", author="olga")
+    assert ask("films", "own").is_allowed
+
+
+def test_a_copy_that_another_member_accepted_does_not_displace_a_bucket(regions, alices):
+    [(incarnation, record)] = bucket_records({str(alices.incarnation)}).items()
+    with regions.at(WEST):
+        bobs = create("photos", "bob")
+        bucket_state.create_from_record(incarnation, record)
+        assert find_bucket("photos") == bobs
+
+
+def test_a_bucket_that_an_earlier_release_hid_gets_its_name_back(regions, alices):
+    [(incarnation, record)] = bucket_records({str(alices.incarnation)}).items()
+    with regions.at(WEST):
+        bobs = create("photos", "bob")
+        bucket_state.create_from_record(incarnation, record)
+        hidden = f"photos--conflict-{bobs.incarnation.hex[-6:]}"
+        Bucket.objects.filter(owner="bob").update(name=hidden, state="renamed")
+        Bucket.objects.filter(owner="alice").update(name="photos", state="live")
+        tasks.forget()
+        assert find_bucket("photos") == bobs
+
+
+def test_a_region_that_does_not_answer_gives_no_permission(regions, alices):
+    regions.is_down = True
+    assert ask("photos", "") is None

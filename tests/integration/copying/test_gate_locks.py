@@ -1,0 +1,191 @@
+"""No change of another region removes a locked version or weakens a lock that was set here."""
+
+from dataclasses import replace
+
+import pytest
+
+from replication.core.filters import ReplicationFilter
+from replication.core.rules import Left
+from replication.log import bucket_writes, entries, object_writes
+from replication.log.applier import Sender, apply_batch
+from replication.log.core.envelope import Batch
+from replication.models import CopyJob, Refusal
+from replication.regions import region_writes
+from rs3gw.storage import blobs
+from rs3gw.storage.core.attributes import LEGAL_HOLD, RETENTION, retention_value
+from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.selectors import find_entry, get_bucket
+from tests.integration.copying.regions import EAST, WEST, deliver, put, texts
+
+LATER, LATEST, PAST = (f"{year}-01-01T00:00:00.000Z" for year in (2200, 2300, 2000))
+LOCK = (
+    "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>{}"
+    "</ObjectLockConfiguration>"
+)
+DEFAULT = "<Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>9</Days></DefaultRetention></Rule>"
+KEPT = {"a": "evidence"}
+
+
+def configure(name, rule=""):
+    bucket = get_bucket(name)
+    bucket_writes.put_bucket_setting(bucket=bucket, name="object_lock", value=LOCK.format(rule))
+
+
+def change(bucket, name, value):
+    object_writes.set_attribute(
+        bucket=get_bucket(bucket), key="a", version_id=None, name=name, value=value
+    )
+
+
+def hold(bucket, status="ON"):
+    change(bucket, LEGAL_HOLD, lambda _: {"hold": status})
+
+
+def retain(bucket, mode="COMPLIANCE", until=LATER):
+    change(bucket, RETENTION, lambda entry: retention_value(mode, until, entry.headers.lock))
+
+
+def lock_in(bucket):
+    return find_entry(get_bucket(bucket), "a").headers.lock
+
+
+def delete(version):
+    object_writes.delete_object(bucket=get_bucket("photos"), key="a", version_id=version.version_id)
+
+
+def save_rule(region, **options):
+    region_writes.save_rule(
+        name="dr", bucket="photos", region=region, destination_bucket="vault", **options
+    )
+
+
+@pytest.fixture
+def vault(regions, west):
+    """A rule from `photos` to `vault`, which was there before; both can lock objects."""
+    with regions.at(WEST):
+        bucket_writes.create_bucket(name="vault")
+        configure("vault")
+    bucket_writes.create_bucket(name="photos")
+    configure("photos")
+    save_rule(west)
+
+
+@pytest.fixture
+def version(vault):
+    """An object without a lock that has arrived in the vault."""
+    entry = put(get_bucket("photos"), "a", "evidence")
+    deliver(WEST)
+    return entry
+
+
+@pytest.mark.parametrize(
+    ("lock", "code"),
+    [(retain, "parked"), (hold, "retry"), (lambda name: retain(name, "GOVERNANCE"), "retry")],
+    ids=["compliance", "legal hold", "governance"],
+)
+def test_a_locked_copy_outlives_its_original_and_both_sides_are_told(regions, version, lock, code):
+    with regions.at(WEST):
+        lock("vault")
+    delete(version)
+    assert deliver(WEST) == [code]
+    with regions.at(WEST):
+        assert texts("vault") == KEPT
+        assert Refusal.objects.get(cause="locked").key == "a"
+
+
+def test_a_copy_whose_retention_has_ended_is_deleted(regions, version):
+    with regions.at(WEST):
+        retain("vault", until=PAST)
+    delete(version)
+    assert deliver(WEST) == ["applied"]
+
+
+def test_a_narrowed_rule_does_not_remove_a_locked_copy(regions, west, version, finish):
+    retain("photos")
+    deliver(WEST)
+    save_rule(west, filter=ReplicationFilter.prefix("z/"), left=Left.REMOVE)
+    job = finish(CopyJob.objects.get(kind="leave").name)
+    assert "compliance retention" in job.last_error
+    with regions.at(WEST):
+        assert texts("vault") == KEPT
+
+
+def test_other_bytes_do_not_replace_a_locked_version(regions, version):
+    other = put(get_bucket("photos"), "a", "forged")
+    forged = replace(other, version_id=version.version_id)
+    event = entries.entry_event(forged, get_bucket("photos"), origin_region=EAST)
+    with regions.at(WEST):
+        retain("vault")
+        there = replace(event, bucket="vault", bucket_incarnation=str(get_bucket("vault").incarnation))
+        batch = Batch(
+            sender_node="n",
+            sender_region=EAST,
+            cluster_id="c",
+            events=(there,),
+            inline_bodies={other.sha256: b"forged"},
+        )
+        assert apply_batch(batch, Sender(node_id="n", region=EAST))[0].code == "parked"
+        assert texts("vault") == KEPT
+
+
+def test_the_source_ends_its_own_hold_and_deletes_in_one_batch(regions, version):
+    hold("photos")
+    deliver(WEST)
+    hold("photos", "OFF")
+    delete(version)
+    assert deliver(WEST) == ["applied", "applied"]
+    with regions.at(WEST):
+        assert texts("vault") == {}
+
+
+def test_the_source_cannot_end_a_hold_of_the_receiver_even_after_setting_its_own(regions, version):
+    with regions.at(WEST):
+        hold("vault")
+    hold("photos")
+    hold("photos", "OFF")
+    assert deliver(WEST) == ["applied", "parked"]
+    with regions.at(WEST):
+        assert lock_in("vault")["hold"] == "ON"
+
+
+def test_the_source_extends_a_retention_of_the_receiver_but_cannot_end_it(regions, version):
+    with regions.at(WEST):
+        retain("vault", "GOVERNANCE")
+    retain("photos", "GOVERNANCE", LATEST)
+    retain("photos", "", "")
+    assert deliver(WEST) == ["applied", "parked"]
+    with regions.at(WEST):
+        assert lock_in("vault")["until"] == LATEST
+
+
+def test_a_vault_keeps_its_default_retention_and_gives_it_to_arriving_versions(regions, vault):
+    with regions.at(WEST):
+        configure("vault", DEFAULT)
+    configure("photos")
+    put(get_bucket("photos"), "a", "evidence")
+    retain("photos", "", "")
+    assert deliver(WEST)[-2:] == ["applied", "parked"]
+    with regions.at(WEST):
+        assert lock_in("vault")["mode"] == "GOVERNANCE"
+
+
+def test_an_arriving_retention_wins_over_the_default(regions, vault):
+    with regions.at(WEST):
+        configure("vault", DEFAULT)
+    lock = {"mode": "COMPLIANCE", "until": LATER}
+    body, headers = blobs.stage([b"x"]), ObjectHeaders(lock=lock)
+    object_writes.put_object(bucket=get_bucket("photos"), key="a", body=body, headers=headers)
+    deliver(WEST)
+    with regions.at(WEST):
+        assert lock_in("vault") == lock
+
+
+def test_history_keeps_a_version_that_arrives_together_with_its_delete(regions, vault):
+    with regions.at(WEST):
+        bucket_writes.put_bucket_setting(
+            bucket=get_bucket("vault"), name="history", value='{"days": 30}'
+        )
+    delete(put(get_bucket("photos"), "a", "evidence"))
+    assert deliver(WEST)[-2:] == ["applied", "superseded"]
+    with regions.at(WEST):
+        assert texts("vault") == KEPT
