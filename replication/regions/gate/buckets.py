@@ -5,14 +5,17 @@ from dataclasses import dataclass
 from django.conf import settings
 
 from replication.log import bucket_state
-from replication.models import ReplicationRegion
 from replication.regions.gate import s3_rules
 from replication.regions.gate.core import admission as core
 from replication.regions.gate.core.admission import Holder, Refused, Source, Way
 from replication.regions.openings import services as openings
-from rs3gw.common.cache import cached
+from rs3gw.common import database
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
+
+_OTHER_ACCOUNTS = (
+    "SELECT 1 FROM replication_replicationregion WHERE name = %s AND NOT has_same_accounts"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,20 +49,15 @@ def admit(region: str, source: Source, first: Source | None = None) -> Admitted 
         is_same = bucket_state.base_name(known) == source.name and known.owner == source.account
         if is_known and not is_same:
             return Refused("the source bucket is known there by another name or owner")
+    has_same_accounts = database.fetch_one(_OTHER_ACCOUNTS, (region,)) is None
     holder, holder_incarnation = None, ""
     if bucket is not None:
-        holder, holder_incarnation = (
-            _holder(bucket, region, source.account),
-            str(bucket.incarnation),
-        )
+        holder = _holder(bucket, region, source.account, has_same_accounts=has_same_accounts)
+        holder_incarnation = str(bucket.incarnation)
     elif first is not None:
         holder, holder_incarnation = Holder.copy_of(first), first.incarnation
     way = core.admit(
-        source,
-        holder,
-        sender=region,
-        has_same_accounts=_has_same_accounts(region),
-        is_known=is_known,
+        source, holder, sender=region, has_same_accounts=has_same_accounts, is_known=is_known
     )
     if isinstance(way, Refused):
         return way
@@ -91,12 +89,12 @@ def takes_object_acl(bucket: Bucket, account: str = "") -> bool:
     return not (is_own and s3_rules.known().blocks_public_acls(bucket))
 
 
-def _holder(bucket: Bucket, region: str, account: str) -> Holder:
+def _holder(bucket: Bucket, region: str, account: str, *, has_same_accounts: bool) -> Holder:
     generations = bucket_state.generations(bucket)
     undeleted = [one for one in generations if one.delete_hlc is None] or [bucket]
     is_own = bucket.owner == account
     # Each batch asks, and most are for a bucket of the same account.
-    needs_opening = not (is_own and _has_same_accounts(region))
+    needs_opening = not (is_own and has_same_accounts)
     return Holder(
         owner=bucket.owner,
         incarnations=frozenset(str(one.incarnation) for one in generations),
@@ -104,8 +102,3 @@ def _holder(bucket: Bucket, region: str, account: str) -> Holder:
         is_opened=needs_opening and openings.is_open(region, account, bucket),
         is_opened_by_policy=not is_own and s3_rules.known().is_opened_to(bucket, account),
     )
-
-
-@cached
-def _has_same_accounts(region: str) -> bool:
-    return not ReplicationRegion.objects.filter(name=region, has_same_accounts=False).exists()

@@ -86,7 +86,10 @@ def test_another_accounts_bucket_is_refused_and_other_buckets_arrive(regions, al
     assert "bob" not in answer.reason
     with regions.at(WEST):
         assert (texts(name), settings_of(name)) == ({"old": "of bob"}, {})
-        assert set(Bucket.objects.values_list("name", "owner")) == {(name, "bob"), ("films", "alice")}
+        assert set(Bucket.objects.values_list("name", "owner")) == {
+            (name, "bob"),
+            ("films", "alice"),
+        }
         assert refusals() == {(name, "alice", "not_allowed")}
 
 
@@ -246,7 +249,7 @@ def test_a_region_with_other_accounts_reaches_only_its_copies_and_opened_buckets
     deliver(WEST)
     with regions.at(WEST):
         create("own", "alice")
-        openings.set_same_accounts(EAST, has_same_accounts=False, author="olga")
+        region_writes.save_region(name=EAST, endpoints=["127.0.0.2:9"], has_same_accounts=False)
     create("films", "alice")
     assert ask("photos", "").is_allowed
     assert not ask("films", "own").is_allowed

@@ -116,7 +116,9 @@ def test_other_bytes_do_not_replace_a_locked_version(regions, version):
     event = entries.entry_event(forged, get_bucket("photos"), origin_region=EAST)
     with regions.at(WEST):
         retain("vault")
-        there = replace(event, bucket="vault", bucket_incarnation=str(get_bucket("vault").incarnation))
+        there = replace(
+            event, bucket="vault", bucket_incarnation=str(get_bucket("vault").incarnation)
+        )
         batch = Batch(
             sender_node="n",
             sender_region=EAST,
