@@ -21,6 +21,7 @@ from replication.log import (
     notification_hooks,
 )
 from replication.models import UnconfirmedKey
+from replication.regions import resending
 from replication.regions.copying import worker
 from replication.regions.insight import canaries, topology
 from replication.repair import eviction, garbage_collection
@@ -154,13 +155,14 @@ def scrub(**_: object) -> None:
 
 @shared_task(time_limit=600)
 def work_on_jobs(**_: object) -> bool:
-    """Continue jobs between regions, and carry out decisions about held deletes.
+    """Continue jobs between regions, watch refused buckets, and settle held deletes.
 
     Returns:
         Whether there are none, so that only a change can bring one; see `rs3gw.server.beat`.
     """
+    is_refused = _unless_running(resending.watch) is not False
     if not worker.has_work():
-        return True
+        return not is_refused
     if _unless_running(worker.work):
         work_on_jobs.apply_async(expires=JOB_EXPIRES_SECONDS)
     return False

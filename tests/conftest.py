@@ -57,7 +57,7 @@ def _fresh_node(request):
     from cluster.services import worker_memory
     from replication.log import backlog, deliveries, lane_counters, links, throttling
     from replication.log.throttling import meter
-    from replication.regions import replication_status
+    from replication.regions import replication_status, resending
     from replication.regions.importing import read_through
     from replication.regions.refusals import services as refusals
     from replication.repair import index_repair, read_repair
@@ -80,6 +80,7 @@ def _fresh_node(request):
         replication_status.forget,
         read_through.forget,
         refusals.forget,
+        resending.forget,
         usage.forget,
         cache.forget,
     ):

@@ -123,6 +123,7 @@ class Cause:
     ATTRIBUTE = "attribute"
     COLLECTED = "collected"
     DELETED_HERE = "deleted_here"
+    REFUSED = "refused"
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,13 @@ from django.db.models import Min
 
 from replication.log import rule_backlog
 from replication.log.rule_backlog import Unsent
-from replication.models import BucketReplicationConfig, Delivery, DeliveryState, DestinationKind
+from replication.models import (
+    BucketReplicationConfig,
+    Delivery,
+    DeliveryState,
+    DestinationKind,
+    RefusedBucket,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +53,13 @@ def _oldest_failed(buckets: Collection[str]) -> dict[tuple[str, str], datetime]:
     )
     groups = failed.values_list("lane__destination", "event__bucket")
     oldest = groups.annotate(Min("event__created_at"))
-    return {(region, bucket): first for region, bucket, first in oldest}
+    dates = {(region, bucket): first for region, bucket, first in oldest}
+    # The oldest changes of a refused bucket may have left the log.
+    for row in RefusedBucket.objects.filter(bucket__in=buckets):
+        dates[row.region, row.bucket] = min(
+            row.since, dates.get((row.region, row.bucket), row.since)
+        )
+    return dates
 
 
 def strictest() -> dict[str, int]:

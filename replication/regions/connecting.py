@@ -18,6 +18,7 @@ from replication.models import BucketReplicationConfig, RegionKind, RegionTest, 
 from replication.regions import pairing, pairing_keys
 from replication.regions.core.pairing import PairingToken
 from replication.regions.core.region_checks import Check, Verdict, clock_check, worst
+from replication.regions.insight import destination_checks
 from replication.regions.pairing import INVITE_SCOPE
 from replication.regions.region_rows import CREDENTIALS
 from replication.regions.region_writes import S3Options, check_new_s3_region, save_s3_region
@@ -39,6 +40,8 @@ def run_region_test(region: ReplicationRegion, *, author: str = "") -> RegionTes
         checks = _check_s3(region, buckets[:BUCKETS_MAX])
     else:
         checks = _check_nodes(region)
+        if any(check.name == "endpoint" and check.verdict is Verdict.OK for check in checks):
+            checks += destination_checks.of_region(region.name)
     test = _save_test(region, [check.to_json() for check in checks], author=author)
     if verdict_of(test) is not Verdict.FAILED:
         links.probe_soon(links.of_region(region.name))

@@ -18,6 +18,7 @@ from replication.log.senders import Parcel
 from replication.log.transport import PeerSender, exchange
 from replication.regions import rewriting
 from replication.regions.core import rewriting as core
+from replication.regions.refusals import refused_buckets
 from replication.regions.secrets_between_regions import for_region
 from rs3gw.common import database
 from rs3gw.common.errors import SealError
@@ -25,6 +26,7 @@ from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.errors import BodyMissing
 
 _VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
+_DATA_NOT_SENT = "it refuses the bucket, so this large object was not sent"
 _UNANSWERED = ("retry", reason_text(Cause.NO_ANSWER))
 # The events to send for a parcel, or result code and reason if none is sent.
 Outgoing = list[ReplicationEvent] | tuple[str, str]
@@ -89,6 +91,9 @@ class RegionSender(PeerSender):
         )
         if event is None:
             return "superseded", ""
+        is_large = event.body_size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES
+        if is_large and rule and refused_buckets.of_rule(rule):
+            return "parked", reason_text(Cause.NOT_ALLOWED, _DATA_NOT_SENT)
         tagged = rewriting.tagged_object(event, rule) if rule else None
         try:
             if rule is None:

@@ -8,11 +8,14 @@ import logging
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 
 from django.conf import settings
-from django.db.models import Q
+from django.db.models import Exists, OuterRef, Q
 
 from cluster import selectors as cluster_selectors
+from replication.core.events import EventKind
+from replication.core.failures import OF_ONE_BUCKET, Cause
 from replication.core.rules import Rule, by_rank
 from replication.log import drain, links
 from replication.log.core.progress import ranges_of
@@ -25,6 +28,7 @@ from replication.models import (
     DeliveryState,
     DestinationKind,
     MemberFrontier,
+    RefusedBucket,
     ToldArrival,
 )
 from replication.regions.core.replication_status import (
@@ -35,6 +39,7 @@ from replication.regions.core.replication_status import (
     report_from_json,
     report_to_json,
 )
+from replication.regions.refusals import storing
 from rs3gw.common import clock, database, hlc, identity, shared_state
 from rs3gw.common.cache import Expiring
 from rs3gw.common.prepared_query import prepared
@@ -46,6 +51,7 @@ OWN_FRESH_SECONDS = 0.5
 STORE_INTERVAL_SECONDS = 5.0
 # A report lists this many retried or failed changes; all later changes count as pending.
 UNDELIVERED_MAX = 1000
+_VERSION_KINDS = (EventKind.PUT_OBJECT, EventKind.PUT_DELETE_MARKER)
 # Lanes that need a new copy are left out: the log no longer has all their changes.
 _LANES = (
     "SELECT l.destination, c.actor, c.seq, (SELECT e.seq FROM replication_replicationeventrecord e "
@@ -85,10 +91,22 @@ def of_version(bucket_name: str, entry: Entry) -> Arrival | None:
     regions: dict[str, ArrivalStatus] = {}
     for rule in rules:
         if rule.region not in regions and _sends(rule, entry):
-            sent = _progress(rule.region, entry.actor)
-            regions[rule.region] = sent.status_of(entry.seq, rule_since_ms=rule.selects_since_ms)
+            regions[rule.region] = _status(rule, entry)
     status = overall(regions.values())
     return None if status is None else Arrival(status, regions)
+
+
+def _status(rule: Rule, entry: Entry) -> ArrivalStatus:
+    refused_since = _refused_since.get().get((rule.region, rule.bucket))
+    if refused_since and clock.from_ms(hlc.physical_ms(entry.hlc)) >= refused_since:
+        return ArrivalStatus.FAILED
+    sent = _progress(rule.region, entry.actor)
+    return sent.status_of(entry.seq, rule_since_ms=rule.selects_since_ms)
+
+
+def _read_refused_since() -> dict[tuple[str, str], datetime]:
+    rows = RefusedBucket.objects.values_list("region", "bucket", "since")
+    return {(region, bucket): since for region, bucket, since in rows}
 
 
 def _sends(rule: Rule, entry: Entry) -> bool:
@@ -154,6 +172,7 @@ def _undelivered() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
     deliveries = (
         Delivery.objects.filter(open_states | given_up)
         .filter(lane__destination_kind=DestinationKind.REGION)
+        .exclude(_needs_no_listing())
         .order_by("event__seq")
         .values_list("lane__destination", "event__actor", "event__seq", "state")
     )
@@ -164,6 +183,21 @@ def _undelivered() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
     return numbers, listed[-1][2] - 1 if len(listed) > UNDELIVERED_MAX else None
 
 
+def _needs_no_listing() -> Q:
+    """Return which refused changes a report leaves out, so that they do not crowd out others."""
+    is_no_version = Q(cause__in=OF_ONE_BUCKET) & ~Q(event__kind__in=_VERSION_KINDS)
+    if storing.older_nodes():
+        return is_no_version
+    # Every node knows that these have failed.
+    of_refused_bucket = RefusedBucket.objects.filter(
+        region=OuterRef("lane__destination"),
+        bucket=OuterRef("event__bucket"),
+        since__lte=OuterRef("event__created_at"),
+    )
+    return is_no_version | Q(Exists(of_refused_bucket), cause=Cause.NOT_ALLOWED)
+
+
+_refused_since = Expiring(_read_refused_since, FRESH_SECONDS)
 _rules = Expiring(_read_rules, FRESH_SECONDS)
 _remote_writers = Expiring(_read_remote_writers, FRESH_SECONDS)
 _own = Expiring(read_own, OWN_FRESH_SECONDS)
@@ -257,5 +291,5 @@ def save_from_gossip(node_id: str, section: object) -> None:
 
 def forget() -> None:
     """Clear the caches; for tests."""
-    for cache in (_rules, _remote_writers, _own, _reports):
+    for cache in (_refused_since, _rules, _remote_writers, _own, _reports):
         cache.forget()

@@ -47,6 +47,7 @@ class RuleSerializer(ModelSerializer):
         help_text="What happens to copies that no longer match; required if there are any.",
     )
     waiting = serializers.SerializerMethodField()
+    refusal = serializers.SerializerMethodField()
 
     region = serializers.SlugRelatedField(
         slug_field="name", queryset=ReplicationRegion.objects.all()
@@ -66,6 +67,7 @@ class RuleSerializer(ModelSerializer):
             "copies_existing",
             "left",
             "waiting",
+            "refusal",
             "home",
             "revision",
         ]
@@ -74,6 +76,10 @@ class RuleSerializer(ModelSerializer):
     def get_waiting(self, rule: BucketReplicationConfig) -> int:
         """Return how many changes it still has to send from this node."""
         return self._states[rule.pk].waiting
+
+    def get_refusal(self, rule: BucketReplicationConfig) -> str:
+        """Return why the destination refuses its changes, and what to do; empty if it does not."""
+        return self._states[rule.pk].refusal
 
     @cached_property
     def _states(self) -> dict[int, RuleState]:

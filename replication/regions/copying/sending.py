@@ -1,6 +1,6 @@
 """Sends the events of a copy job with the same senders and bandwidth limits as lanes."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from django.conf import settings
@@ -13,7 +13,9 @@ from replication.log.core.envelope import ItemResult
 from replication.log.core.lanes import DELIVERED_CODES, plan_batch
 from replication.log.entries import OBJECT_KINDS
 from replication.log.senders import Parcel, Sender
-from replication.models import CopyJob, DestinationKind, Lane
+from replication.models import CopyJob, CopyKind, DestinationKind, Lane
+from replication.regions import resending
+from replication.regions.core.refusals import SETTINGS_STAY
 from rs3gw.common import clock
 
 BATCH_EVENTS_MAX = 200
@@ -22,6 +24,7 @@ ATTEMPTS = 3
 RETRY_SECONDS = 1.0
 # Sending the event again would not help.
 REFUSED_CODES = frozenset({"parked", "stale_bucket"})
+_WALKING_KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY)
 
 
 class _JobFlow(throttling.Flow):
@@ -48,13 +51,16 @@ def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict
             for parcel, (code, reason) in zip(batch, _send_batch(turn, sender, batch), strict=True):
                 key = parcel.event.key
                 if code in DELIVERED_CODES and code not in REFUSED_CODES:
-                    if reason:
+                    if reason and not reason.startswith(SETTINGS_STAY):
                         # The region accepted the event, and set it aside.
                         turn.set_error(f"In {turn.job.region}, {key} is {reason}.")
                 elif code in REFUSED_CODES or attempt == ATTEMPTS:
                     failed[key] = f"{code} {reason}".strip()
                 else:
                     again.append(parcel)
+            if _is_bucket_refused(turn, batch, failed):
+                answer = failed[batch[-1].event.key]
+                return dict.fromkeys((parcel.event.key for parcel in waiting), answer) | failed
         waiting = again
     if failed:
         key, answer = next(iter(failed.items()))
@@ -63,6 +69,20 @@ def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict
             f"{explain(*read(answer))}"
         )
     return failed
+
+
+def _is_bucket_refused(
+    turn: Turn[CopyJob], batch: Sequence[Parcel], failed: Mapping[str, str]
+) -> bool:
+    """Return whether the region refuses the whole bucket of a batch, and say so on the job."""
+    last = batch[-1]
+    cause, message = read(failed.get(last.event.key, ""))
+    if cause is not Cause.NOT_ALLOWED or last.rule is None or turn.job.kind not in _WALKING_KINDS:
+        return False
+    reason = resending.refusal_of(last.rule, refused_with=message or str(cause))
+    if reason:
+        turn.set_error(reason)
+    return bool(reason)
 
 
 def _batches(parcels: Sequence[Parcel]) -> Iterator[Sequence[Parcel]]:

@@ -18,6 +18,7 @@ from replication.log import bucket_state
 from replication.log.selectors import frontiers
 from replication.log.senders import Original, Sender
 from replication.models import BucketReplicationConfig, CopyJob, CopyKind
+from replication.regions import resending
 from replication.regions.copying import local_versions, remote_index, removal
 from replication.regions.copying.local_versions import Selection
 from replication.regions.copying.sending import send
@@ -98,6 +99,12 @@ def _count_all(job: CopyJob, selections: Sequence[Selection]) -> None:
 def _compare_next(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> str:
     """Compare and repair the next keys; return the last one, "" at the end of the bucket."""
     job = turn.job
+    if reason := resending.refusal_of(selection.ranked[0]):
+        # The job is started again for this bucket when the refusal ends.
+        job.note_difference(Cause.REFUSED, selection.bucket.name, "")
+        job.left += 1
+        turn.set_error(f"{selection.bucket.name} was passed over. {reason}")
+        return ""
     result = _compare_page(job, sender, selection)
     if result.differences and job.kind == CopyKind.VERIFY:
         # A difference that a second comparison does not find was only a change in transit.

@@ -29,6 +29,7 @@ from replication.models import (
     DestinationKind,
     Lane,
     LaneState,
+    RefusedBucket,
     ReplicationEventRecord,
 )
 from replication.regions.core.failover import BucketReport, parse
@@ -75,6 +76,7 @@ def of_node(region: str) -> list[BucketReport]:
         created_at__range=(now - minute, now + minute), origin_region=settings.RS3GW_REGION
     )
     rates = dict(recent.exclude(key="").values_list("bucket").annotate(Count("pk")))
+    refused = dict(RefusedBucket.objects.filter(region=region).values_list("bucket", "reason"))
     reports = []
     for bucket, other_bucket in pairs.items():
         bucket_rules = [rule for rule in rules if rule.bucket == bucket]
@@ -84,6 +86,8 @@ def of_node(region: str) -> list[BucketReport]:
         blocker = ""
         if any(r.is_paused or not r.region.is_enabled or not is_running for r in bucket_rules):
             blocker = f"Replication of {bucket} to {region} is paused or stopped: resume it."
+        elif bucket in refused:
+            blocker = f"{bucket} is not copied: {refused[bucket]}"
         elif (bucket, DeliveryState.PARKED) in states:
             blocker = f"{region} refuses changes of {bucket}: retry or skip them under Events."
         reports.append(

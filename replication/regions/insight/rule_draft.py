@@ -1,7 +1,7 @@
 """Previews an unsaved rule: a summary, counts, a test with one key, and equivalent API calls."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from django.conf import settings
 
@@ -9,6 +9,7 @@ from replication.core.rules import Rule
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions.core.rule_commands import NoMirror, mirrored, rest_call
 from replication.regions.core.rule_wording import describe_filter, notes_of
+from replication.regions.insight.destination_checks import warnings_of
 from replication.regions.insight.preview import Preview, Trial, preview, try_key
 
 # Shell variables in the commands: the page does not know by which address a node is reached.
@@ -99,11 +100,12 @@ def preview_draft(
     rule: Rule, *, key: str = "", tags: Mapping[str, str], seconds_max: float | None = None
 ) -> Draft:
     """Preview an unsaved rule, and test it with `key`; raise `ControlError` without its bucket."""
+    found = preview(rule, seconds_max=seconds_max)
     return Draft(
         rule=rule,
         words=describe_filter(rule.filter),
         notes=tuple(notes_of(rule)),
-        preview=preview(rule, seconds_max=seconds_max),
+        preview=replace(found, warnings=[*warnings_of(rule), *found.warnings]),
         tried=try_key(rule, key, tags) if key else None,
         calls=calls_of(rule),
     )

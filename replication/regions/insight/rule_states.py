@@ -51,6 +51,7 @@ def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
         state, oldest = deliveries.get((rule.region.name, rule.bucket), (RuleState(), None))
         if refused := refused_buckets.get((rule.region.name, rule.bucket)):
             state = replace(state, problem=refused.reason, refusal=refused.reason)
+            oldest = min(oldest or refused.since, refused.since)
         if not state.problem:
             error, error_at = failing.get(rule.region.name, ("", None))
             state = replace(state, problem=error, problem_at=error_at)

@@ -59,6 +59,7 @@ TABLES = (
     rows.SiteReport,
     rows.BucketOpening,
     rows.Refusal,
+    rows.RefusedBucket,
 )
 VIEWS = {
     "/_cluster/events": peer_views.events,

@@ -1,0 +1,61 @@
+"""Asks paired regions about the destination buckets of rules, before anything is sent."""
+
+from replication.core.rules import Rule
+from replication.models import BucketReplicationConfig
+from replication.regions.core.region_checks import Check, Verdict
+from replication.regions.gate import permission
+from rs3gw.common import clock
+from rs3gw.storage.selectors import find_bucket
+
+BUCKETS_MAX = 200
+SECONDS_MAX = 20.0
+# The preview is repeated while somebody types, and must not wait for a silent region each time.
+SILENT_SECONDS = 30.0
+_silent_at: dict[str, float] = {}
+
+
+def warnings_of(rule: Rule) -> list[str]:
+    """Return what the writer of a rule should know of its destination; nothing if it is silent."""
+    if clock.monotonic() - _silent_at.get(rule.region, float("-inf")) < SILENT_SECONDS:
+        return []
+    started = clock.monotonic()
+    check = _check(rule)
+    if clock.monotonic() - started >= permission.ASK_SECONDS:
+        _silent_at[rule.region] = clock.monotonic()
+    return [] if check is None else [f"{check.meaning} {check.advice}".strip()]
+
+
+def of_region(region: str) -> list[Check]:
+    """Return a check for each bucket that a region refuses, or whose settings it does not take."""
+    rows = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
+    rules = {row.bucket: row.to_rule() for row in rows.select_related("region")}
+    deadline = clock.monotonic() + SECONDS_MAX
+    asked = (rules[name] for name in sorted(rules)[:BUCKETS_MAX] if clock.monotonic() < deadline)
+    return list(filter(None, map(_check, asked)))
+
+
+def _check(rule: Rule) -> Check | None:
+    bucket, there = find_bucket(rule.bucket), rule.target_bucket
+    answer = bucket and permission.ask(rule.region, bucket=bucket, destination_bucket=there)
+    if not answer or (answer.is_allowed and answer.takes_access_settings):
+        return None
+    title = f"Bucket {there}"
+    if not answer.is_allowed:
+        return Check(
+            name="bucket",
+            title=title,
+            verdict=Verdict.WARNING,
+            found=f"it refuses the changes of {rule.bucket}",
+            meaning=f"No object of {rule.bucket} can arrive.",
+            advice=answer.reason,
+        )
+    return Check(
+        name="bucket",
+        title=title,
+        verdict=Verdict.OK,
+        found=f"it accepts the objects of {rule.bucket}",
+        meaning=(
+            f"{there} in {rule.region} is not a copy of {rule.bucket}, so it keeps its own policy, "
+            "access lists, public access block and Object Lock configuration."
+        ),
+    )

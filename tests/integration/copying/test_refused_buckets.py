@@ -1,0 +1,274 @@
+"""A refused bucket: it is shown, holds up no other, and arrives once it is opened."""
+
+import re
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from replication.core.jobs import Order
+from replication.jobs import controls, turns
+from replication.log import (
+    bucket_writes,
+    drain,
+    failures,
+    lanes,
+    large_transfers,
+    object_writes,
+    operator_actions,
+    progress,
+    rpo_targets,
+    selectors,
+)
+from replication.log.transport import WANTED_PATH
+from replication.models import BucketReplicationConfig, CopyJob, Delivery, Lane, RefusedBucket
+from replication.regions import region_writes, replication_status, resending
+from replication.regions.failover import reports
+from replication.regions.gate import permission
+from replication.regions.insight import canaries, destination_checks, rule_states
+from replication.regions.openings import selectors as incoming
+from replication.regions.openings import services as openings
+from replication.repair import garbage_collection
+from rs3gw.common import clock
+from rs3gw.storage.models import ObjectVersion
+from rs3gw.storage.selectors import find_bucket, find_entry
+from tests.integration.copying.regions import EAST, WEST, put, texts
+
+MANUAL = Path(__file__).parents[3] / "docs" / "connect-a-region.md"
+
+
+@pytest.fixture
+def archive(regions, west, monkeypatch):
+    """Bob's bucket, with a rule to a bucket of that name that Alice has in the west."""
+    monkeypatch.setattr(resending, "ASK_EVERY_SECONDS", 0)
+    monkeypatch.setattr(large_transfers, "wake_streams", lambda streams: None)
+    with regions.at(WEST):
+        bucket_writes.create_bucket(name="archive", owner="alice")
+    bucket = bucket_writes.create_bucket(name="archive", owner="bob")
+    region_writes.save_rule(name="archive", bucket="archive", region=west, rpo_seconds=60)
+    return bucket
+
+
+@pytest.fixture
+def photos(west):
+    bucket = bucket_writes.create_bucket(name="photos", owner="bob")
+    region_writes.save_rule(name="photos", bucket="photos", region=west, rpo_seconds=60)
+    return bucket
+
+
+def send():
+    lanes.ensure_lanes()
+    for lane in Lane.objects.all():
+        drain.drain(lane.pk)
+        large_transfers.carry_all(lane.pk, seconds_max=5)
+
+
+def work():
+    """Do what the worker does in a round."""
+    resending.watch()
+    for job in CopyJob.objects.filter(state="running"):
+        turns.work_on(job)
+    send()
+
+
+def open_archive(regions):
+    with regions.at(WEST):
+        openings.open_bucket(bucket=find_bucket("archive"), region=EAST, account="bob", author="")
+
+
+def in_west(regions, name):
+    with regions.at(WEST):
+        return texts(name)
+
+
+def state_of(name):
+    [state] = rule_states.states(BucketReplicationConfig.objects.filter(name=name)).values()
+    return state
+
+
+def status_of(bucket, key):
+    replication_status.forget()
+    return replication_status.of_version(bucket.name, find_entry(bucket, key)).status
+
+
+def test_a_refusal_is_shown_on_both_sides_and_ends_when_the_bucket_is_opened(regions, archive):
+    put(archive, "a")
+    send()
+    assert "is not opened to bob" in state_of("archive").refusal
+    work()
+
+    assert "s3:ReplicateObject" in state_of("archive").refusal
+    assert "archive: eu-west-1 refuses" in canaries.links()[0].truth.reasons[0]
+    with regions.at(WEST):
+        assert [one.can_be_opened for one in incoming.refused_changes()] == [True]
+
+    open_archive(regions)
+    work()
+
+    assert in_west(regions, "archive") == {"a": "x"}
+    assert (state_of("archive").refusal, failures.failures()) == ("", [])
+    regions.requests.clear()
+    assert not resending.watch()
+    assert regions.requests == []
+
+
+def test_existing_objects_arrive_once_the_rule_has_another_destination(regions, west, old):
+    with regions.at(WEST):
+        bucket_writes.create_bucket(name="photos", owner="alice")
+    region_writes.save_rule(name="photos", bucket="photos", region=west)
+    work()
+    assert "not opened" in state_of("photos").refusal
+
+    region_writes.save_rule(
+        name="photos", bucket="photos", region=west, destination_bucket="copies", left="keep"
+    )
+    work()
+
+    assert (len(in_west(regions, "copies")), state_of("photos").refusal) == (5, "")
+
+
+def test_the_policy_in_the_manual_opens_a_bucket(regions, archive):
+    [policy] = re.findall(r"```json\n(.*?)```", MANUAL.read_text(), re.DOTALL)
+    put(archive, "a")
+    put(archive, "b")
+    work()
+
+    with regions.at(WEST):
+        bucket_writes.put_bucket_setting(bucket=find_bucket("archive"), name="policy", value=policy)
+    work()
+    object_writes.delete_object(bucket=archive, key="b")
+    work()
+
+    assert in_west(regions, "archive") == {"a": "x"}
+    with regions.at(WEST):
+        assert incoming.refused_changes() == []
+
+
+def test_changes_that_a_policy_still_refuses_are_not_sent_at_every_round(regions, archive):
+    [policy] = re.findall(r"```json\n(.*?)```", MANUAL.read_text(), re.DOTALL)
+    with regions.at(WEST):
+        policy = policy.replace("archive/*", "archive/in/*")
+        bucket_writes.put_bucket_setting(bucket=find_bucket("archive"), name="policy", value=policy)
+    put(archive, "in/a")
+    put(archive, "out/a")
+    work()
+    work()
+    regions.requests.clear()
+
+    work()
+
+    assert regions.requests == [permission.PATH]
+    assert in_west(regions, "archive") == {"in/a": "x"}
+    assert (status_of(archive, "in/a"), status_of(archive, "out/a")) == ("COMPLETED", "FAILED")
+
+
+def test_a_refused_bucket_holds_up_no_other(regions, archive, photos, settings, monkeypatch):
+    monkeypatch.setattr(replication_status, "UNDELIVERED_MAX", 3)
+    settings.RS3GW_REGION_OUTBOX_MAX_EVENTS = 3
+    for number in range(6):
+        put(archive, f"k{number}")
+    put(photos, "p")
+    send()
+    work()
+    an_hour_later = clock.utcnow() + timedelta(hours=1)
+    monkeypatch.setattr(clock, "utcnow", lambda: an_hour_later)
+    monkeypatch.setattr(clock, "now", an_hour_later.timestamp)
+    garbage_collection.enforce_limits()
+
+    assert in_west(regions, "photos") == {"p": "x"}
+    assert (status_of(photos, "p"), status_of(archive, "k5")) == ("COMPLETED", "FAILED")
+    assert [(one.lane.state, one.lag_seconds) for one in selectors.lanes_overview()] == [
+        ("running", 0)
+    ]
+    assert failures.blocked_links() == {}
+    assert [late.rule for late in rpo_targets.missed()] == ["archive"]
+    assert [one.bucket for one in reports.of_node(WEST) if one.blocker] == ["archive"]
+
+
+def test_large_objects_of_a_refused_bucket_are_not_sent(regions, archive, settings):
+    work()
+    regions.requests.clear()
+
+    put(archive, "large", "x" * (settings.RS3GW_INLINE_BODY_MAX_BYTES + 1))
+    send()
+
+    assert WANTED_PATH not in regions.requests
+    assert failures.parked()[0].cause == "not_allowed"
+
+
+def test_a_job_over_all_buckets_passes_over_a_refused_one(regions, archive, photos, finish):
+    put(archive, "a")
+    put(photos, "p")
+
+    job = finish(controls.start(Order(kind="verify", region=WEST), "test").name)
+
+    assert (job.state, job.is_equal, job.causes["refused"]) == ("done", False, 1)
+    assert "archive was passed over" in job.last_error
+    assert in_west(regions, "photos") == {"p": "x"}
+
+
+def test_refused_changes_leave_the_log_and_a_job_makes_up_for_them(
+    regions, archive, photos, settings
+):
+    settings.RS3GW_EVENT_RETENTION_SECONDS = settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS = 0
+    put(archive, "a")
+    put(photos, "p")
+    object_writes.delete_object(bucket=photos, key="p")
+    send()
+    work()
+
+    garbage_collection.trim_log(before=clock.utcnow() + timedelta(seconds=1))
+    garbage_collection.forget_tombstones()
+
+    assert progress.own_settled() == selectors.frontiers()
+    assert not ObjectVersion.objects.filter(bucket=photos).exists()
+    assert state_of("archive").refusal
+    assert next(one.blocker for one in reports.of_node(WEST) if one.bucket == "archive")
+    open_archive(regions)
+    work()
+    assert in_west(regions, "archive") == {"a": "x"}
+
+
+def test_a_refusal_ends_with_its_rule_but_not_while_the_region_is_down(regions, archive):
+    put(archive, "a")
+    send()
+    regions.is_down = True
+    resending.watch()
+    assert RefusedBucket.objects.exists()
+
+    region_writes.delete_rule(rule=BucketReplicationConfig.objects.get())
+    resending.watch()
+
+    assert (RefusedBucket.objects.exists(), failures.failures()) == (False, [])
+
+
+def test_the_parked_changes_of_one_bucket_are_skipped_at_once(regions, archive, photos):
+    with regions.at(WEST):
+        bucket_writes.create_bucket(name="photos", owner="alice")
+    for key in "abc":
+        put(archive, key)
+        put(photos, key)
+    send()
+    Delivery.objects.update(cause="locked")
+
+    operator_actions.skip_failures(
+        cause="locked", kind="region", destination=WEST, bucket="archive", reason="kept", author=""
+    )
+
+    assert state_of("archive").parked == 0
+    assert "Skip the change" in state_of("photos").refusal
+
+
+def test_the_preview_and_the_connection_test_warn_before_anything_is_sent(regions, archive, photos):
+    def warnings(name):
+        rule = BucketReplicationConfig.objects.get(name=name).to_rule()
+        return " ".join(destination_checks.warnings_of(rule))
+
+    assert warnings("photos") == ""
+    assert "is not opened to bob" in warnings("archive")
+    assert [check.verdict for check in destination_checks.of_region(WEST)] == ["warning"]
+
+    open_archive(regions)
+
+    assert "keeps its own policy" in warnings("archive")
+    assert [check.verdict for check in destination_checks.of_region(WEST)] == ["ok"]
