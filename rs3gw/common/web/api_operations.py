@@ -9,6 +9,7 @@ from enum import Enum
 from types import NoneType, UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
+from django.http import QueryDict
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -57,13 +58,11 @@ def operation(
             else:
                 # The parsers have read the values of a body.
                 given = (
-                    request.data
+                    _body_of(request)
                     if body
                     else with_values(request.query_params, request_serializer())
                 )
                 form = request_serializer(data=given)
-                if body:
-                    _skip_omitted_booleans(form)
                 form.is_valid(raise_exception=True)
                 result = method(view, request, dict(form.validated_data), **path)
             if isinstance(result, Response):
@@ -75,11 +74,9 @@ def operation(
     return decorate
 
 
-def _skip_omitted_booleans(form: Serializer) -> None:
-    """REST framework reads a boolean that form data leaves out as an unticked check box."""
-    for field in form.fields.values():
-        if isinstance(field, serializers.BooleanField) and not field.required:
-            field.default_empty_html = serializers.empty
+def _body_of(request: Request) -> Any:
+    """Return the body. An empty form reaches no parser, and must not look like unticked boxes."""
+    return {} if isinstance(request.data, QueryDict) and not request.data else request.data
 
 
 def serializer_of(kind: type, name: str = "", /, **help_texts: str) -> type[Serializer]:

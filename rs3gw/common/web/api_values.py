@@ -46,6 +46,17 @@ def with_values(data: Any, serializer: serializers.Serializer[Any]) -> Any:
     return result
 
 
+def form_values(form: QueryDict, serializer: serializers.Serializer[Any]) -> dict[str, Any]:
+    """Return the fields that a form has, as a JSON body would have them.
+
+    Given the form itself, REST framework reads an omitted boolean as an unticked check box.
+    """
+    values = {
+        name: field.get_value(form) for name, field in serializer.fields.items() if name in form
+    }
+    return {name: value for name, value in values.items() if value is not serializers.empty}
+
+
 def _value(name: str, field: Any, given: Any, *, is_form: bool) -> Any:
     if isinstance(field, serializers.JSONField):
         if is_form and isinstance(given, str) and given:

@@ -9,10 +9,11 @@ from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
+from django.http import QueryDict
 from rest_framework.exceptions import ValidationError
 from rest_framework.serializers import ListSerializer, Serializer
 
-from rs3gw.common.web.api_values import with_values
+from rs3gw.common.web.api_values import form_values, with_values
 
 if TYPE_CHECKING:
     from rest_framework.views import APIView  # It imports the parsers, which import this.
@@ -27,7 +28,7 @@ _operations: dict[tuple[type["APIView"], str], _Operation] = {}
 
 
 def checked(body: Any, view: "APIView") -> Any:
-    """Return a body with numbers for text such as `100 GiB`.
+    """Return a body with numbers for text such as `100 GiB`; a form becomes a plain object.
 
     Raises:
         ValidationError: Such text cannot be read, or a field is unknown; with the likely field.
@@ -41,7 +42,8 @@ def checked(body: Any, view: "APIView") -> Any:
         return body
     if problems := dict(_problems(body, serializer, answer_fields | {CSRF_FIELD})):
         raise ValidationError(problems)
-    return with_values(body, serializer)
+    values = with_values(body, serializer)
+    return form_values(values, serializer) if isinstance(values, QueryDict) else values
 
 
 def _operation_of(view: "APIView", name: str) -> _Operation:
