@@ -138,6 +138,15 @@ def test_first_admins_of_the_same_settings_are_one_person(at, settings):
     assert not User.objects.exists(), "a restart elsewhere does not bring the first admin back"
 
 
+def test_a_person_who_is_created_blocked_reaches_all_nodes(at):
+    services.change_person(make("vera", role="viewer"), is_active=False)
+    at("b")
+    assert not logs_in("vera", "first")
+    services.change_person(User.objects.get(username="vera"), is_active=True)
+    at("a")
+    assert services.role_of(logs_in("vera", "first")) == "viewer"
+
+
 def test_sharing_waits_for_the_last_older_node(at, monkeypatch):
     older = ["b"]
     monkeypatch.setattr(cluster, "nodes_without", lambda _: older)
