@@ -13,6 +13,7 @@ class ReplicationConfig(AppConfig):
         from replication.jobs import registers
         from replication.regions import applied_registers, rule_owners
         from replication.regions.failover import decisions, drills
+        from replication.regions.grants import earlier_rules
         from replication.regions.grants import records as grants
         from replication.regions.openings import services as openings
         from replication.regions.refusals import refused_buckets
@@ -31,3 +32,4 @@ class ReplicationConfig(AppConfig):
         receivers.connect()
         post_migrate.connect(triggers.install, sender=self)
         post_migrate.connect(rule_owners.after_migration, sender=self)
+        post_migrate.connect(earlier_rules.after_migration, sender=self)

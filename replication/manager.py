@@ -12,7 +12,7 @@ from replication.log.bandwidth import NodeBandwidth
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig as Rule
 from replication.models import ReplicationRegion
-from replication.regions import conflicts, region_writes
+from replication.regions import conflicts, destinations, region_writes
 from rs3gw.storage.core.resolution import ConflictResolution
 from rs3gw.storage.selectors import find_bucket, get_bucket
 
@@ -45,6 +45,9 @@ class AdvancedReplicationManager:
                 f"Set rules in their source region: this region is {settings.RS3GW_REGION}, but "
                 f"the source is {config.source_region.id}."
             )
+        for destination in config.destination_regions:
+            if refusal := destinations.refusal(destination.id, bucket):
+                raise ControlError(refusal)
         _resolve_conflicts(bucket, config, author)
         rules = []
         for destination in config.destination_regions:

@@ -5,6 +5,7 @@ from rest_framework.routers import SimpleRouter
 from replication.log.api import bandwidth, failures, lanes, links
 from replication.regions.api import (
     conflicts,
+    grants,
     imports,
     insight,
     jobs,
@@ -78,5 +79,6 @@ urlpatterns = [
     api_path("refusals", openings.RefusalsView.as_view(), name="refusals"),
     api_path("refusals/dismiss", openings.DismissRefusalsView.as_view(), name="refusals-dismiss"),
     *failover.urlpatterns,
+    *grants.urlpatterns,
     *router.urls,
 ]

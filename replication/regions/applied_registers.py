@@ -15,6 +15,7 @@ from replication.regions.core.shared_settings import (
     SHARED_SCOPE,
     parse_shares,
 )
+from replication.regions.grants import earlier_rules
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage.models import Bucket
@@ -91,6 +92,7 @@ def apply_region(name: str, value: registers.Value) -> None:
 def apply_rule(name: str, value: registers.Value) -> None:
     if value is not None:
         region_rows.write_rule(name, value)
+        earlier_rules.on_rule_saved(name, value)
     shared_settings.settle(rules={name})
 
 

@@ -20,6 +20,7 @@ from replication.models import (
     UnconfirmedKey,
 )
 from replication.regions import rule_owners
+from replication.regions.grants import records as grants
 from rs3gw.common import clock, hlc
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage import clock_shards, rows
@@ -71,11 +72,12 @@ def _s3_fields(value: Value) -> dict[str, object]:
 
 
 def drop_region(name: str) -> None:
-    """Remove a region's row, its pairing key, and the shared rules that lead there.
+    """Remove a region's row, its pairing key, its grants, and the shared rules that lead there.
 
     If one of this region's own rules leads there, the row is only disabled, so that the rule works
     again when the region is added again.
     """
+    grants.end(region=name)
     rules = BucketReplicationConfig.objects.filter(region__name=name)
     rules.exclude(home="").delete()
     # Another node may have created a storage class at the same time; it must stay readable.

@@ -3,7 +3,7 @@
 import json
 import re
 import secrets
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Unpack
 
@@ -26,7 +26,14 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions import pauses, routing, rule_owners, share_agreements, shared_settings
+from replication.regions import (
+    destinations,
+    pauses,
+    routing,
+    rule_owners,
+    share_agreements,
+    shared_settings,
+)
 from replication.regions.copying.removal import snapshot
 from replication.regions.core.rewriting import body_steps, check_rule, may_leave
 from replication.regions.core.shared_settings import (
@@ -38,6 +45,7 @@ from replication.regions.core.shared_settings import (
     register_of,
 )
 from replication.regions.core.topology import lossy_ring
+from replication.regions.grants import records as grants
 from replication.regions.insight import preview, topology
 from replication.regions.openings import services as openings
 from replication.regions.refusals import services as refusals
@@ -140,6 +148,8 @@ def delete_region(
         share_agreements.leave(region.name, author=author)
         openings.close_all(region.name, author=author)
         refusals.dismiss_all(region.name, author=author)
+    grants.end(region=region.name)
+    grants.send(author=author)
     scope, name = register_of(Share.REGIONS, region.name, region.home)
     delete_register(scope=scope, name=name, author=author)
 
@@ -149,9 +159,17 @@ def bucket_status(rule: BucketReplicationConfig) -> BucketStatus:
 
 
 def checked_rule(
-    *, name: str, bucket: str, region: ReplicationRegion, **options: Unpack[RuleOptions]
+    *,
+    name: str,
+    bucket: str,
+    region: ReplicationRegion,
+    replaced: Collection[str] = (),
+    **options: Unpack[RuleOptions],
 ) -> tuple[Rule, BucketReplicationConfig | None]:
     """Return a rule as it would be saved, and the stored rule of that name.
+
+    Args:
+        replaced: Other rules that the caller will change or delete, so they cannot conflict.
 
     Raises:
         ControlError: The rule is invalid, or conflicts with another one.
@@ -167,14 +185,41 @@ def checked_rule(
     else:
         rule = replace(rule, owner=bucket_owners.present_owner(bucket) or "")
     # A rule that waits for its bucket has nothing to do with those of deleted buckets.
-    others = [row.to_rule() for row in rows.values() if row.owner in ("", rule.owner)]
+    staying = [row for row in rows.values() if row.name not in replaced]
+    others = [row.to_rule() for row in staying if row.owner in ("", rule.owner)]
     try:
         check_rule(rule, others)
         check_rate(rule.bandwidth_bytes_per_second, "its bandwidth limit")
         parse_schedule(rule.schedule)
     except ValueError as error:
         raise ControlError(f"This rule cannot work: {str(error).rstrip('.')}.") from None
+    _check_destination(rule, stored)
     return rule, stored
+
+
+def _check_destination(rule: Rule, stored: BucketReplicationConfig | None) -> None:
+    """Refuse a destination that is not allowed, unless the rule has it and copies nothing more."""
+    if stored is not None:
+        former = replace(stored.to_rule(), since_hlc=rule.since_hlc)
+        if stored.home and former.region != rule.region:
+            # The rule's home region may not know the new destination.
+            raise ControlError(
+                f"{rule.name} was made in {stored.home}: change its destination there, or add a "
+                "rule."
+            )
+        is_moved = (former.region, former.target_bucket) != (rule.region, rule.target_bucket)
+        if not is_moved and not matches_more(former, rule):
+            return
+    if refusal := destinations.refusal(rule.region, rule.target_bucket):
+        raise ControlError(refusal)
+
+
+def ask_region(rule: Rule, region: ReplicationRegion, *, sends_offer: bool = True) -> None:
+    """Refuse a rule that its region cannot work with, and offer read-through to the region."""
+    if body_steps(rule) and region.kind != RegionKind.S3:
+        _refuse_lossy_ring(rule, region)
+    if sends_offer and rule.read_through and rule.is_enabled:
+        allowed_buckets.send(rule)
 
 
 def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
@@ -206,17 +251,9 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     """
     wanted, stored = checked_rule(name=name, bucket=bucket, region=region, **options)
     former, home = (stored.to_rule(), stored.home) if stored else (None, "")
-    if stored and home and stored.region != region:
-        # The rule's home region may not know the new destination.
-        raise ControlError(
-            f"{name} was made in {home}: change its destination there, or add a rule."
-        )
     wanted = replace(wanted, since_hlc=_since_hlc(former, copies_existing=copies_existing))
-    if body_steps(wanted) and region.kind != RegionKind.S3:
-        _refuse_lossy_ring(wanted, region)
     is_in_effect = bucket_owners.status_of(bucket, wanted.owner) is not BucketStatus.OTHER_OWNER
-    if sends_offer and wanted.read_through and wanted.is_enabled and is_in_effect:
-        allowed_buckets.send(wanted)
+    ask_region(wanted, region, sends_offer=sends_offer and is_in_effect)
     removes_copies = former is not None and _removes_copies(former, wanted, left)
     selects_since_ms, places_since_ms = _change_times_ms(former, wanted)
     removal = _removal_job(former, places_since_ms) if former and removes_copies else None

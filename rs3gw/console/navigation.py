@@ -151,6 +151,7 @@ SECTIONS = {
     ),
     "Replication": (
         Section("Rules", "admin:replication_bucketreplicationconfig_changelist", "rule"),
+        Section("Grants", "admin:replication_replicationgrant_changelist", "key"),
         Section("Bandwidth", "admin:replication_bandwidthlimit_changelist", "settings"),
         Section("Events", "admin:events", "event"),
         Section("Conflicts", DECISIONS["conflictrecord"], "conflict"),

@@ -4,6 +4,7 @@ from celery import shared_task
 
 from replication.regions import pauses
 from replication.regions.failover import worker as failover
+from replication.regions.grants import records as grants
 from rs3gw.console import shared_people
 
 
@@ -17,3 +18,5 @@ def end_pauses(**_: object) -> None:
 @shared_task(time_limit=60)
 def share_people(**_: object) -> None:
     shared_people.share()
+    # On the same tick, so that an idle node does not wake up once more.
+    grants.send()

@@ -7,7 +7,7 @@ from cluster.errors import PeerError
 from replication.log.errors import ControlError, EventRefused
 from replication.models import ReplicationRegion
 from replication.regions import region_rows, region_writes
-from replication.regions.importing.imports import exact_sources
+from replication.regions.destinations import minio_connections
 from rs3gw.minio.buckets import import_buckets
 from rs3gw.minio.core import exports
 from rs3gw.minio.identities import IdentityImport
@@ -93,7 +93,7 @@ def _list_buckets(order: Order, endpoint: str) -> set[str]:
 def _check_account(order: Order, listed: set[str]) -> None:
     """Refuse an account with other buckets, because MinIO's policies for `*` would cover them."""
     account = users.find_user(order.name)
-    is_repeated = order.name in exact_sources()
+    is_repeated = order.name in minio_connections()
     owned = [] if is_repeated else selectors.list_buckets(order.name)
     has_others = any(one.name not in listed or not selectors.is_bucket_empty(one) for one in owned)
     if has_others or (account is not None and not account.is_account()):

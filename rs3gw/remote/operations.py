@@ -68,6 +68,7 @@ _PAUSE = {
     "pause": "Pause replication; changes are kept.",
     "resume": "Resume, and send the changes that waited.",
 }
+_GRANT = "/api/grants/{region}/{account}/"
 _CLASSES = "/api/storage-classes/"
 _CLASS = _CLASSES + "{name}/"
 
@@ -124,6 +125,16 @@ OPERATIONS: Sequence[Operation] = (
     ),
     Operation("rules delete", "DELETE", "/api/rules/{name}/", "Delete a rule; copies stay."),
     *_steps("rules", "/api/rules/{name}/", _PAUSE),
+    Operation(
+        "grants", "GET", "/api/grants/", "List the regions that accounts may replicate to.",
+        takes="region account",
+        columns="region account buckets claimed_buckets granted_by",
+    ),
+    Operation("grants put", "PUT", _GRANT, "Let an account use a region.", takes="buckets"),
+    Operation(
+        "grants revoke", "POST", f"{_GRANT}revoke/", "Revoke it; the account's rules turn off.",
+        switches="keeps_rules",
+    ),
     Operation("regions", "GET", "/api/regions/", "List remote regions.", columns=_REGION),
     Operation("regions show", "GET", "/api/regions/{name}/", "Show a remote region."),
     Operation(

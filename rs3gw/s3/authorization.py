@@ -242,6 +242,11 @@ def is_denied(request: S3Request, action: str, resource: str) -> bool:
     return any(policy.decide(ask) == "deny" for policy in chain(rights.policies, *rights.limits))
 
 
+def context_of(request: S3Request) -> Context:
+    """Return the condition keys of a request that names no version."""
+    return _context(request, None)
+
+
 def _plain_rights(caller: Identity) -> Rights:
     return Rights(Principal(caller.owner, caller.user_id, caller.user_id))
 

@@ -147,9 +147,13 @@ def put_logging(request: S3Request) -> HttpResponse:
         raise S3Error("InvalidTargetBucketForLogging", message)
     if len(prefix.encode()) > PREFIX_BYTES_MAX:
         raise S3Error("InvalidArgument", f"TargetPrefix has at most {PREFIX_BYTES_MAX} bytes.")
-    authorization.require(request, "s3:PutObject", authorization.Target(target, prefix + "log"))
+    authorization.require(request, "s3:PutObject", authorization.Target(target, _log_key(prefix)))
     named = {"format": "simple"} if formats else {}
     return put_json_setting(request, SETTING, {"bucket": target.name, "prefix": prefix, **named})
+
+
+def _log_key(prefix: str) -> str:
+    return f"{prefix}{clock.utcnow():%Y-%m-%d-%H-%M-%S}-{secrets.token_hex(8).upper()}"
 
 
 def deliver_logs() -> None:
@@ -174,7 +178,7 @@ def _deliver(name: str, lines: list[str]) -> bool:
     source = selectors.find_bucket(name)
     if source is None or not (place := target_of(source)):
         return True
-    key = f"{place['prefix']}{clock.utcnow():%Y-%m-%d-%H-%M-%S}-{secrets.token_hex(8).upper()}"
+    key = _log_key(place["prefix"])
     try:
         target = selectors.get_bucket(place["bucket"])
         # A line starts with the owner. Another account may have taken over a bucket's name.

@@ -25,7 +25,7 @@ from rs3gw.common import clock
 from rs3gw.common.build_info import commit, release
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.units import format_bytes, format_duration
-from rs3gw.server import migrating
+from rs3gw.server import migrating, upgrade_rules
 from rs3gw.version import VERSION
 
 # SQLite rewrites a table that changes. These are pessimistic estimates.
@@ -78,7 +78,12 @@ def _data() -> list[Check]:
         return [_release(f"the database does not answer: {error}", Verdict.FAILED, advice)]
     rows = {migration: _rows(migration) for migration in pending}
     migrations = [_migration(migration, count) for migration, count in rows.items()]
-    return [_release(_releases(pending)), *migrations, _disk(sum(rows.values()))]
+    return [
+        _release(_releases(pending)),
+        *migrations,
+        _disk(sum(rows.values())),
+        *upgrade_rules.checks(),
+    ]
 
 
 def _release(found: str, verdict: Verdict = Verdict.OK, advice: str = "") -> Check:

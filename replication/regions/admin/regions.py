@@ -18,6 +18,7 @@ from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions import region_writes, share_agreements
 from replication.regions.admin.connect import VERDICTS
+from replication.regions.admin.grants import grants_table
 from replication.regions.admin.openings import incoming
 from replication.regions.connecting import run_region_test, verdict_of
 from replication.regions.core.region_checks import Verdict
@@ -37,6 +38,7 @@ from rs3gw.storage.models import EndpointCapabilities
 COMMON_FIELDS = ["name", "label", "kind", "endpoints", "priority", "is_enabled"]
 PAIRING_FIELDS = ["pairing_key", "has_same_accounts"]
 S3_FIELDS = ["access_key", "secret_key", "signing_region", "addressing", "creates_buckets"]
+GRANTS = ("Accounts that may replicate to it through S3", {"fields": ["grants"]})
 STANDINGS = {
     Standing.IN_EFFECT: ("In effect", "ok"),
     Standing.NAME_TAKEN: ("Name taken", "warn"),
@@ -230,8 +232,12 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         ]
         return table(["What", "Name", "Here", "Why, and what to do"], rows, "Nothing.")
 
+    @admin.display(description="Grants")
+    def grants(self, region: ReplicationRegion) -> SafeString:
+        return grants_table("region", region.name)
+
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
-        shown = ["limits", "tested", "checks", "their_shares", "received"]
+        shown = ["limits", "tested", "checks", "their_shares", "received", "grants"]
         return [*shown, *(["name", "kind", "home"] if obj else [])]
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
@@ -243,9 +249,9 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         if obj is None:
             return [common, pairing, s3]
         if obj.kind == RegionKind.S3:
-            return [common, s3, (test_title, {"fields": ["limits", "tested", "checks"]})]
+            return [common, s3, GRANTS, (test_title, {"fields": ["limits", "tested", "checks"]})]
         sharing = ("What both regions share", {"fields": ["shares", "their_shares", "received"]})
-        return [common, pairing, sharing, (test_title, {"fields": ["tested", "checks"]})]
+        return [common, pairing, sharing, GRANTS, (test_title, {"fields": ["tested", "checks"]})]
 
     def render_change_form(
         self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any

@@ -1,7 +1,9 @@
-"""Bucket patterns of grants, and which rules an account made itself."""
+"""Which buckets at an S3 endpoint a grant opens to its account."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
+from dataclasses import dataclass
+from enum import Enum, auto
 from fnmatch import fnmatchcase
 
 # The account that needs no grant.
@@ -24,8 +26,43 @@ def checked_patterns(patterns: Iterable[str]) -> list[str]:
     return unique
 
 
-def is_listed(bucket: str, patterns: Iterable[str]) -> bool:
-    return any(fnmatchcase(bucket, pattern) for pattern in patterns)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Usage:
+    """The accounts that use a bucket at an S3 endpoint.
+
+    Attributes:
+        claimants: They named it through S3 before.
+        writers: Their rules copy to it under the objects' own keys, not below a prefix.
+        users: Their rules or imports name it in any way.
+    """
+
+    claimants: Set[str] = frozenset()
+    writers: Set[str] = frozenset()
+    users: Set[str] = frozenset()
+
+
+class Verdict(Enum):
+    """Whether an account may name a bucket at an S3 endpoint."""
+
+    GRANTED = auto()
+    # Only because one of its rules copies there.
+    IN_USE = auto()
+    # Only if the endpoint has no such bucket.
+    IF_NEW = auto()
+    TAKEN = auto()
+
+
+def verdict_for(account: str, bucket: str, patterns: Iterable[str], usage: Usage) -> Verdict:
+    """Decide about a bucket; one that several accounts use must be listed in the grant."""
+    if any(fnmatchcase(bucket, pattern) for pattern in patterns):
+        return Verdict.GRANTED
+    if account in usage.claimants and account in usage.writers:
+        return Verdict.GRANTED
+    if {*usage.claimants, *usage.users} - {account}:
+        return Verdict.TAKEN
+    if account in usage.claimants:
+        return Verdict.GRANTED
+    return Verdict.IN_USE if account in usage.writers else Verdict.IF_NEW
 
 
 def is_made_through_s3(rule_name: str) -> bool:

@@ -5,9 +5,10 @@ them. So a change that no admin waits for is first marked `unsent` in its row, w
 once. `send` writes the registers when every member can read them.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
+from django.apps.registry import Apps
 from django.db import transaction
 from django.db.models import QuerySet
 
@@ -20,11 +21,24 @@ from rs3gw.common import clock
 FEATURE = "gate"
 GRANT_SCOPE = "replication_grant"
 CLAIM_SCOPE = "claimed_bucket"
+# The S3 package has the users, and adds the function behind `account_of` here.
+directories: list[Callable[[str], str | None]] = []
 
 
 def define_registers() -> None:
     registers.define(GRANT_SCOPE, _apply_grant, keeps=_decision_stays)
     registers.define(CLAIM_SCOPE, _apply_claim)
+
+
+def account_of(user_id: str) -> str | None:
+    """Return the account of a user, which is itself for an account; None for an unknown user."""
+    return directories[0](user_id)
+
+
+def has_tables(apps: Apps) -> bool:
+    """Return whether the migrated models include those of grants, and the S3 users."""
+    labels = {model._meta.label for model in apps.get_models()}
+    return labels >= {ReplicationGrant._meta.label, "s3.S3User"}
 
 
 def grants() -> QuerySet[ReplicationGrant]:
@@ -78,10 +92,10 @@ def _send_row(scope: str, row: ReplicationGrant | ClaimedBucket, author: str) ->
 
 def _decision_stays(current: registers.Value, incoming: registers.Value) -> bool:
     """Return whether `current` was granted or revoked on purpose, and `incoming` by the upgrade."""
-    return _is_from_upgrade(incoming) and not _is_from_upgrade(current)
+    return is_from_upgrade(incoming) and not is_from_upgrade(current)
 
 
-def _is_from_upgrade(value: registers.Value) -> bool:
+def is_from_upgrade(value: registers.Value) -> bool:
     return bool(value and value.get("is_from_upgrade"))
 
 
@@ -93,7 +107,7 @@ def _apply_grant(name: str, value: Any) -> None:
         return
     buckets, unsent = sorted(value["buckets"]), Unsent.NOTHING
     known = rows.filter(is_from_upgrade=True).first()
-    if known is not None and _is_from_upgrade(value):
+    if known is not None and is_from_upgrade(value):
         # Each node makes such a grant from the rules that it saw, so they are joined.
         if known.unsent == Unsent.DELETE:
             return
@@ -104,7 +118,7 @@ def _apply_grant(name: str, value: Any) -> None:
         account=account,
         defaults={
             "buckets": buckets,
-            "is_from_upgrade": _is_from_upgrade(value),
+            "is_from_upgrade": is_from_upgrade(value),
             "granted_by": value["granted_by"],
             "granted_at": clock.from_ms(value["granted_ms"]),
             "unsent": unsent,

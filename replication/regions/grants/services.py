@@ -1,6 +1,6 @@
 """Grants and revokes destinations, for the admin, REST and the configuration file."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from cluster import selectors as cluster
 from replication.log.errors import ControlError
@@ -11,15 +11,11 @@ from replication.models import (
     ReplicationGrant,
     ReplicationRegion,
 )
-from replication.regions import region_writes
+from replication.regions import destinations, region_writes
 from replication.regions.core.grants import ROOT, checked_patterns, is_made_through_s3
 from replication.regions.grants import records
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.storage.models import Bucket, BucketState
-
-# Functions that raise an error unless a name is that of an account; the S3 package has the users.
-account_checks: list[Callable[[str], None]] = []
 
 
 class NoSuchGrant(Rs3gwError):
@@ -37,6 +33,24 @@ def get(*, account: str, region: str) -> ReplicationGrant:
     return found
 
 
+def is_for_endpoint(granted: ReplicationGrant) -> bool:
+    return ReplicationRegion.objects.filter(name=granted.region, kind=RegionKind.S3).exists()
+
+
+def claimed_buckets(granted: ReplicationGrant) -> list[str]:
+    """Return the buckets at an endpoint that a grant's account got by using them first."""
+    claims = records.claims().filter(account=granted.account, region=granted.region)
+    return sorted(claims.values_list("bucket", flat=True))
+
+
+def usable_regions(account: str) -> list[str]:
+    """Return the regions that an account may name in PutBucketReplication."""
+    regions = ReplicationRegion.objects.exclude(name__in=destinations.minio_connections())
+    if account != ROOT:
+        regions = regions.filter(name__in=records.grants().filter(account=account).values("region"))
+    return sorted(regions.values_list("name", flat=True))
+
+
 def check(*, account: str, buckets: Iterable[str]) -> list[str]:
     """Return the patterns of a grant as they are stored, without reading the database.
 
@@ -52,29 +66,40 @@ def check(*, account: str, buckets: Iterable[str]) -> list[str]:
 
 
 def grant(
-    *, account: str, region: str, buckets: Iterable[str] = (), author: str = ""
+    *, account: str, region: str, buckets: Iterable[str] | None = None, author: str = ""
 ) -> ReplicationGrant:
     """Let an account name a region in PutBucketReplication, or replace the buckets of its grant.
 
     Args:
-        buckets: Names or patterns of existing buckets at an S3 endpoint that it may name.
+        buckets: Names or patterns of existing buckets at an S3 endpoint that it may name; None
+            keeps those of its grant.
 
     Raises:
         ControlError: The account or region does not exist, a pattern is invalid, or a member runs
             an earlier release.
     """
-    patterns = check(account=account, buckets=buckets)
-    for check_account in account_checks:
-        check_account(account)
+    patterns = check(account=account, buckets=buckets or ())
+    owner = records.account_of(account) if account.isprintable() else None
+    if owner is None:
+        raise ControlError(f"There is no account {account[:64]!a}. Create it first.")
+    if owner != account:
+        raise ControlError(f"{account} is a user. Grant the region to its account, {owner}.")
     row = ReplicationRegion.objects.filter(name=region).first() if region.isprintable() else None
     if row is None or not (row.sealed_pairing_key or row.sealed_credentials):
         raise ControlError(f"There is no region {region[:63]!a}. Connect it first.")
+    if region in destinations.minio_connections():
+        raise ControlError(
+            f"{region} is the connection of a MinIO import, and has MinIO's root key. Connect that "
+            "MinIO as another region, with a key of its own, and grant that."
+        )
     if patterns and row.kind != RegionKind.S3:
         raise ControlError(
             f"Leave the buckets empty: {region} is an rs3gw region, and decides itself which of "
             "its buckets an account may use."
         )
     _require_upgraded()
+    if buckets is None and (former := find(account=account, region=region)):
+        patterns = former.buckets
     wanted = ReplicationGrant(
         region=region,
         account=account,
@@ -112,9 +137,8 @@ def revoke(*, account: str, region: str, keeps_rules: bool = False, author: str 
 
 def dependent_rules(granted: ReplicationGrant) -> list[BucketReplicationConfig]:
     """Return the enabled rules that a grant's account has made through S3 for its region."""
-    owned = Bucket.objects.filter(owner=granted.account).exclude(state=BucketState.DELETED)
     rows = BucketReplicationConfig.objects.select_related("region").filter(
-        region__name=granted.region, bucket__in=owned.values("name"), is_enabled=True, home=""
+        region__name=granted.region, owner=granted.account, is_enabled=True, home=""
     )
     return [row for row in rows if is_made_through_s3(row.name)]
 

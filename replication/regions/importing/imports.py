@@ -101,12 +101,6 @@ def is_exact_import_open(bucket: str) -> bool:
     return not all(map(job_owners.is_of_former_owner, exact))
 
 
-def exact_sources() -> set[str]:
-    """Return the regions that exact imports read, or have read."""
-    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT)
-    return {job.region for job in jobs if Options.from_json(job.options).is_exact}
-
-
 def finish(job: CopyJob, *, author: str) -> None:
     """Copy the source's last changes, then end the import and its read-through.
 

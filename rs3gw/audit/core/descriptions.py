@@ -11,6 +11,7 @@ SHOWN_MAX = 3
 _STEPS = {"login": "Login", "logout": "Logout", "token": "Login for a token"}
 _NAMES = {
     "bucketreplicationconfig": "rule",
+    "replicationgrant": "grant",
     "replicationregion": "region",
     "bandwidthlimit": "bandwidth limit",
     "conflictrecord": "conflict",
@@ -23,7 +24,15 @@ _NAMES = {
     "bytes_per_second": "limit",
 }
 _FOLDERS = {"", "admin", "api", "auth", "replication", "storage", "cluster", "s3", "steer", "totp"}
-_BOOKKEEPING = ("revision", "_since_ms", "since_hlc", "created_ms", "saved_in", "changed_by")
+_BOOKKEEPING = (
+    "revision",
+    "_since_ms",
+    "since_hlc",
+    "created_ms",
+    "granted_ms",
+    "saved_in",
+    "changed_by",
+)
 _UNITS = {"bytes_per_second": exact_rate, "_bytes": exact_size, "_seconds": exact_duration}
 
 

@@ -4,6 +4,7 @@ from rs3gw.config.sections.alerts import ALERT_RULES
 from rs3gw.config.sections.bandwidth import BANDWIDTH
 from rs3gw.config.sections.buckets import BUCKETS
 from rs3gw.config.sections.drills import DRILLS
+from rs3gw.config.sections.grants import GRANTS
 from rs3gw.config.sections.keys import ACCESS_KEYS
 from rs3gw.config.sections.notifications import NOTIFICATION_TARGETS
 from rs3gw.config.sections.openings import OPENINGS
@@ -22,6 +23,7 @@ SECTIONS = (
     BUCKETS,
     REGIONS,
     OPENINGS,
+    GRANTS,
     RULES,
     BANDWIDTH,
     DRILLS,

@@ -21,6 +21,9 @@ HINTS = {
     ),
     "people.apitoken": "Programs log in with tokens. Create one with POST /api/tokens/.",
     "replication.bandwidthlimit": "Without a limit, replication uses the whole link.",
+    "replication.replicationgrant": (
+        "A grant lets an account replicate its buckets to a region with PutBucketReplication."
+    ),
     "replication.storageclass": "Lifecycle rules move old objects to a class at an S3 endpoint.",
     "replication.bucketreplicationconfig": (
         "A rule sends what is written to a bucket to another region."

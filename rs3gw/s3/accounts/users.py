@@ -108,13 +108,10 @@ def get_user(user_id: str) -> S3User:
     return user
 
 
-def require_account(user_id: str) -> None:
-    """Raise `UserError` unless an account has this id."""
-    user = None if checks.user_id_problem(user_id) else find_user(user_id)
-    if user is None:
-        raise UserError(f"There is no account {user_id[:64]!a}. Create it first.")
-    if not user.is_account():
-        raise UserError(f"{user_id} is a user. Name its account, {user.account_id}.")
+def account_of(user_id: str) -> str | None:
+    """Return the account of a user, which is itself for an account; None for an unknown user."""
+    found = S3User.objects.filter(user_id=user_id).values_list("account_id", flat=True).first()
+    return None if found is None else found or user_id
 
 
 def ensure_account(user_id: str) -> None:

@@ -5,6 +5,7 @@ from rs3gw.s3.admin import (  # noqa: F401
     browser,
     bucket_jobs,
     deleting,
+    grants,
     history,
     keys,
     objects,

@@ -9,6 +9,7 @@ from django.contrib import messages
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.views.decorators.http import require_POST, require_safe
 
+from replication.regions.admin.grants import grants_table
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
@@ -104,6 +105,7 @@ def _show(request: HttpRequest, user: S3User, form: GrantForm) -> HttpResponse:
         "user_shown": user,
         "grants": _grants(user),
         "keys": [_key_row(key, now) for key in keys.order_by("-created_at")],
+        "destinations": grants_table("account", user.user_id),
         "form": form,
         "overlaps": OVERLAPS,
         "bucket_names": _bucket_names(),

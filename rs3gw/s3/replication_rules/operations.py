@@ -5,23 +5,22 @@ They work on the same rules as the admin.
 
 import json
 import secrets
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
 
 from django.http import HttpResponse
 
-from replication.core.rules import OPTION_NAMES, Left, Rule, by_rank
+from replication.core.rules import Left, Rule, by_rank
 from replication.log import selectors
-from replication.log.errors import ControlError
-from replication.models import BucketReplicationConfig, ReplicationRegion, StorageClass
+from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions import region_writes
-from replication.regions.importing.imports import exact_sources
+from replication.regions.grants import endpoint_buckets
 from replication.regions.insight.rule_draft import HERE, S3Call
 from replication.regions.tracing import without_versions
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.settings import delete_setting, put_setting
 from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.replication_rules import permissions
 from rs3gw.s3.replication_rules.core.command_line import options_missing_in_s3, put_command
 from rs3gw.s3.replication_rules.core.conversion import documents_of
 from rs3gw.s3.replication_rules.core.documents import (
@@ -86,18 +85,27 @@ def put_replication(request: S3Request) -> HttpResponse:
             "InvalidRequest",
             "Versioning must be 'Enabled' on the bucket to apply a replication configuration",
         )
-    # The connection to an imported MinIO has its root key, which clients must not write with.
-    regions = {one.name: one for one in ReplicationRegion.objects.exclude(name__in=exact_sources())}
-    _, stored = _stored_documents(bucket)
+    rules = selectors.rules_of(bucket.name)
     plan = plan_put(
         bucket.name,
         documents,
-        rules=selectors.rules_of(bucket.name),
-        stored=stored,
-        regions=regions.keys(),
+        rules=rules,
+        stored=_stored_documents(bucket)[1],
+        destinations=permissions.destinations_of(request),
+        taken=_names_of_other_rules(bucket, rules),
     )
-    unchecked = _check_destinations(plan)
-    _apply(plan, bucket, regions, author=request.caller.access_key_id)
+    regions = ReplicationRegion.objects.in_bulk(field_name="name")
+    # All checks come first, so that a refused document changes no rule.
+    permissions.check_caller(request, plan.sending)
+    _check_rules(plan, regions)
+    consent = permissions.ask_destinations(request, plan.sending)
+    unchecked = sorted({*consent.unasked, *_check_versioning(plan)})
+    for rule in plan.saves:
+        region_writes.ask_region(rule, regions[rule.region])
+    author = request.caller.access_key_id
+    claiming = [*consent.claiming, *endpoint_buckets.unclaimed(bucket.owner, rules)]
+    endpoint_buckets.claim(bucket.owner, claiming, author=author)
+    _apply(plan, regions, author=author)
     text = json.dumps({"role": role, "rules": to_json(plan.documents)})
     response = put_setting(request, SETTING, text)
     if unchecked:
@@ -108,13 +116,27 @@ def put_replication(request: S3Request) -> HttpResponse:
     return response
 
 
-def _check_destinations(plan: Plan) -> list[str]:
-    """Refuse unfit destinations; return the regions that did not answer."""
+def _names_of_other_rules(bucket: Bucket, own: Sequence[Rule]) -> set[str]:
+    """Return the names that a new rule of a bucket might get, but that other rules have."""
+    similar = BucketReplicationConfig.objects.filter(name__startswith=bucket.name[:3])
+    return set(similar.values_list("name", flat=True)) - {rule.name for rule in own}
+
+
+def _check_rules(plan: Plan, regions: Mapping[str, ReplicationRegion]) -> None:
+    """Refuse what the admin and REST would refuse too."""
+    replaced = {*plan.removes, *(rule.name for rule in plan.saves)}
     for rule in plan.saves:
-        # Such a bucket holds the only copy of other accounts' objects.
-        if StorageClass.objects.filter(endpoint=rule.region, bucket=rule.target_bucket).exists():
-            message = f"{rule.target_bucket} belongs to a storage class. Choose another bucket."
-            raise S3Error("InvalidRequest", message)
+        region_writes.checked_rule(
+            name=rule.name,
+            bucket=rule.bucket,
+            region=regions[rule.region],
+            replaced=replaced,
+            **rule.options(),
+        )
+
+
+def _check_versioning(plan: Plan) -> list[str]:
+    """Refuse destinations without versioning; return the regions that did not answer."""
     unversioned, unreachable = without_versions([rule for rule in plan.saves if rule.is_enabled])
     if unversioned:
         names = ", ".join(unversioned)
@@ -123,38 +145,30 @@ def _check_destinations(plan: Plan) -> list[str]:
     return unreachable
 
 
-def _apply(
-    plan: Plan, bucket: Bucket, regions: Mapping[str, ReplicationRegion], *, author: str
-) -> None:
+def _apply(plan: Plan, regions: Mapping[str, ReplicationRegion], *, author: str) -> None:
     """Save and delete rules on every node."""
-    names = [rule.name for rule in plan.saves]
-    others = BucketReplicationConfig.objects.filter(name__in=names).exclude(bucket=bucket.name)
-    for taken in others:
-        raise S3Error("InvalidRequest", f"{taken.bucket} has a rule named {taken.name}.")
     for row in BucketReplicationConfig.objects.filter(name__in=plan.removes):
         region_writes.delete_rule(rule=row, author=author)
     for rule in plan.saves:
-        options: Any = {name: getattr(rule, name) for name in OPTION_NAMES}
-        region = regions[rule.region]
-        try:
-            region_writes.save_rule(
-                name=rule.name,
-                bucket=bucket.name,
-                region=region,
-                # S3's API has no parameter for this.
-                left=Left.KEEP,
-                author=author,
-                **options,
-            )
-        except ControlError as error:
-            raise S3Error("InvalidRequest", error.message) from None
+        region_writes.save_rule(
+            name=rule.name,
+            bucket=rule.bucket,
+            region=regions[rule.region],
+            # S3's API has no parameter for this.
+            left=Left.KEEP,
+            sends_offer=False,
+            author=author,
+            **rule.options(),
+        )
 
 
 def delete_replication(request: S3Request) -> HttpResponse:
     """Delete every rule of the bucket, also those that were made in the admin."""
-    bucket = request.bucket
-    for row in BucketReplicationConfig.objects.filter(bucket=bucket.name):
-        region_writes.delete_rule(rule=row, author=request.caller.access_key_id)
+    bucket, author = request.bucket, request.caller.access_key_id
+    claiming = endpoint_buckets.unclaimed(bucket.owner, selectors.rules_of(bucket.name))
+    endpoint_buckets.claim(bucket.owner, claiming, author=author)
+    for row in BucketReplicationConfig.in_effect.filter(bucket=bucket.name):
+        region_writes.delete_rule(rule=row, author=author)
     if SETTING in bucket_settings.of(bucket).texts:
         return delete_setting(SETTING)(request)
     return Answer(status=204)

@@ -9,6 +9,7 @@ from replication.log import ask_members, registers
 from replication.log.errors import ControlError
 from replication.log.register_writes import delete_register, put_register
 from replication.models import RegionKind, ReplicationRegion, StorageClass
+from replication.regions import destinations
 from rs3gw.common import cache, clock, confirmation, identity
 from rs3gw.common.logs import audit_trail
 from rs3gw.s3.tiers import members, moved_versions
@@ -60,6 +61,7 @@ def create(values: Mapping[str, Any], *, author: str) -> StorageClass:
         raise ControlError(
             f"{tier.endpoint} is not an S3 endpoint of this region. Connect it first."
         )
+    destinations.check_unused(tier.endpoint, tier.bucket)
     if why := members.ask(tier.uid).why_incomplete():
         raise ControlError(f"Every node must be able to read moved objects, but {why}.")
     try:

@@ -81,6 +81,22 @@ class Pattern:
             position = index + piece.size
         return True
 
+    def matches_all_from(self, start: str, lookup: Lookup) -> bool:
+        """Return whether every text that begins with `start` matches."""
+        ends_with_star = len(self.pieces) > 1 and not self.pieces[-1].tokens
+        return ends_with_star and self.matches(start, lookup)
+
+    def matches_some_from(self, start: str, lookup: Lookup) -> bool:
+        """Return whether any text that begins with `start` can match."""
+        pieces = _bind(self.pieces, lookup)
+        if pieces is None or (len(pieces) == 1 and pieces[0].size < len(start)):
+            return False
+        # The first star takes the rest of `start`, so only what precedes it can differ.
+        wanted: list[str | None] = []
+        for token in pieces[0].tokens:
+            wanted += [None] if isinstance(token, AnyChar) else list(str(token))
+        return all(char in (None, given) for char, given in zip(wanted, start, strict=False))
+
 
 def _piece(tokens: tuple[Token, ...]) -> Piece:
     if any(isinstance(token, Variable) for token in tokens):

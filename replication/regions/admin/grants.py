@@ -1,0 +1,46 @@
+"""The table of grants on the pages of an account and of a region."""
+
+from django.urls import reverse
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+
+from replication.models import ReplicationGrant
+from replication.regions.grants import records, services
+from rs3gw.common.web.admin import long_text, table
+
+NOTHING_GRANTED = {
+    "account": "None. This account cannot set up replication through S3.",
+    "region": "None. Only the account root can name this region in PutBucketReplication.",
+}
+
+
+def grants_table(of: str, name: str) -> SafeString:
+    """Return the grants `of` an "account" or a "region", each with a link to its page."""
+    other = "region" if of == "account" else "account"
+    rows = [
+        (
+            _link(grant, getattr(grant, other)),
+            long_text(buckets_text(grant), 400),
+            origin_text(grant),
+        )
+        for grant in records.grants().filter(**{of: name})
+    ]
+    head = [other.capitalize(), "Buckets that it may name", "Granted"]
+    return table(head, rows, NOTHING_GRANTED[of])
+
+
+def _link(grant: ReplicationGrant, text: str) -> SafeString:
+    url = reverse("admin:replication_replicationgrant_change", args=[grant.pk])
+    return format_html('<a href="{}">{}</a>', url, text)
+
+
+def buckets_text(grant: ReplicationGrant) -> str:
+    if not services.is_for_endpoint(grant):
+        return "Its own, new ones, and those opened to it there"
+    named = ", ".join(sorted({*grant.buckets, *services.claimed_buckets(grant)}))
+    return f"{named}, and new ones" if named else "New ones"
+
+
+def origin_text(grant: ReplicationGrant) -> str:
+    origin = "by the upgrade" if grant.is_from_upgrade else f"by {grant.granted_by or 'a program'}"
+    return f"{grant.granted_at:%Y-%m-%d} {origin}"

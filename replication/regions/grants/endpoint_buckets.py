@@ -1,0 +1,116 @@
+"""Decides which buckets at an S3 endpoint an account may name.
+
+An endpoint sees one key for all accounts of this region, so it cannot tell them apart itself.
+"""
+
+from collections.abc import Iterable
+
+from cluster.errors import PeerError
+from replication.core.rules import Rule
+from replication.log import job_owners
+from replication.log.errors import EventRefused
+from replication.models import (
+    BucketReplicationConfig,
+    ClaimedBucket,
+    CopyJob,
+    CopyKind,
+    RegionKind,
+    ReplicationRegion,
+    Unsent,
+)
+from replication.regions.core.grants import ROOT, Usage, Verdict, verdict_for
+from replication.regions.core.imports import Options
+from replication.regions.destinations import names_of_endpoint
+from replication.regions.grants import records
+from rs3gw.common.errors import Rs3gwError
+
+ASK_SECONDS = 5.0
+
+
+class BucketNotGranted(Rs3gwError):
+    code = "AccessDenied"
+
+
+class EndpointSilent(Rs3gwError):
+    code = "ServiceUnavailable"
+    retryable = True
+
+
+def check(account: str, region: ReplicationRegion, bucket: str) -> bool:
+    """Refuse a bucket that an account may not name; return whether the account must claim it.
+
+    Raises:
+        BucketNotGranted: The bucket is somebody else's.
+        EndpointSilent: The endpoint does not say whether the bucket exists.
+    """
+    verdict = _verdict(account, region, bucket)
+    if verdict is Verdict.TAKEN or (verdict is Verdict.IF_NEW and _exists(region, bucket)):
+        raise BucketNotGranted(
+            f"The bucket {bucket} at {region} is in use, and not granted to the account {account}. "
+            "Name a bucket that does not exist yet, or ask an administrator to add it to the grant."
+        )
+    return verdict is not Verdict.GRANTED
+
+
+def claim(account: str, rules: Iterable[Rule], *, author: str) -> None:
+    """Let an account keep the destination buckets of these rules, also after the rules are gone."""
+    for rule in rules:
+        ClaimedBucket.objects.update_or_create(
+            region=rule.region,
+            account=account,
+            bucket=rule.target_bucket,
+            defaults={"unsent": Unsent.SAVE},
+        )
+    records.send(author=author)
+
+
+def unclaimed(account: str, rules: Iterable[Rule]) -> list[Rule]:
+    """Return those of an account's rules whose destination it may name only while they exist."""
+    granted = records.grants().filter(account=account).values("region")
+    rows = ReplicationRegion.objects.filter(kind=RegionKind.S3, name__in=granted)
+    endpoints = {row.name: row for row in rows}
+    return [
+        rule
+        for rule in {rule.region: rule for rule in rules if rule.region in endpoints}.values()
+        if _verdict(account, endpoints[rule.region], rule.target_bucket) is Verdict.IN_USE
+    ]
+
+
+def _verdict(account: str, region: ReplicationRegion, bucket: str) -> Verdict:
+    if account == ROOT:
+        return Verdict.GRANTED
+    grant = records.grants().filter(account=account, region=region.name).first()
+    return verdict_for(account, bucket, grant.buckets if grant else (), _usage(region, bucket))
+
+
+def _usage(region: ReplicationRegion, bucket: str) -> Usage:
+    names = names_of_endpoint(region.name)
+    rows = BucketReplicationConfig.objects.filter(region__name__in=names).select_related("region")
+    rules = [row.to_rule() for row in rows if (row.destination_bucket or row.bucket) == bucket]
+    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, region__in=names)
+    imports = [job for job in jobs if Options.from_json(job.options).source == bucket]
+    claims = records.claims().filter(region__in=names, bucket=bucket)
+    return Usage(
+        claimants=set(claims.values_list("account", flat=True)),
+        writers={rule.owner for rule in rules if not rule.renames},
+        users={*(rule.owner for rule in rules), *map(job_owners.owner_of, imports)},
+    )
+
+
+def _exists(region: ReplicationRegion, bucket: str) -> bool:
+    # Imported here because the S3 client library is large.
+    from replication.regions.s3_endpoints import buckets, endpoint, errors
+
+    try:
+        accesses = buckets.accesses_of(region, timeout_seconds=ASK_SECONDS)
+        access, client = endpoint.first_that_answers(accesses, bucket)
+        with errors.translated(access.endpoint), errors.ignoring(errors.is_absent):
+            client.head_bucket(Bucket=bucket)
+            return True
+    except (PeerError, EventRefused):
+        # The reason would name the endpoint's address, which is not for accounts.
+        raise EndpointSilent(
+            f"{region} does not say whether the bucket {bucket} exists. Try again later, or ask "
+            "an administrator to add the bucket to the account's grant."
+        ) from None
+    return False

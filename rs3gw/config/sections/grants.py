@@ -1,0 +1,34 @@
+"""Grants, each named `REGION/ACCOUNT`."""
+
+from replication.regions.grants import records, services
+from rs3gw.config.core.document import Fields, Kind
+from rs3gw.config.core.plan import Change
+from rs3gw.config.sections.section import Section, sorted_names
+from rs3gw.s3.accounts.core.checks import user_id_problem
+
+
+def _check(name: str, fields: Fields) -> Fields:
+    region, _, account = name.partition("/")
+    if not region or user_id_problem(account):
+        raise ValueError("the name must be REGION/ACCOUNT")
+    return {"buckets": services.check(account=account, **sorted_names(fields, "buckets"))}
+
+
+def _save(change: Change, author: str) -> None:
+    region, _, account = change.name.partition("/")
+    services.grant(account=account, region=region, buckets=change.after["buckets"], author=author)
+
+
+def _remove(name: str, author: str) -> None:
+    region, _, account = name.partition("/")
+    # The section `rules` says which rules are on.
+    services.revoke(account=account, region=region, keeps_rules=True, author=author)
+
+
+GRANTS = Section(
+    kind=Kind(section="grants", noun="grant", defaults={"buckets": []}, check=_check),
+    right="replication.change_replicationgrant",
+    read=lambda: {str(grant): {"buckets": grant.buckets} for grant in records.grants()},
+    save=_save,
+    remove=_remove,
+)

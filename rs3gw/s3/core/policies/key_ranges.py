@@ -1,0 +1,79 @@
+"""What a caller's own policies say about all keys with a prefix, such as those a rule may write."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import chain
+
+from rs3gw.s3.core.policies.decision import Rights
+from rs3gw.s3.core.policies.model import Ask, Policy, Statement
+
+
+@dataclass(frozen=True, slots=True)
+class KeyRange:
+    """All objects of a bucket whose keys start with a prefix."""
+
+    bucket: str
+    prefix: str = ""
+
+    @property
+    def arn_start(self) -> str:
+        return f"arn:aws:s3:::{self.bucket}/{self.prefix}"
+
+    def __str__(self) -> str:
+        return f"{self.arn_start}*"
+
+
+def allows_all(
+    rights: Rights, actions: Sequence[str], keys: KeyRange, context: Mapping[str, tuple[str, ...]]
+) -> bool:
+    """Return whether one of the actions is allowed for every key, and none is denied for any."""
+    asks = [Ask(rights.principal, action, keys.arn_start, context) for action in actions]
+    required = [rights.policies, *rights.limits] if rights.principal.is_user else rights.limits
+    is_allowed = all(
+        any(one.allows and _covers(one, ask) for one in _statements(policies) for ask in asks)
+        for policies in required
+    )
+    return is_allowed and not denies_any(rights, actions, keys, context)
+
+
+def denies_any(
+    rights: Rights, actions: Sequence[str], keys: KeyRange, context: Mapping[str, tuple[str, ...]]
+) -> bool:
+    """Return whether one of the actions is denied explicitly for some key."""
+    asks = [Ask(rights.principal, action, keys.arn_start, context) for action in actions]
+    own = rights.policies if rights.principal.is_user else ()
+    statements = _statements(chain(own, *rights.limits))
+    return any(not one.allows and _touches(one, ask) for one in statements for ask in asks)
+
+
+def _statements(policies: Iterable[Policy]) -> Iterable[Statement]:
+    return chain.from_iterable(policy.statements for policy in policies)
+
+
+def _covers(statement: Statement, ask: Ask) -> bool:
+    """Return whether a statement applies to every resource that starts with the one asked for."""
+    is_named = (
+        not _names_some(statement, ask) if statement.not_resources else _names_all(statement, ask)
+    )
+    return is_named and _applies_otherwise(statement, ask)
+
+
+def _touches(statement: Statement, ask: Ask) -> bool:
+    """Return whether a statement applies to some resource that starts with the one asked for."""
+    is_named = (
+        not _names_all(statement, ask) if statement.not_resources else _names_some(statement, ask)
+    )
+    return is_named and _applies_otherwise(statement, ask)
+
+
+def _names_all(statement: Statement, ask: Ask) -> bool:
+    return any(one.matches_all_from(ask.resource, ask.lookup) for one in statement.resources)
+
+
+def _names_some(statement: Statement, ask: Ask) -> bool:
+    return any(one.matches_some_from(ask.resource, ask.lookup) for one in statement.resources)
+
+
+def _applies_otherwise(statement: Statement, ask: Ask) -> bool:
+    """Return whether a statement applies, whatever the resource is."""
+    return replace(statement, resources=(), not_resources=True).applies(ask)

@@ -1,0 +1,94 @@
+"""The part of `rs3gw check --upgrade` about rules: new grants, and what is no longer allowed.
+
+The tables may be those of an earlier release.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from django.conf import settings
+from django.db import DatabaseError
+
+from replication.log.core.bucket_names import CONFLICT_SUFFIX_CHARS, conflict_name
+from replication.log.core.bucket_owners import BucketStatus
+from replication.regions.core.region_checks import Check, Verdict
+from replication.regions.grants import earlier_rules
+from replication.regions.grants.earlier_rules import EarlierRule
+from rs3gw.storage.models import Bucket, BucketState
+
+
+def checks() -> list[Check]:
+    try:
+        rules = list(earlier_rules.find())
+        return [*_grants(rules), *_refused_rules(rules), *_name_conflicts()]
+    except DatabaseError:
+        found = "not checked: this release cannot read the older tables"
+        advice = "After the upgrade, look at the pages Grants and Rules in the admin."
+        return [
+            Check(name="rules", title="Rules", verdict=Verdict.WARNING, found=found, advice=advice)
+        ]
+
+
+def _grants(rules: Sequence[EarlierRule]) -> Iterator[Check]:
+    by_grant: dict[tuple[str, str], list[str]] = {}
+    for rule in rules:
+        if rule.earns_grant:
+            route = f"{rule.name} ({rule.bucket} to {rule.target_bucket})"
+            by_grant.setdefault((rule.owner, rule.region), []).append(route)
+    for (account, region), routes in sorted(by_grant.items()):
+        yield Check(
+            name="grant",
+            title=f"Grant of {region} to {account}",
+            verdict=Verdict.WARNING,
+            found=f"these rules have no grant: {', '.join(routes)}",
+            meaning=f"The upgrade grants {account} these destinations, so the rules go on copying.",
+            advice=f"If {account} should not copy there, run this after the upgrade: "
+            f"rs3gw grants revoke {region} {account}",
+        )
+
+
+def _refused_rules(rules: Sequence[EarlierRule]) -> Iterator[Check]:
+    for rule in rules:
+        if rule.status is BucketStatus.OTHER_OWNER:
+            yield Check(
+                name="rule",
+                title=f"Rule {rule.name}",
+                verdict=Verdict.WARNING,
+                found=f"it was made for the bucket {rule.bucket} of {rule.owner}, and another "
+                "account has a bucket of that name now",
+                meaning="After the upgrade, the rule no longer copies that bucket. What it has "
+                f"copied so far stays in {rule.target_bucket} at {rule.region}.",
+                advice="Delete the rule, and make a new one if the bucket should be copied.",
+            )
+        elif rule.refusal:
+            yield Check(
+                name="rule",
+                title=f"Rule {rule.name}",
+                verdict=Verdict.WARNING,
+                found=f"{rule.target_bucket} at {rule.region} is not allowed as a destination",
+                meaning="The rule goes on copying, but it could not be made again.",
+                advice=rule.refusal,
+            )
+
+
+def _name_conflicts() -> Iterator[Check]:
+    """Find buckets of this region whose name a bucket from another region had too."""
+    own = settings.RS3GW_REGION
+    rows = Bucket.objects.values("name", "owner", "region")
+    for renamed in rows.filter(state=BucketState.RENAMED):
+        start = renamed["name"][:-CONFLICT_SUFFIX_CHARS]
+        for holder in rows.filter(state=BucketState.LIVE, name__startswith=start[:3]):
+            local, arrived = sorted((renamed, holder), key=lambda row: row["region"] != own)
+            is_between_regions = local["region"] == own != arrived["region"]
+            if is_between_regions and conflict_name(holder["name"], "") == start:
+                name, sender, account = holder["name"], arrived["region"], arrived["owner"]
+                yield Check(
+                    name="bucket",
+                    title=f"Bucket {name}",
+                    verdict=Verdict.WARNING,
+                    found=f"{local['owner']} made it here, and {account} copies a bucket from "
+                    f"{sender} under the same name; one of them is now {renamed['name']}",
+                    meaning=f"After the upgrade, the bucket of {local['owner']} has the name, and "
+                    f"changes from {sender} are refused.",
+                    advice=f"Give the rule in {sender} another destination bucket, or open {name} "
+                    f"to {account} here after the upgrade.",
+                )
