@@ -11,10 +11,8 @@ class ReplicationConfig(AppConfig):
     def ready(self) -> None:
         from replication import job_kinds, receivers
         from replication.jobs import registers
-        from replication.regions import applied_registers, rule_owners
+        from replication.regions import applied_registers, earlier_rules, grant_rows, rule_owners
         from replication.regions.failover import decisions, drills
-        from replication.regions.grants import earlier_rules
-        from replication.regions.grants import records as grants
         from replication.regions.openings import services as openings
         from replication.regions.refusals import refused_buckets
         from replication.regions.refusals import services as refusals
@@ -24,7 +22,7 @@ class ReplicationConfig(AppConfig):
         registers.define_registers()
         decisions.define_registers()
         drills.define_registers()
-        grants.define_registers()
+        grant_rows.define_registers()
         openings.define_registers()
         refusals.define_registers()
         refused_buckets.define_registers()

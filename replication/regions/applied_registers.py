@@ -8,14 +8,13 @@ from django.db.models import F
 from replication.log import bucket_state, registers, throttling, write_holds
 from replication.log.bandwidth import BANDWIDTH_SCOPE
 from replication.models import BandwidthLimit, DeleteHold, HoldState, RegionPairing
-from replication.regions import pairing_keys, region_rows, shared_settings
+from replication.regions import earlier_rules, pairing_keys, region_rows, shared_settings
 from replication.regions.core.shared_settings import (
     REGION_SCOPE,
     RULE_SCOPE,
     SHARED_SCOPE,
     parse_shares,
 )
-from replication.regions.grants import earlier_rules
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage.models import Bucket

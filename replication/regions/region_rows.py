@@ -19,8 +19,7 @@ from replication.models import (
     StorageClass,
     UnconfirmedKey,
 )
-from replication.regions import rule_owners
-from replication.regions.grants import records as grants
+from replication.regions import grant_rows, rule_owners
 from rs3gw.common import clock, hlc
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage import clock_shards, rows
@@ -77,7 +76,7 @@ def drop_region(name: str) -> None:
     If one of this region's own rules leads there, the row is only disabled, so that the rule works
     again when the region is added again.
     """
-    grants.end(region=name)
+    grant_rows.end(region=name)
     rules = BucketReplicationConfig.objects.filter(region__name=name)
     rules.exclude(home="").delete()
     # Another node may have created a storage class at the same time; it must stay readable.

@@ -28,6 +28,7 @@ from replication.models import (
 )
 from replication.regions import (
     destinations,
+    grant_rows,
     pauses,
     routing,
     rule_owners,
@@ -45,7 +46,6 @@ from replication.regions.core.shared_settings import (
     register_of,
 )
 from replication.regions.core.topology import lossy_ring
-from replication.regions.grants import records as grants
 from replication.regions.insight import preview, topology
 from replication.regions.openings import services as openings
 from replication.regions.refusals import services as refusals
@@ -148,8 +148,8 @@ def delete_region(
         share_agreements.leave(region.name, author=author)
         openings.close_all(region.name, author=author)
         refusals.dismiss_all(region.name, author=author)
-    grants.end(region=region.name)
-    grants.send(author=author)
+    grant_rows.end(region=region.name)
+    grant_rows.send(author=author)
     scope, name = register_of(Share.REGIONS, region.name, region.home)
     delete_register(scope=scope, name=name, author=author)
 

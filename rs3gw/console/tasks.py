@@ -2,9 +2,8 @@
 
 from celery import shared_task
 
-from replication.regions import pauses
+from replication.regions import grant_rows, pauses
 from replication.regions.failover import worker as failover
-from replication.regions.grants import records as grants
 from rs3gw.console import shared_people
 
 
@@ -19,4 +18,4 @@ def end_pauses(**_: object) -> None:
 def share_people(**_: object) -> None:
     shared_people.share()
     # On the same tick, so that an idle node does not wake up once more.
-    grants.send()
+    grant_rows.send()

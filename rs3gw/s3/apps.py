@@ -22,8 +22,8 @@ class S3Config(AppConfig):
         from cluster.services import hooks
         from replication.jobs.turns import kinds
         from replication.models import CopyKind
+        from replication.regions import grant_rows
         from replication.regions.gate import s3_rules
-        from replication.regions.grants import records as grants
         from replication.regions.importing import storing
         from replication.regions.insight import rule_draft
         from rs3gw.s3 import arriving_changes, quotas
@@ -42,7 +42,7 @@ class S3Config(AppConfig):
         s3_rules.connect(arriving_changes.BucketRules())
         storing.bucket_defaults.append(_apply_defaults)
         hooks.gossip_sections[last_use.SECTION] = (last_use.for_gossip, last_use.save_from_gossip)
-        grants.directories.append(users.account_of)
+        grant_rows.directories.append(users.account_of)
         rule_draft.define_s3(_s3_call)
         quota_usage.account_quotas.append(quotas.of_accounts)
 

@@ -10,9 +10,9 @@ from django.db import DatabaseError
 
 from replication.log.core.bucket_names import CONFLICT_SUFFIX_CHARS, conflict_name
 from replication.log.core.bucket_owners import BucketStatus
+from replication.regions import earlier_rules
 from replication.regions.core.region_checks import Check, Verdict
-from replication.regions.grants import earlier_rules
-from replication.regions.grants.earlier_rules import EarlierRule
+from replication.regions.earlier_rules import EarlierRule
 from rs3gw.storage.models import Bucket, BucketState
 
 

@@ -5,7 +5,8 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from replication.models import ReplicationGrant
-from replication.regions.grants import records, services
+from replication.regions import grant_rows
+from replication.regions.grants import services
 from rs3gw.common.web.admin import long_text, table
 
 NOTHING_GRANTED = {
@@ -23,7 +24,7 @@ def grants_table(of: str, name: str) -> SafeString:
             long_text(buckets_text(grant), 400),
             origin_text(grant),
         )
-        for grant in records.grants().filter(**{of: name})
+        for grant in grant_rows.grants().filter(**{of: name})
     ]
     head = [other.capitalize(), "Buckets that it may name", "Granted"]
     return table(head, rows, NOTHING_GRANTED[of])

@@ -7,7 +7,8 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.models import ReplicationGrant
-from replication.regions.grants import records, services
+from replication.regions import grant_rows
+from replication.regions.grants import services
 from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
 from rs3gw.common.web.api_paths import api_path
 
@@ -87,7 +88,7 @@ class GrantsView(APIView):
     @operation("grants_list", query=GrantsQuerySerializer, answer=GrantsSerializer)
     def get(self, request: Request, data: Data) -> object:
         """List the regions and endpoints that accounts may replicate to."""
-        return {"results": records.grants().filter(**data)}
+        return {"results": grant_rows.grants().filter(**data)}
 
 
 class GrantView(APIView):

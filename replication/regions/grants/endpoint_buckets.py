@@ -18,10 +18,10 @@ from replication.models import (
     ReplicationRegion,
     Unsent,
 )
+from replication.regions import grant_rows
 from replication.regions.core.grants import ROOT, Usage, Verdict, verdict_for
 from replication.regions.core.imports import Options
 from replication.regions.destinations import names_of_endpoint
-from replication.regions.grants import records
 from rs3gw.common.errors import Rs3gwError
 
 ASK_SECONDS = 5.0
@@ -61,12 +61,12 @@ def claim(account: str, rules: Iterable[Rule], *, author: str) -> None:
             bucket=rule.target_bucket,
             defaults={"unsent": Unsent.SAVE},
         )
-    records.send(author=author)
+    grant_rows.send(author=author)
 
 
 def unclaimed(account: str, rules: Iterable[Rule]) -> list[Rule]:
     """Return those of an account's rules whose destination it may name only while they exist."""
-    granted = records.grants().filter(account=account).values("region")
+    granted = grant_rows.grants().filter(account=account).values("region")
     rows = ReplicationRegion.objects.filter(kind=RegionKind.S3, name__in=granted)
     endpoints = {row.name: row for row in rows}
     return [
@@ -79,7 +79,7 @@ def unclaimed(account: str, rules: Iterable[Rule]) -> list[Rule]:
 def _verdict(account: str, region: ReplicationRegion, bucket: str) -> Verdict:
     if account == ROOT:
         return Verdict.GRANTED
-    grant = records.grants().filter(account=account, region=region.name).first()
+    grant = grant_rows.grants().filter(account=account, region=region.name).first()
     return verdict_for(account, bucket, grant.buckets if grant else (), _usage(region, bucket))
 
 
@@ -89,7 +89,7 @@ def _usage(region: ReplicationRegion, bucket: str) -> Usage:
     rules = [row.to_rule() for row in rows if (row.destination_bucket or row.bucket) == bucket]
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, region__in=names)
     imports = [job for job in jobs if Options.from_json(job.options).source == bucket]
-    claims = records.claims().filter(region__in=names, bucket=bucket)
+    claims = grant_rows.claims().filter(region__in=names, bucket=bucket)
     return Usage(
         claimants=set(claims.values_list("account", flat=True)),
         writers={rule.owner for rule in rules if not rule.renames},

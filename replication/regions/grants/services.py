@@ -11,9 +11,8 @@ from replication.models import (
     ReplicationGrant,
     ReplicationRegion,
 )
-from replication.regions import destinations, region_writes
+from replication.regions import destinations, grant_rows, region_writes
 from replication.regions.core.grants import ROOT, checked_patterns, is_made_through_s3
-from replication.regions.grants import records
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 
@@ -23,7 +22,7 @@ class NoSuchGrant(Rs3gwError):
 
 
 def find(*, account: str, region: str) -> ReplicationGrant | None:
-    return records.grants().filter(account=account, region=region).first()
+    return grant_rows.grants().filter(account=account, region=region).first()
 
 
 def get(*, account: str, region: str) -> ReplicationGrant:
@@ -39,7 +38,7 @@ def is_for_endpoint(granted: ReplicationGrant) -> bool:
 
 def claimed_buckets(granted: ReplicationGrant) -> list[str]:
     """Return the buckets at an endpoint that a grant's account got by using them first."""
-    claims = records.claims().filter(account=granted.account, region=granted.region)
+    claims = grant_rows.claims().filter(account=granted.account, region=granted.region)
     return sorted(claims.values_list("bucket", flat=True))
 
 
@@ -47,7 +46,9 @@ def usable_regions(account: str) -> list[str]:
     """Return the regions that an account may name in PutBucketReplication."""
     regions = ReplicationRegion.objects.exclude(name__in=destinations.minio_connections())
     if account != ROOT:
-        regions = regions.filter(name__in=records.grants().filter(account=account).values("region"))
+        regions = regions.filter(
+            name__in=grant_rows.grants().filter(account=account).values("region")
+        )
     return sorted(regions.values_list("name", flat=True))
 
 
@@ -79,7 +80,7 @@ def grant(
             an earlier release.
     """
     patterns = check(account=account, buckets=buckets or ())
-    owner = records.account_of(account) if account.isprintable() else None
+    owner = grant_rows.account_of(account) if account.isprintable() else None
     if owner is None:
         raise ControlError(f"There is no account {account[:64]!a}. Create it first.")
     if owner != account:
@@ -107,8 +108,8 @@ def grant(
         granted_by=author,
         granted_at=clock.utcnow(),
     )
-    value = records.value_of(wanted)
-    put_register(scope=records.GRANT_SCOPE, name=str(wanted), value=value, author=author)
+    value = grant_rows.value_of(wanted)
+    put_register(scope=grant_rows.GRANT_SCOPE, name=str(wanted), value=value, author=author)
     return get(account=account, region=region)
 
 
@@ -125,7 +126,7 @@ def revoke(*, account: str, region: str, keeps_rules: bool = False, author: str 
     """
     revoked = get(account=account, region=region)
     _require_upgraded()
-    delete_register(scope=records.GRANT_SCOPE, name=str(revoked), author=author)
+    delete_register(scope=grant_rows.GRANT_SCOPE, name=str(revoked), author=author)
     rows = [] if keeps_rules else dependent_rules(revoked)
     for row in rows:
         options = row.to_rule().options() | {"is_enabled": False}
@@ -144,5 +145,5 @@ def dependent_rules(granted: ReplicationGrant) -> list[BucketReplicationConfig]:
 
 
 def _require_upgraded() -> None:
-    if older := cluster.nodes_without(records.FEATURE):
+    if older := cluster.nodes_without(grant_rows.FEATURE):
         raise ControlError(f"Upgrade {', '.join(older)} first: its release has no grants.")

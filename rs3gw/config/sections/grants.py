@@ -1,6 +1,7 @@
 """Grants, each named `REGION/ACCOUNT`."""
 
-from replication.regions.grants import records, services
+from replication.regions import grant_rows
+from replication.regions.grants import services
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, sorted_names
@@ -28,7 +29,7 @@ def _remove(name: str, author: str) -> None:
 GRANTS = Section(
     kind=Kind(section="grants", noun="grant", defaults={"buckets": []}, check=_check),
     right="replication.change_replicationgrant",
-    read=lambda: {str(grant): {"buckets": grant.buckets} for grant in records.grants()},
+    read=lambda: {str(grant): {"buckets": grant.buckets} for grant in grant_rows.grants()},
     save=_save,
     remove=_remove,
 )

@@ -14,8 +14,7 @@ from django.db.models import Count, Max, Q
 from cluster import selectors as cluster
 from replication.log import register_writes, registers
 from replication.models import Register
-from replication.regions import rule_owners
-from replication.regions.grants import records as grants
+from replication.regions import grant_rows, rule_owners
 from rs3gw.common import cache, clock, ids, shared_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import targets
@@ -234,8 +233,8 @@ def delete_user(user: S3User, *, author: str = "") -> None:
             first = first_names(owned)
             raise UserConflict(f"{user.user_id} still has {what}: {first}. Delete them first.")
     targets.withdraw_from(user.user_id, author=author)
-    grants.end(account=user.user_id)
-    grants.send(author=author)
+    grant_rows.end(account=user.user_id)
+    grant_rows.send(author=author)
     register_writes.delete_register(scope=USER_SCOPE, name=user.user_id, author=author)
 
 
@@ -272,7 +271,7 @@ def apply_user(name: str, value: registers.Value) -> None:
     if value is None:
         S3User.objects.filter(user_id=name).delete()
         # A paired region or an earlier release deletes an account without its grants.
-        grants.end(account=name)
+        grant_rows.end(account=name)
     else:
         created_at = clock.from_ms(number(value, "created_at_ms"))
         user, _ = S3User.objects.get_or_create(user_id=name, defaults={"created_at": created_at})

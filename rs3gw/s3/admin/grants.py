@@ -9,9 +9,10 @@ from django.http import HttpRequest, HttpResponse
 
 from replication.log.errors import ControlError
 from replication.models import ReplicationGrant
+from replication.regions import grant_rows
 from replication.regions.admin.grants import buckets_text, origin_text
 from replication.regions.core.grants import ROOT
-from replication.regions.grants import records, services
+from replication.regions.grants import services
 from rs3gw.common.web.admin import ServiceModelAdmin, long_text
 from rs3gw.s3.models import S3User
 
@@ -65,7 +66,7 @@ class ReplicationGrantAdmin(ServiceModelAdmin):
     search_help_text = "Search by account or region"
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[ReplicationGrant]:
-        return records.grants()
+        return grant_rows.grants()
 
     @admin.display(description="Buckets that it may name")
     def usable_buckets(self, grant: ReplicationGrant) -> str:

@@ -6,8 +6,8 @@ from django.urls import reverse
 
 from replication.log import bucket_writes
 from replication.models import BucketReplicationConfig
-from replication.regions import region_writes
-from replication.regions.grants import records, services
+from replication.regions import grant_rows, region_writes
+from replication.regions.grants import services
 from rs3gw.audit.models import AuditEntry
 from rs3gw.config import services as config
 from rs3gw.people import services as people
@@ -63,9 +63,9 @@ def test_the_configuration_file_has_grants_and_an_earlier_file_revokes_none():
     exported = config.export()
     assert exported.pop("grants") == wanted
     apply(exported)
-    assert records.grants().count() == 2
+    assert grant_rows.grants().count() == 2
     apply({"grants": {}})
-    assert not records.grants()
+    assert not grant_rows.grants()
 
 
 def test_the_admin_grants_shows_and_revokes(console, cloud):
@@ -85,4 +85,4 @@ def test_the_admin_grants_shows_and_revokes(console, cloud):
     revoke = reverse("admin:replication_replicationgrant_delete", args=[grant.pk])
     assert "app:copy" in console.get(revoke).text
     console.post(revoke, {"post": "yes"})
-    assert not records.grants() and not BucketReplicationConfig.objects.get().is_enabled
+    assert not grant_rows.grants() and not BucketReplicationConfig.objects.get().is_enabled

@@ -19,8 +19,8 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions import region_writes
-from replication.regions.grants import earlier_rules, records, services
+from replication.regions import earlier_rules, grant_rows, region_writes
+from replication.regions.grants import services
 from replication.regions.s3_endpoints import endpoint
 from rs3gw.common import clock, identity
 from rs3gw.s3.accounts import access_keys, users
@@ -243,9 +243,9 @@ def test_a_grant_ends_with_its_account_and_with_its_region(alice, is_by_register
         region_writes.delete_region(region=ReplicationRegion.objects.get(name="cloud"))
     users.create_user(user_id="carol")
     connect("cloud")
-    assert not records.grants() and not records.claims()
-    records.send()
-    assert not registers.read_all([records.GRANT_SCOPE, records.CLAIM_SCOPE])
+    assert not grant_rows.grants() and not grant_rows.claims()
+    grant_rows.send()
+    assert not registers.read_all([grant_rows.GRANT_SCOPE, grant_rows.CLAIM_SCOPE])
 
 
 def test_a_rule_and_a_storage_class_never_share_a_bucket(alice):
@@ -276,26 +276,28 @@ def test_the_upgrade_grants_what_rules_use_once_all_members_know_grants(alice, m
     earlier_rules.after_migration(apps)
     alice.delete_bucket_replication(Bucket="app")
     assert put(alice, rule("cloud/company-backups")) is None
-    assert not records.send() and not Register.objects.filter(scope=records.GRANT_SCOPE)
+    assert not grant_rows.send() and not Register.objects.filter(scope=grant_rows.GRANT_SCOPE)
     older.clear()
-    assert records.send()
-    assert registers.read(records.GRANT_SCOPE, "cloud/alice")["buckets"] == ["company-backups"]
+    assert grant_rows.send()
+    assert registers.read(grant_rows.GRANT_SCOPE, "cloud/alice")["buckets"] == ["company-backups"]
 
 
 def test_the_upgrade_never_undoes_a_revocation(alice):
     save_like_an_earlier_release()
-    late = records.value_of(services.get(account="alice", region="cloud"))
+    late = grant_rows.value_of(services.get(account="alice", region="cloud"))
     services.revoke(account="alice", region="cloud", keeps_rules=True)
     earlier_rules.after_migration(apps)
-    registers.write(records.GRANT_SCOPE, "cloud/alice", late, stamp=Stamp(7, 1, 2**62), author="")
-    assert not records.grants()
+    registers.write(
+        grant_rows.GRANT_SCOPE, "cloud/alice", late, stamp=Stamp(7, 1, 2**62), author=""
+    )
+    assert not grant_rows.grants()
 
 
 def test_the_upgrade_check_names_rules_that_are_no_longer_allowed(alice):
     StorageClass.objects.create(uid="1", name="COLD", endpoint="cloud", bucket="cold")
     save_like_an_earlier_release(destination="cold")
     [check] = upgrade_rules.checks()
-    assert "storage class" in check.advice and not records.grants()
+    assert "storage class" in check.advice and not grant_rows.grants()
     region_writes.pause_rule(BucketReplicationConfig.objects.get(), author="")
 
     save_like_an_earlier_release("app:second", "eu")

@@ -22,7 +22,7 @@ from replication.models import (
 from replication.regions import destinations
 from replication.regions.core.grants import ROOT
 from replication.regions.core.shared_settings import Share, register_of
-from replication.regions.grants import records
+from replication.regions import grant_rows
 from rs3gw.common import clock
 
 
@@ -51,10 +51,10 @@ class EarlierRule:
         if self.refusal or self.status is BucketStatus.OTHER_OWNER or self.owner in ("", ROOT):
             return False
         rows = Register.objects.filter(
-            scope=records.GRANT_SCOPE, name=f"{self.region}/{self.owner}"
+            scope=grant_rows.GRANT_SCOPE, name=f"{self.region}/{self.owner}"
         )
-        is_undecided = all(map(records.is_from_upgrade, rows.values_list("value", flat=True)))
-        return is_undecided and records.account_of(self.owner) == self.owner
+        is_undecided = all(map(grant_rows.is_from_upgrade, rows.values_list("value", flat=True)))
+        return is_undecided and grant_rows.account_of(self.owner) == self.owner
 
 
 def find(**where: str) -> Iterator[EarlierRule]:
@@ -85,7 +85,7 @@ def find(**where: str) -> Iterator[EarlierRule]:
 
 
 def grant_destinations(**where: str) -> None:
-    """Make the grants for the rules that `find` yields, on this node; `records.send` follows."""
+    """Make the grants for the rules that `find` yields, on this node; `grant_rows.send` follows."""
     for rule in find(**where):
         if not rule.earns_grant:
             continue
@@ -111,5 +111,5 @@ def on_rule_saved(name: str, value: registers.Value) -> None:
 def after_migration(apps: Apps | None = None, **_: object) -> None:
     """Make the grants for the rules that an earlier release has stored."""
     # `migrate` may stop at the tables of an earlier release.
-    if apps is not None and records.has_tables(apps):
+    if apps is not None and grant_rows.has_tables(apps):
         grant_destinations()
