@@ -42,6 +42,9 @@ class BucketRules:
     def is_public_acl(self, value: Mapping[str, Any]) -> bool:
         return bool(value) and acl.is_public_acl(acl.from_json(value))
 
+    def has_object_lock(self, bucket: Bucket) -> bool:
+        return bucket_settings.of(bucket).lock is not None
+
     def default_retention(self, bucket: Bucket, written_at: datetime) -> Mapping[str, str]:
         configuration = bucket_settings.of(bucket).lock
         if configuration is None or configuration.default is None:

@@ -34,6 +34,11 @@ class Admitted:
     incarnation: str
     is_copy: bool
 
+    @property
+    def is_of_other_account(self) -> bool:
+        """Whether the source's account may write there only because the bucket was opened."""
+        return self.way in (Way.OPENED, Way.BY_POLICY)
+
 
 def admit(region: str, source: Source, first: Source | None = None) -> Admitted | Refused:
     """Decide about the changes that a paired region sends for one of its buckets.

@@ -19,7 +19,8 @@ from replication.regions.gate.core.admission import Way
 from replication.regions.gate.core.locks import KEPT_BY
 from replication.regions.gate.core.refusal import SETTINGS_STAY, Refusal
 from rs3gw.common import clock, hlc
-from rs3gw.storage.core.attributes import ACL
+from rs3gw.storage.core.attributes import ACL, LEGAL_HOLD, RETENTION
+from rs3gw.storage.core.siblings import NULL_VERSION
 from rs3gw.storage.models import Bucket
 
 ACCESS_SETTINGS = {
@@ -31,36 +32,72 @@ ACCESS_SETTINGS = {
 }
 _POLICY_KINDS = frozenset({EventKind.PUT_BUCKET_POLICY, EventKind.DELETE_BUCKET_POLICY})
 _DELETE_KINDS = entries.OBJECT_KINDS - {EventKind.PUT_OBJECT}
+_LOCK_KINDS = frozenset({EventKind.PUT_OBJECT_RETENTION, EventKind.PUT_OBJECT_LEGAL_HOLD})
+_LOCK_WITHOUT_DEFAULT = (
+    "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>"
+    "</ObjectLockConfiguration>"
+)
 _IGNORED = Refusal("superseded")
 
 
 def check(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:
     """Return an event as it is applied here, or why it is not."""
-    bucket = admitted.bucket
     if admitted.is_copy:
         return event
+    event = replace(event, bucket_incarnation=admitted.incarnation)
     if event.kind not in entries.KEY_KINDS:
-        if refusal := _refused_bucket_change(event, admitted):
-            return refusal
-    elif bucket is not None:
-        if refusal := _refused_by_policy(event, admitted, bucket):
-            return refusal
-        is_acl = event.kind == EventKind.PUT_OBJECT_ACL
-        if is_acl and not _takes_acl(event.payload.get("value"), admitted, bucket):
-            return _IGNORED
-        if event.kind in entries.OBJECT_KINDS:
-            event = _with_bucket_rules(event, admitted, bucket)
-    return replace(event, bucket_incarnation=admitted.incarnation)
+        return _check_bucket_change(event, admitted)
+    bucket = admitted.bucket
+    return event if bucket is None else _check_key_change(event, admitted, bucket)
 
 
-def _refused_bucket_change(event: ReplicationEvent, admitted: Admitted) -> Refusal | None:
+def _check_bucket_change(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:
     if event.kind == EventKind.CREATE_BUCKET:
-        return None if admitted.way is Way.SAME_BUCKET else Refusal("duplicate")
+        return event if admitted.way is Way.SAME_BUCKET else Refusal("duplicate")
     name = "policy" if event.kind in _POLICY_KINDS else str(event.payload.get("name", ""))
+    if name == "object_lock" and "text" in event.payload and _needs_object_lock(admitted):
+        return replace(event, payload={**event.payload, "text": _LOCK_WITHOUT_DEFAULT})
     if name in ACCESS_SETTINGS:
         reason = f"{event.bucket} is not a copy, so it keeps its own {ACCESS_SETTINGS[name]}"
         return Refusal("superseded", SETTINGS_STAY, reason)
-    return _IGNORED if admitted.way in (Way.OPENED, Way.BY_POLICY) else None
+    return _IGNORED if admitted.is_of_other_account else event
+
+
+def _needs_object_lock(admitted: Admitted) -> bool:
+    """Return whether Object Lock must be turned on for the locks of an account's own versions."""
+    if admitted.is_of_other_account:
+        return False
+    return admitted.bucket is None or not s3_rules.known().has_object_lock(admitted.bucket)
+
+
+def _check_key_change(
+    event: ReplicationEvent, admitted: Admitted, bucket: Bucket
+) -> ReplicationEvent | Refusal:
+    if refusal := _refused_by_policy(event, admitted, bucket):
+        return refusal
+    if admitted.is_of_other_account and (missing := _missing_setting(event, bucket)):
+        reason = f"the owner of {bucket.name} must turn on {missing} for this change"
+        return Refusal("parked", Cause.NOT_ALLOWED, reason)
+    if event.kind in entries.OBJECT_KINDS:
+        return _with_bucket_rules(event, admitted, bucket)
+    is_acl = event.kind == EventKind.PUT_OBJECT_ACL
+    if is_acl and not _takes_acl(event.payload.get("value"), admitted, bucket):
+        return _IGNORED
+    return event
+
+
+def _missing_setting(event: ReplicationEvent, bucket: Bucket) -> str:
+    """Return what another account's bucket lacks for a change: its owner could not delete it."""
+    if event.kind in entries.TOMBSTONE_KINDS:
+        return ""
+    if event.version_id != NULL_VERSION and not bucket.versioning:
+        return "versioning"
+    is_lock = (
+        event.kind in _LOCK_KINDS
+        or event.payload.get("headers", {}).get("lock")
+        or any(change.name in (RETENTION, LEGAL_HOLD) for change in entries.event_changes(event))
+    )
+    return "Object Lock" if is_lock and not s3_rules.known().has_object_lock(bucket) else ""
 
 
 def _refused_by_policy(
@@ -79,7 +116,7 @@ def _refused_by_policy(
 
 
 def _takes_acl(acl: object, admitted: Admitted, bucket: Bucket) -> bool:
-    if admitted.way in (Way.OPENED, Way.BY_POLICY) or not isinstance(acl, Mapping):
+    if admitted.is_of_other_account or not isinstance(acl, Mapping):
         return False
     rules = s3_rules.known()
     return not (rules.blocks_public_acls(bucket) and rules.is_public_acl(acl))
@@ -91,7 +128,7 @@ def _with_bucket_rules(
     """Return an object with the owner, access list and retention that its bucket here gives it."""
     payload: dict[str, Any] = dict(event.payload)
     headers = dict(payload.get("headers", {}))
-    if admitted.way in (Way.OPENED, Way.BY_POLICY):
+    if admitted.is_of_other_account:
         headers["owner"] = bucket.owner
     if "acl" in headers and not _takes_acl(headers["acl"], admitted, bucket):
         del headers["acl"]

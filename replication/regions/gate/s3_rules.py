@@ -21,6 +21,8 @@ class S3Rules(Protocol):
 
     def is_public_acl(self, value: Mapping[str, Any]) -> bool: ...
 
+    def has_object_lock(self, bucket: Bucket) -> bool: ...
+
     def default_retention(self, bucket: Bucket, written_at: datetime) -> Mapping[str, str]:
         """Return `mode` and `until` for a version that has no retention; empty for none."""
 

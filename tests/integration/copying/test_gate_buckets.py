@@ -215,6 +215,23 @@ def test_an_opened_bucket_owns_what_arrives_and_takes_no_setting(regions, alices
     assert deliver(WEST) == ["applied"]
 
 
+def test_an_opened_bucket_takes_only_versions_and_locks_that_its_settings_allow(regions, alices):
+    with regions.at(WEST):
+        inbox = create("inbox", "bob")
+        openings.open_bucket(bucket=inbox, region=EAST, account="alice", author="olga")
+    bucket_writes.put_bucket_setting(bucket=alices, name="versioning", value="Enabled")
+    put(get_bucket("photos"), "a")
+    copy_to(WEST, "photos", "inbox")
+    assert deliver(WEST)[-1] == "parked"
+    with regions.at(WEST):
+        assert "must turn on versioning" in Refusal.objects.get(cause="not_allowed").message
+        bucket_writes.put_bucket_setting(bucket=inbox, name="versioning", value="Enabled")
+    put(get_bucket("photos"), "b")
+    body, held = blobs.stage([b"x"]), ObjectHeaders(lock={"hold": "ON"})
+    object_writes.put_object(bucket=get_bucket("photos"), key="c", body=body, headers=held)
+    assert deliver(WEST) == ["applied", "parked"]
+
+
 @pytest.mark.parametrize("principal", ["root", "role/copy"])
 def test_a_bucket_policy_opens_the_keys_and_actions_that_it_names(regions, alices, principal):
     alice = {"AWS": f"arn:aws:iam::alice:{principal}"}

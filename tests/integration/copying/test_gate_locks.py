@@ -171,6 +171,19 @@ def test_a_vault_keeps_its_default_retention_and_gives_it_to_arriving_versions(r
         assert lock_in("vault")["mode"] == "GOVERNANCE"
 
 
+def test_a_bucket_without_object_lock_gets_it_but_not_the_sources_default(regions, west):
+    with regions.at(WEST):
+        bucket_writes.create_bucket(name="vault")
+    bucket_writes.create_bucket(name="photos")
+    configure("photos", DEFAULT)
+    save_rule(west)
+    deliver(WEST)
+    with regions.at(WEST):
+        assert bucket_writes.get_bucket_setting(get_bucket("vault"), "object_lock") == LOCK.format(
+            ""
+        )
+
+
 def test_an_arriving_retention_wins_over_the_default(regions, vault):
     with regions.at(WEST):
         configure("vault", DEFAULT)
