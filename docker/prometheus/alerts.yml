@@ -9,6 +9,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer."
           runbook: docs/alerts.md#rs3gwnodedown
+      - alert: Rs3gwNodeUnconfirmed
+        expr: rs3gw_node_unconfirmed == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} was restored or copied, and replicates nothing until it is confirmed."
+          runbook: docs/alerts.md#rs3gwnodeunconfirmed
       - alert: Rs3gwNodeFailed
         expr: max without (instance) (rs3gw_cluster_nodes_total{state="failed"}) > 0
         for: 1m

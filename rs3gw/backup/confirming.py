@@ -1,11 +1,108 @@
 """Says what the confirmation of a restored or copied node would start, and confirms it."""
 
-from dataclasses import replace
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+
+from django.conf import settings
 
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
+from cluster.core.readmission import Occupant
+from cluster.services import readmission
+from replication.core.events import EventKind
+from replication.log import selectors as replication
+from replication.models import CopyJob, DestinationKind, ReplicationEventRecord, StorageClass
+from replication.models.jobs import OPEN_STATES
 from replication.repair import writer_ids
-from rs3gw.common import confirmation
+from rs3gw.common import clock, confirmation, identity
+from rs3gw.common.confirmation import CannotConfirm, Mark
+from rs3gw.notifications.models import Notification
+from rs3gw.s3.lifecycle.preview import preview
+from rs3gw.s3.lifecycle.versions import history_rules, rules_of
+from rs3gw.s3.tiers import classes
+from rs3gw.storage import selectors
+
+PREVIEW_SECONDS_MAX = 10.0
+NAMES_SHOWN = 5
+_DELETES = (
+    EventKind.DELETE_OBJECT,
+    EventKind.DELETE_OBJECT_VERSION,
+    EventKind.PUT_DELETE_MARKER,
+    EventKind.DELETE_BUCKET,
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Effects:
+    """What starts when the node is confirmed."""
+
+    expiring_objects: int = 0
+    expiring_versions: int = 0
+    expiring_buckets: list[str] = field(default_factory=list)
+    is_count_complete: bool = True
+    waiting_changes: dict[str, int] = field(default_factory=dict)
+    local_changes: int = 0
+    local_deletes: int = 0
+    waiting_notifications: int = 0
+    open_jobs: int = 0
+    storage_classes: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Status:
+    """Whether this node is confirmed, and what a confirmation would start."""
+
+    node_id: str
+    is_confirmed: bool
+    cause: str = ""
+    reason: str = ""
+    since: datetime | None = None
+    obstacle: str = ""
+    original_runs_at: str = ""
+    effects: Effects | None = None
+    summary: list[str] = field(default_factory=list)
+
+
+def status() -> Status:
+    mark, node_id = confirmation.current_mark(), identity.load().node_id
+    if mark is None:
+        return Status(node_id=node_id, is_confirmed=True)
+    effects = _effects(mark)
+    return Status(
+        node_id=node_id,
+        is_confirmed=False,
+        cause=mark.cause,
+        reason=mark.reason,
+        since=_since(mark),
+        obstacle=confirmation.why_not_confirmable() or mark.obstacle,
+        original_runs_at=_running_original(mark),
+        effects=effects,
+        summary=list(_sentences(effects)),
+    )
+
+
+def confirm(*, author: str, is_forced: bool = False) -> None:
+    """Confirm this node as a node of its region; one that is confirmed stays as it is.
+
+    Raises:
+        CannotConfirm: The original still answers, or a setting forbids it.
+    """
+    mark = confirmation.current_mark()
+    if mark is None:
+        return
+    if refusal := confirmation.why_not_confirmable():
+        raise CannotConfirm(refusal)
+    if not is_forced and (address := _running_original(mark)):
+        raise CannotConfirm(
+            f"The original still runs at {address}. Stop it first: two nodes with the same name "
+            "delete each other's copies."
+        )
+    take_own_writer_id()
+    confirmation.confirm(by=author)
+    for tier in StorageClass.objects.all():
+        classes.confirm_restore(tier)
 
 
 def take_own_writer_id() -> None:
@@ -14,9 +111,95 @@ def take_own_writer_id() -> None:
     A node that has other members asks them when it joins whether it needs one.
     """
     mark = confirmation.current_mark()
-    if mark is None or not mark.shared_actor:
+    if mark is None or mark.shared_actor != identity.load().actor:
         return
     others = [row for row in cluster.read().rows.values() if not row.is_self]
     if all(row.state == Lifecycle.LEFT for row in others):
         writer_ids.renew_actor()
         confirmation.save(replace(mark, shared_actor=0), is_update=True)
+
+
+def _since(mark: Mark) -> datetime:
+    return clock.from_ms(int(mark.since * 1000))
+
+
+def _running_original(mark: Mark) -> str:
+    """Return the address at which the original answers; "" if it does not."""
+    own = cluster.read().rows.get(identity.load().node_id)
+    # Before its first start, the node's row still is the original's.
+    address = mark.original_address or ("" if own is None else str(own.address))
+    is_asked = address and settings.RS3GW_CLUSTER_SECRET
+    return address if is_asked and readmission.occupant_of(address) == Occupant.ORIGINAL else ""
+
+
+def _effects(mark: Mark) -> Effects:
+    waiting: Counter[str] = Counter()
+    for one in replication.lanes_overview():
+        if one.lane.destination_kind == DestinationKind.REGION:
+            waiting[one.lane.destination] += one.pending + one.retrying
+    local = ReplicationEventRecord.objects.filter(created_at__gte=_since(mark)).exclude(bucket="")
+    return replace(
+        _expirations(),
+        waiting_changes=dict(sorted((+waiting).items())),
+        local_changes=local.count(),
+        local_deletes=local.filter(kind__in=_DELETES).count(),
+        waiting_notifications=Notification.objects.count(),
+        open_jobs=CopyJob.objects.filter(state__in=OPEN_STATES).count(),
+        storage_classes=sorted(StorageClass.objects.values_list("name", flat=True)),
+    )
+
+
+def _expirations() -> Effects:
+    """Count what lifecycle rules and history would delete now, for a limited time."""
+    deadline, is_complete = clock.monotonic() + PREVIEW_SECONDS_MAX, True
+    objects, versions, names = 0, 0, []
+    for bucket in selectors.list_buckets():
+        if clock.monotonic() > deadline:
+            is_complete = False
+            break
+        due = preview(bucket, rules_of(bucket) + history_rules(bucket))
+        objects, versions = objects + due.objects, versions + due.older_versions
+        is_complete &= due.is_complete
+        if due.objects or due.older_versions:
+            names.append(bucket.name)
+    return Effects(
+        expiring_objects=objects,
+        expiring_versions=versions,
+        expiring_buckets=sorted(names),
+        is_count_complete=is_complete,
+    )
+
+
+def _sentences(effects: Effects) -> Iterator[str]:
+    if names := effects.expiring_buckets:
+        more = f" and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
+        yield (
+            f"Lifecycle rules and history delete {'' if effects.is_count_complete else 'at least '}"
+            f"{_count(effects.expiring_objects, 'object')} and "
+            f"{_count(effects.expiring_versions, 'older version')} in "
+            f"{', '.join(names[:NAMES_SHOWN])}{more}. Rules that replicate deletes also delete "
+            "their copies."
+        )
+    elif effects.is_count_complete:
+        yield "Lifecycle rules and history have nothing to delete now."
+    else:
+        yield "Not all objects were checked: lifecycle rules and history may delete some."
+    for region, count in effects.waiting_changes.items():
+        yield f"The node sends {_count(count, 'waiting change')} to {region}."
+    if effects.local_changes:
+        yield (
+            f"Clients made {_count(effects.local_changes, 'change')} on this node meanwhile, "
+            f"including {_count(effects.local_deletes, 'delete')}. They stay, and are replicated."
+        )
+    if effects.waiting_notifications:
+        yield f"The node sends {_count(effects.waiting_notifications, 'waiting notification')}."
+    if effects.open_jobs:
+        yield f"The node continues {_count(effects.open_jobs, 'job')}."
+    if effects.storage_classes:
+        yield f"The node moves and deletes objects in {', '.join(effects.storage_classes)}."
+    if settings.RS3GW_BODY_ENDPOINT is not None:
+        yield "The node deletes the bodies in its S3 body store that its data does not refer to."
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"

@@ -3,7 +3,7 @@
 import os
 import socket
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
@@ -23,6 +23,7 @@ from rs3gw.s3.tiers import reading
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import blobs, clock_shards, garbage_collector, rows, s3_bodies
 from rs3gw.storage.errors import BodyStoreDown
+from rs3gw.storage.models import ClockShard
 
 READ_BYTES = 1024 * 1024
 SUFFIX = ".rs3gw-backup"
@@ -150,6 +151,24 @@ def secrets_in(file: IO[bytes], key: BackupKey) -> dict[str, str]:
     return {name: str(text) for name, text in reader.manifest["secrets"].items() if text}
 
 
+class _ManifestRead(Exception):
+    """Ends the reading of a backup after its first record."""
+
+
+class _ManifestReader(Consumer):
+    def take_manifest(self, manifest: Mapping[str, Any]) -> None:
+        self.manifest = manifest
+        raise _ManifestRead
+
+
+def manifest_of(file: IO[bytes], key: BackupKey) -> Mapping[str, Any]:
+    """Return the manifest of a backup, with its secrets; the rest is neither read nor checked."""
+    reader = _ManifestReader()
+    with suppress(_ManifestRead):
+        _read(file, key, reader)
+    return reader.manifest
+
+
 def write_secrets(secrets: Mapping[str, str], directory: Path) -> list[Path]:
     paths = []
     for name in filter(secrets.get, _SECRETS):
@@ -169,14 +188,19 @@ def _read(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Summary:
 
 
 class _Restorer(Consumer):
-    """Restores a backup into this node, inside a transaction."""
+    """Restores a backup into this node, in a transaction that ends with `stack`."""
 
     loader: tables.Loader
+
+    def __init__(self, stack: ExitStack) -> None:
+        self._stack = stack
 
     def take_manifest(self, manifest: Mapping[str, Any]) -> None:
         self.manifest = manifest
         _require_compatible(manifest)
-        self.loader = tables.Loader(has_bodies=bool(manifest["has_bodies"]))
+        models = tables.prepare(manifest["tables"])
+        self._stack.enter_context(transaction.atomic())
+        self.loader = tables.Loader(has_bodies=bool(manifest["has_bodies"]), models_of=models)
         self.loader.clear()
 
     def take_rows(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
@@ -212,24 +236,39 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
             f"There is a node in {settings.RS3GW_DATA_DIR} already. Use --replace to overwrite "
             "its people, settings and objects with those of the backup."
         )
-    Path(settings.RS3GW_DATA_DIR).mkdir(parents=True, exist_ok=True)
-    if tables.are_missing():
-        call_command("migrate", verbosity=0, interactive=False)
-    consumer = _Restorer()
     try:
-        with _unconfirmed(), transaction.atomic():
+        with _unconfirmed(), ExitStack() as stack:
+            consumer = _Restorer(stack)
             summary = _read(file, key, consumer)
             consumer.loader.reset_sequences()
-            node = Identity(node_id=str(consumer.manifest["node_id"]), actor=ids.new_actor())
-            # Should this process die after the commit, the next start completes the change.
-            identity.propose(node)
-            writer_ids.take_actor(node.actor)
+            node_id = str(consumer.manifest["node_id"])
+            is_older = summary.manifest["tables"] != tables.last_migrations()
+            if not is_older:
+                _propose_new_identity(node_id)
     except DatabaseError as error:
         raise BackupError(f"The backup is inconsistent: {error}") from None
+    if is_older:
+        _upgrade(node_id)
     identity.adopt_proposed()
     data_location.record()
     clock_shards.shard_count.cache_clear()
     return summary
+
+
+def _propose_new_identity(node_id: str) -> None:
+    """Take a new writer id; should this process die after the commit, the next start adopts it."""
+    node = Identity(node_id=node_id, actor=ids.new_actor())
+    identity.propose(node)
+    writer_ids.take_actor(node.actor)
+
+
+def _upgrade(node_id: str) -> None:
+    """Migrate the rows of an earlier release, as the first start after an upgrade does."""
+    actor = ClockShard.objects.values_list("actor", flat=True).get(shard=0)
+    identity.write(Identity(node_id=node_id, actor=actor))
+    call_command("migrate", verbosity=0, interactive=False)
+    with transaction.atomic():
+        _propose_new_identity(node_id)
 
 
 @contextmanager
@@ -258,11 +297,16 @@ def _require_stopped() -> None:
 
 
 def _require_compatible(manifest: Mapping[str, Any]) -> None:
-    if manifest.get("tables") != tables.last_migrations():
+    release = (
+        f"The backup was made by release {manifest.get('release')} and this is "
+        f"{settings.RS3GW_VERSION}, whose tables differ."
+    )
+    if not tables.are_known(manifest.get("tables")):
+        raise BackupError(f"{release} Restore it with that release.")
+    if tables.are_newer_than(manifest["tables"]):
         raise BackupError(
-            f"The backup was made by release {manifest.get('release')} and this is "
-            f"{settings.RS3GW_VERSION}, whose tables differ. Restore it with that release, then "
-            "upgrade."
+            f"{release} Restore it into an empty data directory and database: this node's tables "
+            "are newer."
         )
     name = settings.RS3GW_CLUSTER_NODE_ID
     if name and name != manifest.get("node_id"):

@@ -9,7 +9,9 @@ from datetime import date, datetime
 from typing import Any
 
 from django.apps import apps
+from django.apps.registry import Apps
 from django.core.exceptions import ValidationError
+from django.core.management import call_command
 from django.core.management.color import no_style
 from django.db import connection, models, transaction
 from django.db.migrations.executor import MigrationExecutor
@@ -85,9 +87,9 @@ _WITH_BODIES = frozenset(
 )
 
 
-def tables(*, has_bodies: bool) -> dict[str, Model]:
+def tables(*, has_bodies: bool, models_of: Apps = apps) -> dict[str, Model]:
     left_out = _NOT_BACKED_UP if has_bodies else _NOT_BACKED_UP | _WITH_BODIES
-    all_models = apps.get_models(include_auto_created=True)
+    all_models = models_of.get_models(include_auto_created=True)
     return {
         model._meta.label_lower: model
         for model in all_models
@@ -106,6 +108,30 @@ def last_migrations() -> list[list[str]]:
     return sorted(
         [app, name] for app, name in MigrationExecutor(connection).loader.graph.leaf_nodes()
     )
+
+
+def are_known(migrations: object) -> bool:
+    """Return whether a backup's last migrations are those of this release or an earlier one."""
+    known = [list(name) for name in MigrationExecutor(connection).loader.graph.nodes]
+    return isinstance(migrations, list) and bool(migrations) and all(m in known for m in migrations)
+
+
+def are_newer_than(migrations: Sequence[Sequence[str]]) -> bool:
+    """Return whether the database has had a migration that comes after those of a backup."""
+    loader = MigrationExecutor(connection).loader
+    reached = {name for app, last in migrations for name in loader.graph.forwards_plan((app, last))}
+    return bool((loader.applied_migrations.keys() & loader.graph.nodes.keys()) - reached)
+
+
+def prepare(migrations: Sequence[Sequence[str]]) -> Apps:
+    """Give the database the tables that a backup was made from, and return their models."""
+    if migrations == last_migrations():
+        if are_missing():
+            call_command("migrate", verbosity=0, interactive=False)
+        return apps
+    executor, targets = MigrationExecutor(connection), [(app, last) for app, last in migrations]
+    executor.migrate(targets)
+    return executor.loader.project_state(targets).apps
 
 
 @contextmanager
@@ -156,13 +182,14 @@ def _plain(value: object) -> str:
 class Loader:
     """Fills tables from rows, inside the caller's transaction."""
 
-    def __init__(self, *, has_bodies: bool) -> None:
-        self._tables = tables(has_bodies=has_bodies)
+    def __init__(self, *, has_bodies: bool, models_of: Apps = apps) -> None:
+        self._apps = models_of
+        self._tables = tables(has_bodies=has_bodies, models_of=models_of)
 
     def clear(self) -> None:
         """Empty all tables of this node, also those that are not in the backup."""
         with connection.cursor() as cursor:
-            for model in apps.get_models(include_auto_created=True):
+            for model in self._apps.get_models(include_auto_created=True):
                 if model._meta.managed:
                     cursor.execute(f"DELETE FROM {_quoted(model._meta.db_table)}")  # noqa: S608
 

@@ -78,13 +78,19 @@ class Mark:
 
 def is_confirmed() -> bool:
     """Return whether this node may act. A mark by another process counts within a second."""
+    if settings.RS3GW_STAY_UNCONFIRMED:
+        return False
     directory, now = settings.RS3GW_DATA_DIR, clock.monotonic()
     if 0 <= now - _confirmed_at.get(directory, float("-inf")) < FRESH_SECONDS:
         return True
-    if _path().exists():
+    if is_marked():
         return False
     _confirmed_at[directory] = now
     return True
+
+
+def is_marked() -> bool:
+    return _path().exists()
 
 
 def current_mark() -> Mark | None:
@@ -93,9 +99,9 @@ def current_mark() -> Mark | None:
         return None
     try:
         return Mark(**json.loads(_path().read_text(encoding="utf-8")))
-    except FileNotFoundError:
-        return None
     except (OSError, ValueError, TypeError):
+        if is_confirmed():
+            return None
         return Mark(cause=Cause.RESTORED, reason="It was restored or copied.")
 
 
@@ -127,7 +133,7 @@ def save(mark: Mark | None, *, is_update: bool = False) -> None:
         if mark is None:
             _path().unlink(missing_ok=True)
             sync_directory(directory)
-        elif not is_update or _path().exists():
+        elif not is_update or is_marked():
             write_durably(_path(), json.dumps(asdict(mark)), mode=0o644)
     _confirmed_at.clear()
 

@@ -16,6 +16,7 @@ from replication.models import StorageClass
 from replication.regions.failover import drills
 from replication.repair.healing import report
 from rs3gw.alerts.measuring import failing_channels
+from rs3gw.common import confirmation
 from rs3gw.console import process_metrics
 from rs3gw.console.states import link_facts
 from rs3gw.notifications import status as notifications
@@ -117,6 +118,11 @@ def _cluster() -> Iterator[Metric]:
         "rs3gw_disk_used_ratio",
         "How full the disk of the data directory is, from 0 to 1.",
         disk_space.used_share(*disk_space.measure()),
+    )
+    yield _gauge(
+        "rs3gw_node_unconfirmed",
+        "1 while this node was restored or copied and is not confirmed.",
+        float(not confirmation.is_confirmed()),
     )
     nodes = _gauges("rs3gw_cluster_nodes_total", "Nodes of the region by state.", "state")
     for state, count in cluster.node_counts().items():

@@ -33,7 +33,7 @@ from replication.log.core.backpressure import decide
 from replication.log.link_history import History
 from replication.models import RefusedBucket, ReplicationRegion
 from rs3gw.alerts import selectors as alerts
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, confirmation, identity
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.pages import respond
 from rs3gw.console import refusals, replication_map, work
@@ -50,7 +50,7 @@ from rs3gw.console.core.findings import (
 )
 from rs3gw.console.core.overview_states import LinkFacts
 from rs3gw.console.first_steps import first_steps
-from rs3gw.console.risks import risks
+from rs3gw.console.risks import risks, unconfirmed
 from rs3gw.console.states import link_facts, node_facts, reported_links
 from rs3gw.console.tiles import overview_tiles
 
@@ -91,7 +91,7 @@ def show(request: HttpRequest) -> HttpResponse:
     regions, jobs = list(ReplicationRegion.objects.all()), work.open_jobs()
     warnings = risks(links, jobs)
     signals = replace(_signals(), risks=warnings, alerts=_alerts(warnings, links))
-    headline = verdict(nodes, links, signals, now)
+    headline = unconfirmed() or verdict(nodes, links, signals, now)
     problems = [one for one in list_problems(nodes, links, signals, now) if one != headline]
     problems_shown = len(problems) if request.GET.get("needs") == "all" else PROBLEMS_SHOWN
     seconds = request.GET.get("seconds", "")
@@ -203,7 +203,10 @@ def _lag_by_link(history: History) -> tuple[Chart | None, str]:
 def _signals() -> Signals:
     conflicts, sample = failures.open_conflicts(), link_history.last_sample()
     is_idle = sample is not None and clock.utcnow() - sample.at > IDLE_AFTER
-    has_run = clock.monotonic() - _started_at > IDLE_AFTER.total_seconds()
+    # An unconfirmed node records no samples.
+    has_run = confirmation.is_confirmed() and (
+        clock.monotonic() - _started_at > IDLE_AFTER.total_seconds()
+    )
     needs_quorum = settings.RS3GW_REPLICATION_MODE != "async"
     return Signals(
         is_refusing=needs_quorum and not cluster.is_quorum_available(),

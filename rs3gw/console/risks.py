@@ -13,7 +13,7 @@ from replication.regions.core.failover import DRILL_PREFIX, Phase
 from replication.regions.failover import decisions, drills, plan
 from replication.repair.healing import report
 from rs3gw.alerts import measuring
-from rs3gw.common import clock
+from rs3gw.common import clock, confirmation
 from rs3gw.common.units import format_bytes
 from rs3gw.console import nodes
 from rs3gw.console.core.buttons import OPEN_NODES, Button, open_list, resume_regions
@@ -38,6 +38,19 @@ def risks(links: Sequence[LinkFacts], jobs: Sequence[Work]) -> list[Finding]:
         *_majority(),
         *stuck,
     ]
+
+
+def unconfirmed() -> Finding | None:
+    """Return the headline of a restored or copied node, which explains its other findings."""
+    mark = confirmation.current_mark()
+    if mark is None:
+        return None
+    return Finding(
+        "bad",
+        "Replication and background work are off until this node is confirmed",
+        mark.obstacle or "Confirm it only if it replaces the original for good.",
+        [Button("Show what would start", "admin:confirmation")],
+    )
 
 
 def _first_names(names: Sequence[str]) -> str:

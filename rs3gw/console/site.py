@@ -10,10 +10,11 @@ from django.contrib import admin
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import URLPattern, URLResolver, path, reverse
 
-from rs3gw.common import identity
+from rs3gw.common import confirmation, identity
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.web.pages import registered
 from rs3gw.console import navigation, overview
+from rs3gw.people.core.roles import ADMIN_ONLY
 from rs3gw.people.login import AdminLoginView, sign_on
 
 
@@ -22,6 +23,15 @@ def node_name() -> str:
         return identity.load().node_id
     except IdentityError:
         return ""
+
+
+def _unconfirmed(request: HttpRequest) -> dict[str, object] | None:
+    """Return the contents of the banner of a restored or copied node."""
+    mark = confirmation.current_mark()
+    if mark is None:
+        return None
+    is_confirmable = not confirmation.why_not_confirmable() and request.user.has_perm(ADMIN_ONLY)
+    return {"text": f"{mark.reason} {confirmation.EFFECT}", "is_confirmable": is_confirmable}
 
 
 class Rs3gwAdminSite(admin.AdminSite):
@@ -41,6 +51,7 @@ class Rs3gwAdminSite(admin.AdminSite):
             node_name=node_name(),
             region_name=settings.RS3GW_REGION,
             release=settings.RS3GW_VERSION,
+            unconfirmed=_unconfirmed(request) if context["has_permission"] else None,
             navigation=sections,
             section=next((i for group in sections for i in group.items if i.is_current), None),
         )

@@ -80,6 +80,11 @@ OPERATIONS: Sequence[Operation] = (
         columns="node_id state liveness version address last_seen",
         rows="nodes",
     ),
+    Operation("confirmation", "GET", "/api/confirmation", "Show whether the node is confirmed."),
+    Operation(
+        "confirmation confirm", "POST", "/api/confirmation", "Confirm a restored or copied node.",
+        switches="force",
+    ),
     Operation(
         "sync", "GET", "/api/cluster/sync", "Show which destinations are in sync.",
         columns="kind destination is_in_sync reasons",

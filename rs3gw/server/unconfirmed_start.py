@@ -20,7 +20,7 @@ def notice() -> None:
     """Mark this node as unconfirmed if there is a reason; call it before any task runs."""
     data_location.notice_copy()
     row, actor = member_table.own_row(), identity.load().actor
-    if confirmation.is_confirmed():
+    if not confirmation.is_marked():
         if settings.RS3GW_STAY_UNCONFIRMED:
             reason = "It was started with RS3GW_STAY_UNCONFIRMED."
             confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=actor)

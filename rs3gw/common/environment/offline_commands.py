@@ -4,7 +4,7 @@ import os
 from collections.abc import Sequence
 from itertools import takewhile
 
-_READ_A_BACKUP = (["backup", "secrets"], ["backup", "verify"])
+_READ_A_BACKUP = (["backup", "secrets"], ["backup", "verify"], ["backup", "open"])
 
 
 def is_offline(args: Sequence[str]) -> bool:

@@ -16,6 +16,7 @@ from tests.monitoring import alerts
 # Only the web process counts these, or nobody who could tell.
 ONLY_PROMETHEUS = {
     "Rs3gwNodeDown",
+    "Rs3gwNodeUnconfirmed",
     "Rs3gwConflictResolverFails",
     "Rs3gwRequestsFail",
     "Rs3gwRequestsShed",

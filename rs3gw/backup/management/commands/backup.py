@@ -1,23 +1,34 @@
-"""`rs3gw backup`: creates, checks and restores backups of this node."""
+"""`rs3gw backup`: creates, checks, opens and restores backups of this node."""
 
 import argparse
+import signal
 import sys
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import asdict
 from pathlib import Path
 from typing import IO, Any
 
 from django.core.management.base import CommandError
 
-from rs3gw.backup import services
+from rs3gw.backup import opening, services
 from rs3gw.backup.keys import BackupKey, read_key
 from rs3gw.backup.services import Summary
+from rs3gw.common import confirmation
 from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.common.units import format_bytes
+
+UNCONFIRMED = (
+    f"The node is unconfirmed. {confirmation.EFFECT} The other nodes of its region confirm it, if "
+    f"they run. Otherwise: {confirmation.HOW_TO_CONFIRM}"
+)
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class Command(ReportCommand):
     help = (
         "Write the settings of this node, and optionally its objects, to one encrypted file; check "
-        "such a file; or restore a node from it."
+        "such a file; open it to look at it; or restore a node from it."
     )
     requires_system_checks: list[str] = []
 
@@ -30,13 +41,16 @@ class Command(ReportCommand):
             "--without-moved", action="store_true", help="leave out objects in storage classes"
         )
         verify = actions.add_parser("verify", help="check a whole backup")
+        look = actions.add_parser("open", help="serve a backup from a temporary folder")
+        look.add_argument("--port", type=int, default=0, help="on 127.0.0.1; by default a free one")
+        look.add_argument("--dir", default="", help="where to make the temporary folder")
         restore = actions.add_parser("restore", help="restore this node from a backup")
         restore.add_argument("--replace", action="store_true", help="replace the data of this node")
         secrets = actions.add_parser("secrets", help="write the secrets of the node to files")
         secrets.add_argument("--output", required=True, metavar="DIR")
-        for action in (verify, restore, secrets):
+        for action in (verify, look, restore, secrets):
             action.add_argument("file", help="the backup; - for the standard input")
-        for action in (create, verify, restore, secrets):
+        for action in (create, verify, look, restore, secrets):
             action.add_argument("--key-file", default="")
             action.add_argument("--passphrase-file", default="")
             add_json(action)
@@ -47,12 +61,17 @@ class Command(ReportCommand):
         if action == "create":
             self._create(key, options)
             return
+        if action == "open":
+            with suppress(KeyboardInterrupt):
+                self._serve(key, options)
+            return
         with _open(options["file"]) as file:
             if action == "verify":
                 self._show_summary("The backup is intact", services.verify(file, key))
             elif action == "restore":
                 summary = services.restore(file, key, is_replacing=options["replace"])
                 self._show_summary("The node is restored. Start it", summary)
+                self.progress(UNCONFIRMED)
             else:
                 secrets = services.secrets_in(file, key)
                 paths = services.write_secrets(secrets, Path(options["output"]))
@@ -65,6 +84,19 @@ class Command(ReportCommand):
             return
         path, summary = services.create_file(Path(options["file"]), key, **wanted)
         self._show_summary(f"Created {path}", summary)
+
+    def _serve(self, key: BackupKey, options: dict[str, Any]) -> None:
+        for number in STOP_SIGNALS:
+            # Under `nohup`, SIGHUP stays ignored.
+            if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
+                signal.signal(number, _interrupt)
+        self.progress("Restoring the backup into a temporary folder.")
+        where = {"port": options["port"], "parent": options["dir"]}
+        with opening.opened(options["file"], key, **where) as (backup, server):
+            self.show(asdict(backup), _how_to_use(backup))
+            self.stdout.flush()
+            if server.wait():
+                raise CommandError(f"The node has stopped: {opening.last_output(backup.directory)}")
 
     def _show_summary(self, headline: str, summary: Summary) -> None:
         manifest, totals = summary.manifest, summary.totals
@@ -79,6 +111,29 @@ class Command(ReportCommand):
             )
         shown = {name: value for name, value in manifest.items() if name != "tables"}
         self.show({**shown, **totals.to_json()}, lines)
+
+
+def _interrupt(*_: object) -> None:
+    """End the command; further signals must not keep it from removing its folder."""
+    for number in STOP_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
+
+
+def _how_to_use(backup: opening.OpenBackup) -> Iterator[str]:
+    yield f"The backup of {backup.node_id} from {backup.created_at} is open. {confirmation.EFFECT}"
+    if not backup.has_bodies:
+        yield "It has no objects, because it was made without --with-bodies."
+    yield ""
+    yield f"admin       {backup.admin_url}"
+    yield f"user        {backup.admin_user}"
+    yield f"password    {backup.admin_password}"
+    yield f"S3          {backup.s3_url}  (region {backup.region})"
+    yield f"access key  {backup.access_key}"
+    yield f"secret key  {backup.secret_key}"
+    yield ""
+    yield "The logins and access keys in the backup work too."
+    yield f"Ctrl-C closes it and removes {backup.directory}."
 
 
 def _open(name: str) -> IO[bytes]:

@@ -1,0 +1,58 @@
+"""`/api/confirmation`."""
+
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.views import APIView
+
+from rs3gw.backup import confirming
+from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.web.api_paths import api_path
+
+serializer_of(
+    confirming.Effects,
+    "ConfirmationEffects",
+    expiring_objects="Current objects that lifecycle rules would expire now.",
+    expiring_versions="Older versions that lifecycle rules and history would delete now.",
+    expiring_buckets="The buckets that hold them.",
+    is_count_complete="False if there were too many objects to check all of them.",
+    waiting_changes="Changes that would be sent, by region or S3 endpoint.",
+    local_changes="Changes of buckets and objects on this node since it became unconfirmed.",
+    local_deletes="The deletes among them.",
+    waiting_notifications="Notifications that would be sent.",
+    open_jobs="Jobs that would continue.",
+    storage_classes="Storage classes in which the node would write and delete.",
+)
+StatusSerializer = serializer_of(
+    confirming.Status,
+    "Confirmation",
+    cause="`restored` or `copied`; empty if the node is confirmed.",
+    reason="Why the node is unconfirmed.",
+    since="When it became unconfirmed.",
+    obstacle="Why the other nodes of its region do not confirm it, or why nobody can.",
+    original_runs_at="The cluster address at which the original answers; empty if it does not.",
+    summary="The effects in sentences.",
+)
+
+
+class ConfirmSerializer(Serializer):
+    """The confirmation of a node."""
+
+    force = serializers.BooleanField(
+        default=False, help_text="Confirm the node although the original still answers."
+    )
+
+
+class ConfirmationView(APIView):
+    @operation("confirmation", answer=StatusSerializer)
+    def get(self, request: Request) -> confirming.Status:
+        """Show whether this node is confirmed, and what a confirmation would start."""
+        return confirming.status()
+
+    @operation("confirmation_confirm", body=ConfirmSerializer, answer=StatusSerializer)
+    def post(self, request: Request, data: Data) -> confirming.Status:
+        """Confirm that this restored or copied node replaces the original."""
+        confirming.confirm(author=request.user.get_username(), is_forced=data["force"])
+        return confirming.status()
+
+
+urlpatterns = [api_path("confirmation", ConfirmationView.as_view(), "confirmation")]

@@ -1,0 +1,188 @@
+"""Serves a backup from a temporary folder, as a node that can never be confirmed.
+
+The node runs in child processes, which get the secrets from the backup and no other setting of this
+machine. It has no worker and no cluster port.
+"""
+
+import os
+import secrets
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from rs3gw.backup import services
+from rs3gw.backup.core.records import BackupError
+from rs3gw.backup.keys import BackupKey
+from rs3gw.common import clock
+from rs3gw.common.private_file import write_durably
+
+HOST = "127.0.0.1"
+START_SECONDS_MAX = 300.0
+STOP_SECONDS_MAX = 15.0
+POLL_SECONDS = 0.1
+LOG_CHARS_SHOWN = 2000
+_PACKAGES = Path(__file__).resolve().parents[2]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OpenBackup:
+    """Where a backup is served, and a login and an access key that exist only there."""
+
+    node_id: str
+    region: str
+    created_at: str
+    has_bodies: bool
+    directory: Path
+    s3_url: str
+    admin_url: str
+    admin_user: str
+    admin_password: str
+    access_key: str
+    secret_key: str
+
+
+@contextmanager
+def opened(
+    file: str, key: BackupKey, *, port: int = 0, parent: str = ""
+) -> Iterator[tuple[OpenBackup, "subprocess.Popen[bytes]"]]:
+    """Restore and serve a backup; afterwards stop its process and remove its folder.
+
+    Args:
+        file: The backup; "-" for the standard input.
+        port: 0 for a free one.
+        parent: Where the temporary folder is made; "" for the system's choice.
+    """
+    with ExitStack() as stack:
+        try:
+            made = tempfile.TemporaryDirectory(prefix="rs3gw-backup-", dir=parent or None)
+            folder = Path(stack.enter_context(made)).resolve()
+            path = _as_regular_file(file, folder)
+            with path.open("rb") as stream:
+                manifest = services.manifest_of(stream, key)
+        except OSError as error:
+            raise BackupError(f"{error.filename or file}: {error.strerror}.") from None
+        # The port stays reserved during the restore, which may take long.
+        with _reserved(port) as reserved:
+            port = reserved.getsockname()[1]
+            backup = _describe(manifest, folder, port)
+            environment = _environment(backup, manifest["secrets"], port)
+            _restore(path, key, folder, environment)
+        server = stack.enter_context(_running(["serve", "--init"], folder, environment))
+        _wait_until_listening(server, port, folder)
+        yield backup, server
+
+
+def _as_regular_file(name: str, folder: Path) -> Path:
+    """Return the path of a backup. It is read twice, so a pipe is saved first."""
+    if name != "-" and Path(name).resolve().is_file():
+        return Path(name).resolve()
+    with (
+        sys.stdin.buffer if name == "-" else Path(name).open("rb") as source,
+        (folder / "backup").open("wb") as target,
+    ):
+        shutil.copyfileobj(source, target)
+    return folder / "backup"
+
+
+def _reserved(port: int) -> socket.socket:
+    reserved = socket.socket()
+    reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    try:
+        reserved.bind((HOST, port))
+    except (OSError, OverflowError) as error:
+        reserved.close()
+        raise BackupError(f"The port {port} cannot be used: {error}. Choose another.") from None
+    return reserved
+
+
+def _describe(manifest: Mapping[str, Any], folder: Path, port: int) -> OpenBackup:
+    return OpenBackup(
+        node_id=str(manifest["node_id"]),
+        region=str(manifest["region"]),
+        created_at=str(manifest["created_at"]),
+        has_bodies=bool(manifest["has_bodies"]),
+        directory=folder,
+        s3_url=f"http://{HOST}:{port}",
+        admin_url=f"http://{HOST}:{port}/admin/",
+        admin_user=f"backup-{secrets.token_hex(2)}",
+        admin_password=secrets.token_urlsafe(12),
+        access_key=f"BACKUP{secrets.token_hex(7).upper()}",
+        secret_key=secrets.token_hex(20),
+    )
+
+
+def _environment(backup: OpenBackup, node_secrets: Mapping[str, str], port: int) -> dict[str, str]:
+    files = services.write_secrets(node_secrets, backup.directory / "secrets")
+    return {
+        **{name: value for name, value in os.environ.items() if not name.startswith("RS3GW_")},
+        **{f"RS3GW_{path.name.upper()}_FILE": str(path) for path in files},
+        "RS3GW_DATA_DIR": str(backup.directory / "data"),
+        "RS3GW_REGION": backup.region,
+        "RS3GW_BIND_ADDR": f"{HOST}:{port}",
+        "RS3GW_CLUSTER_ENABLED": "false",
+        "RS3GW_STAY_UNCONFIRMED": "true",
+        "RS3GW_WEB_PROCESSES": "1",
+        "RS3GW_DRAIN_SECONDS": "0",
+        "RS3GW_INIT_ADMIN_USER": backup.admin_user,
+        "RS3GW_INIT_ADMIN_PASSWORD": backup.admin_password,
+        "RS3GW_INIT_ACCESS_KEY": backup.access_key,
+        "RS3GW_INIT_SECRET_KEY": backup.secret_key,
+    }
+
+
+def _restore(path: Path, key: BackupKey, folder: Path, environment: Mapping[str, str]) -> None:
+    key_file = folder / "secrets" / "backup_key"
+    write_durably(key_file, key.secret)
+    option = "--passphrase-file" if key.is_passphrase else "--key-file"
+    arguments = ["backup", "restore", str(path), option, str(key_file)]
+    with _running(arguments, folder, environment) as process:
+        # It takes as long as the backup is large, and a signal ends the wait.
+        if process.wait():
+            raise BackupError(last_output(folder).removeprefix("CommandError: "))
+    key_file.unlink()
+
+
+@contextmanager
+def _running(
+    arguments: list[str], folder: Path, environment: Mapping[str, str]
+) -> Iterator["subprocess.Popen[bytes]"]:
+    with (folder / "log").open("wb") as log:
+        process = subprocess.Popen(  # noqa: S603  (this program, with its own arguments)
+            [sys.executable, "-m", "rs3gw", *arguments],
+            cwd=_PACKAGES,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+        )
+    try:
+        yield process
+    finally:
+        process.terminate()
+        try:
+            process.wait(STOP_SECONDS_MAX)
+        except subprocess.TimeoutExpired:
+            process.kill()
+            process.wait()
+
+
+def _wait_until_listening(server: "subprocess.Popen[bytes]", port: int, folder: Path) -> None:
+    deadline = clock.monotonic() + START_SECONDS_MAX
+    while server.poll() is None and clock.monotonic() < deadline:
+        with suppress(OSError):
+            if f"serving on {HOST}:{port}" in (folder / "log").read_text(errors="replace"):
+                return
+        clock.sleep(POLL_SECONDS)
+    raise BackupError(f"The backup was restored, but its node did not start: {last_output(folder)}")
+
+
+def last_output(folder: Path) -> str:
+    """Return the end of what the latest child process wrote."""
+    return (folder / "log").read_text(errors="replace")[-LOG_CHARS_SHOWN:].strip()
