@@ -16,7 +16,7 @@ from rs3gw.backup import services as backup
 from rs3gw.backup import tables
 from rs3gw.backup.core.records import BackupBroken, BackupError
 from rs3gw.backup.keys import BackupKey, read_key
-from rs3gw.common import identity
+from rs3gw.common import confirmation, identity
 from rs3gw.config import services as config
 from rs3gw.s3.accounts import access_keys, sessions
 from rs3gw.s3.models import AccessKey
@@ -81,7 +81,9 @@ def test_a_restored_node_has_all_it_had_and_writes_under_a_new_id(node):
     with pytest.raises(BackupError, match="--replace"):
         restore(data, is_replacing=False)
 
+    assert confirmation.is_confirmed()
     summary = restore(data)
+    assert not confirmation.is_confirmed()
     assert (summary.totals.bodies, summary.totals.body_bytes) == (1, len(LARGE))
     assert (read("k"), read("later")) == (LARGE, None)
     assert list(Bucket.objects.values_list("name", "versioning")) == [("photos", "Enabled")]
@@ -164,7 +166,7 @@ def test_what_is_wrong_with_a_backup_leaves_the_node_as_it_is(node, tmp_path, se
     found = backup.secrets_in(io.BytesIO(data), KEY)
     [path] = [p for p in backup.write_secrets(found, tmp_path) if p.name == "secret_key"]
     assert path.stat().st_mode & 0o77 == 0
-    assert read("k") == LARGE and identity.load() == node
+    assert read("k") == LARGE and identity.load() == node and confirmation.is_confirmed()
 
 
 def test_the_command_line_makes_and_checks_a_backup(node, tmp_path):

@@ -65,6 +65,9 @@ class Peer:
             **({"members": self.members} if self.members else {}),
         }
 
+    def on_ping(self, data):
+        return {"node_id": self.node_id}
+
     def on_probe(self, data):
         return {"heard": [name for name in data["nodes"] if name in self.reaches]}
 
@@ -127,5 +130,5 @@ class Network:
         if peer.refusal is not None:
             raise PeerRefused(client.address, *peer.refusal)
         with self._lock:
-            reply = peer.handle(path, json.loads(body))
+            reply = peer.handle(path, json.loads(body or "{}"))
         return PeerResponse(200, http.client.HTTPMessage(), json.dumps(reply).encode())

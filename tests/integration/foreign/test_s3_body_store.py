@@ -17,7 +17,7 @@ from replication.repair.healing import scrub, walk
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables
 from rs3gw.backup.keys import BackupKey
-from rs3gw.common import clock
+from rs3gw.common import clock, confirmation
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.errors import SettingError
@@ -166,6 +166,17 @@ def test_a_backup_has_all_bodies(store, put, monkeypatch):
 
 
 # --- what only an endpoint can do -------------------------------------------------------------
+
+
+def test_an_unconfirmed_node_only_reads_the_endpoint(at_endpoint, put):
+    old = put()
+    confirmation.mark_unconfirmed()
+    new = put("new", DATA[1:])
+    assert blobs.file_path(new.sha256).exists()
+    with pytest.raises(BodyStoreDown):
+        s3_bodies.drop(old.sha256, older_than=clock.now() + HOUR_SECONDS)
+    assert list(s3_bodies.names()) == [old.sha256]
+    assert (read(old), read(new)) == (DATA, DATA[1:])
 
 
 def test_a_large_body_is_sent_in_parts(at_endpoint, put, monkeypatch):

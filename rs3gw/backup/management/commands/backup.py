@@ -19,8 +19,8 @@ from rs3gw.common.management_command import ReportCommand, add_json
 from rs3gw.common.units import format_bytes
 
 UNCONFIRMED = (
-    f"The node is unconfirmed. {confirmation.EFFECT} The other nodes of its region confirm it, if "
-    f"they run. Otherwise: {confirmation.HOW_TO_CONFIRM}"
+    f"The node is unconfirmed. {confirmation.EFFECT} Running nodes of its region confirm it once "
+    "the original is gone. If there are none, and it replaces the original, run `rs3gw confirm`."
 )
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 

@@ -1,0 +1,82 @@
+"""A copy of a data directory is noticed, and nothing else is taken for one."""
+
+import os
+import shutil
+import socket
+
+import pytest
+
+from rs3gw.common import confirmation, data_location, identity
+
+
+@pytest.fixture
+def is_flagged(settings, monkeypatch):
+    """Return a function that starts a node in a directory, and says whether it is unconfirmed."""
+
+    def start(directory, host="first"):
+        monkeypatch.setattr(socket, "gethostname", lambda: host)
+        settings.RS3GW_DATA_DIR = directory
+        identity.load.cache_clear()
+        identity.ensure()
+        data_location.notice_copy()
+        data_location.record()
+        return confirmation.is_marked()
+
+    yield start
+    identity.load.cache_clear()
+
+
+@pytest.fixture
+def home(tmp_path, is_flagged):
+    """The data directory of a node that has run."""
+    (tmp_path / "home").mkdir()
+    assert not is_flagged(tmp_path / "home")
+    # File times advance in ticks of some milliseconds.
+    made_ns = (tmp_path / "home" / data_location.ANCHOR_NAME).stat().st_ctime_ns
+    while tmp_path.stat().st_ctime_ns <= made_ns:
+        tmp_path.touch()
+    return tmp_path / "home"
+
+
+def move_to_other_disk(source, target):
+    shutil.copytree(source, target)
+    shutil.rmtree(source)
+    return target
+
+
+@pytest.mark.parametrize("copy_file", [shutil.copy2, os.link])
+def test_a_copy_beside_the_original_stays_unconfirmed_until_confirmed(home, is_flagged, copy_file):
+    copy = shutil.copytree(home, home.with_name("copy"), copy_function=copy_file)
+    assert is_flagged(copy)
+    assert not is_flagged(home)
+    assert is_flagged(copy)
+    confirmation.confirm()
+    assert not is_flagged(copy)
+
+
+def test_a_copy_at_the_same_path_of_another_machine_is_unconfirmed(home, is_flagged):
+    move_to_other_disk(home, home.with_name("in-transit")).rename(home)
+    assert is_flagged(home, host="second")
+
+
+def test_a_new_container_on_the_same_volume_is_confirmed(home, is_flagged):
+    assert not is_flagged(home, host="second")
+    for path in home.iterdir():
+        path.chmod(0o660)
+    identity.write(identity.load())
+    assert not is_flagged(home, host="third")
+    assert not is_flagged(home.rename(home.with_name("other-mount")), host="fourth")
+
+
+def test_a_moved_directory_is_confirmed(home, is_flagged):
+    moved = move_to_other_disk(home, home.with_name("moved"))
+    assert not is_flagged(moved)
+    moved.rename(home)
+    moved.symlink_to(home)
+    assert not is_flagged(home)
+
+
+def test_a_moved_directory_is_confirmed_although_a_copy_took_its_place(home, is_flagged):
+    moved = home.rename(home.with_name("moved"))
+    shutil.copytree(moved, home)
+    assert not is_flagged(moved)

@@ -1,0 +1,192 @@
+"""A restored or copied node acts on nothing until it is confirmed, and says so."""
+
+import io
+import json
+import re
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from django.contrib.auth import get_user_model
+from django.core.management import CommandError, call_command
+from django.test import Client
+from django.urls import get_resolver, reverse
+
+from cluster.transport import PeerClient, PeerUnreachable
+from replication.log import object_writes
+from replication.regions.s3_endpoints.endpoint import Access, open_client
+from rs3gw.alerts import webhook
+from rs3gw.alerts.errors import ChannelError
+from rs3gw.audit.models import AuditEntry
+from rs3gw.celery import HARMLESS_TASKS, app
+from rs3gw.common import confirmation, identity
+from rs3gw.common.confirmation import Cause
+from rs3gw.notifications import clients
+from rs3gw.people import services as people
+from rs3gw.people.core.roles import Role
+from rs3gw.s3.tasks import expire_objects
+from tests.integration.cluster.test_peer_views import PeerCaller
+from tests.integration.console.conftest import (  # noqa: F401
+    _nobody_drains,
+    api,
+    bucket,
+    console,
+    node,
+    operator,
+)
+from tests.integration.copying.regions import put, texts
+from tests.integration.s3.in_process import client_of_views
+
+pytestmark = pytest.mark.usefixtures("node")
+ROOT = Path(__file__).parents[3]
+NOBODY = "127.0.0.1:9"
+CLIENT_LIBRARY = re.compile(
+    r"^\s*(import|from) (amqp|boto3|botocore\.session|http\.client|nats|requests|smtplib|urllib3?\b"
+    r"(?!\.parse|\.exc)|django\.core\.mail)|socket\.create_connection",
+    re.MULTILINE,
+)
+# Guarded by their caller, only for logins, or not part of a running node.
+HARMLESS_CLIENTS = (
+    *("cluster/connections.py", "rs3gw/people/login.py", "rs3gw/s3/sts/provider.py"),
+    *("rs3gw/remote/", "rs3gw/server/devcluster/"),
+)
+
+
+def test_only_tasks_that_are_declared_harmless_run(monkeypatch):
+    app.loader.import_default_modules()
+    tasks = {name: task for name, task in app.tasks.items() if not name.startswith("celery.")}
+    assert {entry["task"] for entry in app.conf.beat_schedule.values()} <= tasks.keys()
+    for task in tasks.values():
+        monkeypatch.setattr(task, "run", lambda: "ran")
+
+    confirmation.mark_unconfirmed()
+    assert {name for name, task in tasks.items() if task()} == HARMLESS_TASKS
+    confirmation.confirm()
+    assert all(task() for task in tasks.values())
+
+
+def test_every_client_of_another_server_asks_for_the_confirmation():
+    sources = [path for top in ("rs3gw", "cluster", "replication") for path in _python_files(top)]
+    unguarded = [
+        name
+        for name, text in sources
+        if CLIENT_LIBRARY.search(text)
+        and "confirmation." not in text
+        and not name.startswith(HARMLESS_CLIENTS)
+    ]
+    assert unguarded == []
+
+
+def _python_files(top):
+    return [(str(path.relative_to(ROOT)), path.read_text()) for path in (ROOT / top).rglob("*.py")]
+
+
+def test_clients_refuse_to_send(settings):
+    settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+    confirmation.mark_unconfirmed()
+    access = Access(
+        endpoint=f"http://{NOBODY}",
+        signing_region="us-east-1",
+        addressing="path",
+        access_key="a",
+        secret_key="s",
+    )
+    for send in (
+        lambda: PeerClient(NOBODY).request("POST", "/_cluster/events"),
+        lambda: PeerClient(NOBODY).send_stream("PUT", "/_cluster/blob/0", [b"x"], 1),
+        lambda: open_client(access).delete_object(Bucket="photos", Key="a"),
+        lambda: open_client(access).put_object(Bucket="photos", Key="a"),
+        lambda: webhook.post(f"http://{NOBODY}/", "secret", b"{}"),
+        lambda: clients.connect(SimpleNamespace()).__enter__(),
+    ):
+        with pytest.raises((PeerUnreachable, ChannelError, clients.TargetFailed), match="confirm"):
+            send()
+
+
+def test_every_path_of_the_cluster_port_refuses_a_member(settings):
+    settings.ROOT_URLCONF = "rs3gw.peer_urls"
+    member = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
+    confirmation.mark_unconfirmed()
+    answers = {}
+    for top in get_resolver().url_patterns:
+        for inner in getattr(top, "url_patterns", [SimpleNamespace(pattern="")]):
+            path = re.sub("<.*>", "x", f"/{top.pattern}{inner.pattern}")
+            answers[path] = member.send("GET", path).status_code
+    assert answers["/_cluster/events"] == answers["/_cluster/ping"] == 503
+    # Some paths are not for members.
+    assert set(answers.values()) <= {401, 503}, answers
+
+
+@pytest.fixture
+def expiring(bucket, settings):  # noqa: F811
+    """An unconfirmed node with two objects that a lifecycle rule would delete."""
+    put(bucket, "a")
+    put(bucket, "b")
+    rule = {"ID": "mistake", "Status": "Enabled", "Filter": {}}
+    client_of_views().put_bucket_lifecycle_configuration(
+        Bucket="photos",
+        LifecycleConfiguration={
+            "Rules": [{**rule, "Expiration": {"Date": "2020-01-01T00:00:00Z"}}]
+        },
+    )
+    confirmation.mark_unconfirmed()
+    return bucket
+
+
+def test_lifecycle_waits_for_the_confirmation_that_announces_it(expiring, api):  # noqa: F811
+    put(expiring, "c")
+    object_writes.delete_object(bucket=expiring, key="c")
+    expire_objects()
+    assert sorted(texts("photos")) == ["a", "b"]
+    shown = api.get("/api/confirmation").json()
+    counts = [shown["effects"][n] for n in ("expiring_objects", "local_changes", "local_deletes")]
+    assert (shown["is_confirmed"], shown["cause"], counts) == (False, "restored", [2, 2, 1])
+    assert api.get("/healthz/ready").status_code == 200
+    assert b"rs3gw_node_unconfirmed 1.0" in api.get("/metrics").content
+
+    assert api.post("/api/confirmation").json()["is_confirmed"]
+
+    assert AuditEntry.objects.filter(who="olga", action__contains="confirmation").exists()
+    expire_objects()
+    assert texts("photos") == {}
+
+
+def test_the_admin_shows_a_banner_and_only_admins_confirm(expiring, console):  # noqa: F811
+    url = reverse("admin:confirmation")
+    for page in ("admin:index", "admin:buckets", "admin:auth_user_changelist"):
+        assert "Review and confirm" in console.get(reverse(page)).text
+    assert "off until this node is confirmed" in console.get(reverse("admin:index")).text
+    assert "delete 2 objects and 0 older versions in photos" in console.get(url).text
+    otto = get_user_model().objects.create_user("otto", is_staff=True)
+    people.change_person(otto, role=Role.OPERATOR)
+    other = Client()
+    other.force_login(otto)
+    assert "Only an admin can confirm" in other.get(url).text
+    assert other.post(url).status_code == other.post("/api/confirmation").status_code == 403
+
+    assert "This node is unconfirmed" not in console.post(url, follow=True).text
+    assert confirmation.is_confirmed()
+
+
+def test_the_command_confirms_only_when_told_to(expiring, settings):
+    said = io.StringIO()
+    call_command("confirm", "--dry-run", "--json", stdout=said)
+    assert json.loads(said.getvalue())["effects"]["expiring_buckets"] == ["photos"]
+    with pytest.raises(CommandError, match="--yes"):
+        call_command("confirm", stdout=said)
+    settings.RS3GW_STAY_UNCONFIRMED = True
+    with pytest.raises(CommandError, match="RS3GW_STAY_UNCONFIRMED"):
+        call_command("confirm", "--yes", "--force", stdout=said)
+    settings.RS3GW_STAY_UNCONFIRMED = False
+    assert not confirmation.is_confirmed()
+    call_command("confirm", "--yes", stdout=said)
+    assert confirmation.is_confirmed()
+
+
+def test_a_confirmed_copy_writes_under_its_own_id(node, api):  # noqa: F811
+    confirmation.mark_unconfirmed(Cause.COPIED, "It is a copy.", shared_actor=node.actor)
+    try:
+        api.post("/api/confirmation")
+        assert identity.load().actor != node.actor
+    finally:
+        identity.write(node)

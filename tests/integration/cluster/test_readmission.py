@@ -1,0 +1,85 @@
+"""The members of a region confirm a restored member, but never beside the original."""
+
+from dataclasses import replace
+
+import pytest
+
+from cluster import selectors
+from cluster.core.membership import Membership, Status
+from cluster.core.node import NodeState
+from cluster.services import joining
+from rs3gw.backup import confirming
+from rs3gw.common import confirmation
+from rs3gw.common.confirmation import CannotConfirm
+from rs3gw.console.health import why_not_ready
+from rs3gw.server import unconfirmed_start
+
+
+@pytest.fixture
+def member(seeded, settings):
+    """Another member; this node has been restored, and starts at a new address."""
+    [peer] = seeded("node-2")
+    peer.received.clear()
+    confirmation.mark_unconfirmed()
+    settings.RS3GW_CLUSTER_ADVERTISE_ADDR = "elsewhere:9001"
+    unconfirmed_start.prepare()
+    joining.start()
+    return peer
+
+
+def report(peer, status):
+    peer.learn(replace(peer.table.get("node-1"), status=status))
+
+
+def test_a_restored_member_is_confirmed_once_the_original_has_failed(member, ticker, state_of):
+    ticker.gossip()
+    assert not confirmation.is_confirmed() and why_not_ready()
+    assert member.table.get("node-1").facts.address == "node-1:9001"
+    report(member, Status.FAILED)
+    ticker.run(3)
+    assert confirmation.is_confirmed() and state_of() is NodeState.ACTIVE
+
+
+def test_a_trial_never_displaces_the_original(member, network, ticker):
+    original = network.add("node-1")
+    ticker.gossip()
+    assert "restored or copied" in selectors.read().closed_because and why_not_ready() == ""
+    with pytest.raises(CannotConfirm, match="still runs at node-1:9001"):
+        confirming.confirm(author="olga")
+
+    original.is_down = True
+    report(member, Status.FAILED)
+    unconfirmed_start.prepare()
+    ticker.gossip()
+
+    assert not confirmation.is_confirmed()
+    assert member.table.get("node-1").facts.address == "node-1:9001"
+    confirming.confirm(author="olga")
+    assert [node.node_id for node in selectors.peers()] == ["node-2"]
+
+
+def test_unconfirmed_members_confirm_nobody(member, ticker):
+    report(member, Status.FAILED)
+    member.refusal = (503, b'{"code": "NodeUnconfirmed"}')
+    ticker.gossip()
+    assert "confirm one of them" in confirmation.current_mark().obstacle
+    member.refusal = None
+    ticker.gossip()
+    assert confirmation.is_confirmed()
+
+
+def test_a_node_that_the_region_does_not_know_needs_a_person(member, ticker):
+    member.table = Membership([member.own])
+    ticker.gossip()
+    assert "do not have it as a member" in confirmation.current_mark().obstacle
+
+
+@pytest.mark.parametrize("is_original_up", [True, False])
+def test_a_clone_with_a_new_address_is_noticed_by_its_original(
+    seeded, network, settings, is_original_up
+):
+    seeded("node-2")
+    network.add("node-1").is_down = not is_original_up
+    settings.RS3GW_CLUSTER_ADVERTISE_ADDR = "elsewhere:9001"
+    unconfirmed_start.prepare()
+    assert confirmation.is_marked() == is_original_up

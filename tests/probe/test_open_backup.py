@@ -1,0 +1,53 @@
+"""`rs3gw backup open` brings back deleted objects, as docs/backup.md says."""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+import requests
+
+from tests.probe.cluster import MANAGE, DevCluster
+from tests.probe.objects import body_of
+
+
+@pytest.mark.long
+def test_an_open_backup_serves_deleted_objects_and_leaves_nothing_behind(tmp_path):
+    key, file, body = tmp_path / "key", tmp_path / "file", body_of("cat", 200_000)
+    key.write_text("only for this test, and long enough")
+    with DevCluster(topology="eu-west-1:1") as region:
+        [node] = region.nodes
+        live = region.s3(node)
+        live.create_bucket(Bucket="photos")
+        live.put_object(Bucket="photos", Key="cat", Body=body)
+        with_key = [str(file), "--key-file", str(key)]
+        region.manage(node["node_id"], "backup", "create", *with_key, "--with-bodies")
+        live.delete_object(Bucket="photos", Key="cat")
+        command = [sys.executable, MANAGE, "backup", "open", *with_key, "--dir", tmp_path, "--json"]
+
+        with subprocess.Popen(command, env=os.environ | node["env"], stdout=subprocess.PIPE) as one:
+            try:
+                shown = json.loads(b"".join(_until_end_of_json(one.stdout)))
+                own_key = region.client_with(shown, shown["access_key"], shown["secret_key"])
+                for client in (own_key, region.s3(shown)):
+                    assert client.get_object(Bucket="photos", Key="cat")["Body"].read() == body
+                login = shown["admin_user"], shown["admin_password"]
+                answer = requests.post(
+                    f"{shown['s3_url']}/api/confirmation", auth=login, timeout=30
+                )
+                assert "RS3GW_STAY_UNCONFIRMED" in answer.text
+            finally:
+                one.terminate()
+
+        assert one.returncode == 0
+        assert sorted(tmp_path.iterdir()) == [file, key]
+        assert live.list_objects_v2(Bucket="photos")["KeyCount"] == 0
+        assert region.api(node, "GET", "/api/confirmation")["is_confirmed"]
+
+
+def _until_end_of_json(lines):
+    for line in lines:
+        yield line
+        if line == b"}\n":
+            return
