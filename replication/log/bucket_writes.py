@@ -11,6 +11,7 @@ from uuid import uuid4
 
 from django.conf import settings
 
+from cluster import selectors as cluster_selectors
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import backlog, bucket_state, consistency, engine, event_log, registers
 from replication.log.core.backpressure import limits_from_json
@@ -200,7 +201,9 @@ def _change_setting(bucket: Bucket, name: str, value: registers.Value, author: s
     if name not in SETTINGS:
         raise ControlError(f"A bucket has no setting {name!r}.")
     mode = consistency.write_mode(bucket)
-    engine.preflight(mode)
+    # A wrong lifecycle rule of a restored region must be removable before its confirmation.
+    if not cluster_selectors.snapshot().is_apart:
+        engine.preflight(mode)
     shard = clock_shards.shard_of(bucket.name, "")
     put_kind, delete_kind = SETTING_KINDS.get(name, OTHER_KINDS)
 

@@ -26,7 +26,7 @@ logger = logging.getLogger(__name__)
 FILE_NAME = "unconfirmed.json"
 FRESH_SECONDS = 1.0
 HOW_TO_CONFIRM = "If it replaces the original, confirm it in the admin or with `rs3gw confirm`."
-EFFECT = "It serves reads, and deletes, expires, sends, moves and notifies nothing."
+EFFECT = "It serves reads, but does not replicate, expire or move objects, or send notifications."
 NOTHING_SENT = f"This node was restored or copied, and sends nothing. {HOW_TO_CONFIRM}"
 _S3_READS = ("Get", "Head", "List")
 # When each data directory was last found without a mark.

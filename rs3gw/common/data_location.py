@@ -110,7 +110,7 @@ def _holds_original(former: Location, now: Location) -> bool:
         node_id = json.loads((there / identity.FILE_NAME).read_text(encoding="utf-8"))["node_id"]
     except PermissionError:
         # The original belongs to another user.
-        return not now.has_files_of(former)
+        return os.access(there, os.F_OK) and not now.has_files_of(former)
     except (OSError, ValueError, KeyError, TypeError):
         return False
     if node_id != identity.load().node_id or _is_own_directory(there):

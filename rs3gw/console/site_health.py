@@ -14,6 +14,7 @@ from replication.log import consistency
 from replication.log.errors import WriteRefused
 from replication.regions.core.failover import DRILL_PREFIX
 from replication.regions.insight import freshness
+from rs3gw.common import confirmation
 from rs3gw.common.cache import cached
 from rs3gw.common.web.api_operations import operation, serializer_of
 from rs3gw.console.health import why_not_ready
@@ -45,11 +46,13 @@ class SiteHealth:
 def _health_of(buckets: Sequence[Bucket]) -> list[BucketHealth]:
     lags = freshness.of_buckets(bucket.name for bucket in buckets)
     full = [] if disk_reserve.has_room() else ["The disk of this node is full."]
+    # It does not hear of a fail-over, so load balancers must not send it writes.
+    unconfirmed = [] if confirmation.is_confirmed() else ["This node is unconfirmed."]
     healths = []
     for bucket in buckets:
         sources = lags[bucket.name]
         stale = [_why_stale(source) for source in sources if not source.is_fresh]
-        closed = full or _why_closed(bucket)
+        closed = unconfirmed or full or _why_closed(bucket)
         healths.append(BucketHealth(bucket.name, not stale, not closed, stale + closed, sources))
     return healths
 

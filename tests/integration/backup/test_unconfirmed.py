@@ -142,6 +142,7 @@ def test_lifecycle_waits_for_the_confirmation_that_announces_it(expiring, api): 
     counts = [shown["effects"][n] for n in ("expiring_objects", "local_changes", "local_deletes")]
     assert (shown["is_confirmed"], shown["cause"], counts) == (False, "restored", [2, 2, 1])
     assert api.get("/healthz/ready").status_code == 200
+    assert api.get("/healthz/buckets/photos?require=writable").status_code == 503
     assert b"rs3gw_node_unconfirmed 1.0" in api.get("/metrics").content
 
     assert api.post("/api/confirmation").json()["is_confirmed"]

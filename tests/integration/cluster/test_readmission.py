@@ -8,11 +8,16 @@ from cluster import selectors
 from cluster.core.membership import Membership, Status
 from cluster.core.node import NodeState
 from cluster.services import joining
+from replication.log import bucket_writes, consistency
+from replication.log.doorbell import Doorbell
+from replication.log.errors import WriteRefused
 from rs3gw.backup import confirming
 from rs3gw.common import confirmation
 from rs3gw.common.confirmation import CannotConfirm
 from rs3gw.console.health import why_not_ready
 from rs3gw.server import unconfirmed_start
+from rs3gw.storage import clock_shards
+from rs3gw.storage.models import Bucket
 
 
 @pytest.fixture
@@ -25,6 +30,15 @@ def member(seeded, settings):
     unconfirmed_start.prepare()
     joining.start()
     return peer
+
+
+@pytest.fixture
+def bucket(monkeypatch):
+    """A bucket from the time before the node had other members."""
+    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    clock_shards.init_clock()
+    joining.start()
+    return bucket_writes.create_bucket(name="photos")
 
 
 def report(peer, status):
@@ -66,6 +80,16 @@ def test_unconfirmed_members_confirm_nobody(member, ticker):
     member.refusal = None
     ticker.gossip()
     assert confirmation.is_confirmed()
+
+
+def test_a_restored_region_refuses_objects_but_accepts_a_corrected_setting(bucket, member, ticker):
+    member.is_down = True
+    ticker.gossip()
+    assert selectors.read().is_apart
+    with pytest.raises(WriteRefused):
+        consistency.preflight(bucket)
+    bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value="Enabled")
+    assert Bucket.objects.get().versioning == "Enabled"
 
 
 def test_a_node_that_the_region_does_not_know_needs_a_person(member, ticker):
