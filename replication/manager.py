@@ -7,7 +7,7 @@ from django.conf import settings
 from replication.core.bucket_config import BucketReplicationConfig
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Left
-from replication.log import bandwidth
+from replication.log import bandwidth, selectors
 from replication.log.bandwidth import NodeBandwidth
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig as Rule
@@ -60,9 +60,12 @@ class AdvancedReplicationManager:
                     pairing_key=pairing_key or region_writes.new_pairing_key(),
                     author=author,
                 )
+            name = f"{bucket}-to-{destination.id}"[:63]
+            if name in selectors.names_of_former_rules(bucket):
+                region_writes.delete_rule(rule=Rule.objects.get(name=name), author=author)
             rules.append(
                 region_writes.save_rule(
-                    name=f"{bucket}-to-{destination.id}"[:63],
+                    name=name,
                     bucket=bucket,
                     region=region,
                     priority=destination.priority,

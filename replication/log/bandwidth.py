@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from replication.core.schedule import BadLimit, check_rate, parse_schedule
-from replication.log import selectors
+from replication.log import bucket_owners, selectors
 from replication.log.errors import ControlError
 from replication.log.register_writes import delete_register, put_register
 from replication.models import (
@@ -102,7 +102,12 @@ def _write(
 
 
 def _current(scope: str, name: str) -> BandwidthLimit:
-    return BandwidthLimit.objects.filter(scope=scope, name=name).first() or BandwidthLimit()
+    limit = BandwidthLimit.objects.filter(scope=scope, name=name).first()
+    return (
+        BandwidthLimit()
+        if limit is None or bucket_owners.is_limit_of_former_owner(limit)
+        else limit
+    )
 
 
 def _check_name(scope: str, name: str) -> None:

@@ -10,7 +10,16 @@ from replication.log import registers
 from replication.log.core import bucket_owners as core
 from replication.log.core.bucket_names import conflict_name
 from replication.log.core.bucket_owners import BucketStatus, Tenure
-from replication.models import BucketReplicationConfig, CopyJob, Register
+from replication.models import (
+    BandwidthLimit,
+    BucketReplicationConfig,
+    CopyJob,
+    DeleteHold,
+    HoldState,
+    LimitScope,
+    QuarantinedVersion,
+    Register,
+)
 from rs3gw.common import hlc
 from rs3gw.common.cache import cached
 from rs3gw.storage import selectors
@@ -23,23 +32,51 @@ _ROOT = "root"
 
 def owner_at(name: str, at_ms: int, account: str = "") -> str:
     """Return the owner of the bucket that had a name at a time, or was the next; "" for none."""
-    generations = _generations(name)
-    if not account:
-        # A bucket that lost its name to an earlier one never had it.
-        renamed = Q(state=BucketState.RENAMED) | Q(alias_of__state=BucketState.RENAMED)
-        generations = generations.exclude(renamed)
+    generations = _generations(name) if account else _holders(name)
     return core.owner_at(map(_tenure, generations), at_ms, account)
+
+
+def last_owner_at(name: str, at_ms: int) -> str:
+    """Return the owner of the bucket that had a name at a time, or last before; "" for none."""
+    return core.last_owner_at(map(_tenure, _holders(name)), at_ms)
 
 
 def owner_of_register(scope: str, register: str, bucket_name: str) -> str:
     """Return the owner of the bucket for which a register was last written."""
-    return owner_at(bucket_name, hlc.physical_ms(registers.hlc_of(scope, register)))
+    return last_owner_at(bucket_name, hlc.physical_ms(registers.hlc_of(scope, register)))
+
+
+def is_register_of_former_owner(scope: str, register: str, bucket_name: str) -> bool:
+    """Return whether a register was written for another account's bucket of this name."""
+    if bucket_name not in _names_of_deleted(""):
+        return False
+    owner = owner_of_register(scope, register, bucket_name)
+    return status_of(bucket_name, owner) is BucketStatus.OTHER_OWNER
+
+
+def is_limit_of_former_owner(limit: BandwidthLimit) -> bool:
+    """Return whether a limit was set for another account's bucket of its name."""
+    return limit.scope == LimitScope.BUCKET and is_register_of_former_owner(
+        "bandwidth", f"{limit.scope}/{limit.name}", limit.name
+    )
+
+
+@cached
+def _names_of_deleted(_: str) -> frozenset[str]:
+    deleted = Bucket.objects.filter(delete_hlc__isnull=False)
+    return frozenset(deleted.order_by().values_list("name", flat=True))
 
 
 def present_owner(name: str) -> str | None:
     """Return the owner of the bucket that has a name now; None if there is none."""
     bucket = selectors.find_bucket(name)
     return None if bucket is None else bucket.owner
+
+
+def present_owners(names: Iterable[str]) -> dict[str, str]:
+    """Return the owners of the buckets that have these names now."""
+    served = Bucket.objects.filter(name__in=set(names), state__in=selectors.SERVED_STATES)
+    return dict(served.values_list("name", "owner"))
 
 
 def status_of(name: str, owner: str) -> BucketStatus:
@@ -70,6 +107,12 @@ def rules_for(event: ReplicationEvent, rules: Iterable[Rule]) -> list[Rule]:
     return [rule for rule in named if owner == (rule.owner or present_owner(rule.bucket))]
 
 
+def incarnations_of(name: str, owner: str) -> list[str]:
+    """Return the incarnations of an owner's buckets of a name, deleted ones too."""
+    known = map(str, _generations(name).values_list("incarnation", flat=True))
+    return [one for one in known if owner_of_incarnation(one) == owner]
+
+
 def is_referred_to(name: str) -> bool:
     """Return whether anything is set up for a name; then its deleted buckets must stay known."""
     registers_of_name = Register.objects.filter(
@@ -80,7 +123,11 @@ def is_referred_to(name: str) -> bool:
     )
     return (
         BucketReplicationConfig.objects.filter(bucket=name).exists()
-        or CopyJob.objects.filter(bucket=name, finished_at=None).exists()
+        or CopyJob.objects.filter(
+            Q(bucket=name) | Q(options__to_bucket=name), finished_at=None
+        ).exists()
+        or DeleteHold.objects.filter(bucket=name, state=HoldState.HELD).exists()
+        or QuarantinedVersion.objects.filter(bucket=name, outcome="").exists()
         or registers_of_name.exists()
     )
 
@@ -88,6 +135,12 @@ def is_referred_to(name: str) -> bool:
 def _generations(name: str) -> QuerySet[Bucket]:
     named = Q(name=name) | Q(state=BucketState.RENAMED, name__startswith=conflict_name(name, ""))
     return Bucket.objects.filter(named, create_seq__gt=0).order_by()
+
+
+def _holders(name: str) -> QuerySet[Bucket]:
+    """Return the generations that had a name; one that lost it to an earlier one never had it."""
+    renamed = Q(state=BucketState.RENAMED) | Q(alias_of__state=BucketState.RENAMED)
+    return _generations(name).exclude(renamed)
 
 
 def _tenure(generation: Bucket) -> Tenure:

@@ -304,7 +304,7 @@ def _write_family(family: BucketFamily, rows: Mapping[str, Bucket], name: str) -
         state=BucketState(str(family.standing)),
         alias_of=None,
         settings_revision=F("settings_revision") + 1,
-        writes_held_for=write_holds.held_for(shown_name),
+        writes_held_for=write_holds.held_for(shown_name, family.owner),
         **registers.in_bucket_row(
             [f"bucket:{generation}" for generation in undeleted or [family.home]]
         ),

@@ -39,6 +39,10 @@ def define(scope: str, apply: Apply, *, keeps: Keeps | None = None) -> None:
     _scopes[scope] = (apply, keeps)
 
 
+def defined_scopes() -> list[str]:
+    return sorted(_scopes)
+
+
 def is_defined(scope: str) -> bool:
     return scope.partition(":")[0] in _scopes
 

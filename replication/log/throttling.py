@@ -19,6 +19,7 @@ from django.conf import settings
 from replication.core.rules import PriorityClass, Rule
 from replication.core.schedule import BadLimit, Limit, parse_schedule
 from replication.log import lane_counters, limit_stores
+from replication.log.bucket_owners import is_limit_of_former_owner
 from replication.log.core import traffic_classes
 from replication.log.core.traffic_classes import Bound, Level, Levels, Tickets, Traffic
 from replication.log.limit_stores import Store
@@ -54,7 +55,11 @@ PAUSE_SECONDS_MAX = 20.0
 
 
 def _read_limits() -> dict[tuple[str, str], Limit]:
-    return {(row.scope, row.name): row.to_limit() for row in _limit_rows()}
+    return {
+        (row.scope, row.name): row.to_limit()
+        for row in _limit_rows()
+        if not is_limit_of_former_owner(row)
+    }
 
 
 _limit_rows = prepared(BandwidthLimit.objects.all())

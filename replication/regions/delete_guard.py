@@ -12,7 +12,7 @@ from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failures import Cause, reason_text
-from replication.log import bucket_state, entries, registers
+from replication.log import bucket_owners, bucket_state, entries, registers
 from replication.log.core.envelope import ItemResult
 from replication.log.senders import Parcel, Sender
 from replication.models import DeleteHold, HeldDelete, HoldState, ReplicationEventRecord
@@ -82,10 +82,18 @@ def _count_deletes(
     held: set[Dot] = set()
     for name, deletes in by_bucket.items():
         bucket = selectors.find_bucket(name) if is_outgoing else selectors.find_incarnation(name)
-        if bucket is not None and (limits := limits_of(bucket)).count:
-            held |= commit.run(
-                partial(_count_in_bucket, bucket, deletes, limits, region, is_outgoing=is_outgoing)
-            )
+        if bucket is None or not (limits := limits_of(bucket)).count:
+            continue
+        # Deletes of an earlier bucket of this name may still be in the log.
+        own = [
+            event
+            for event in deletes
+            if not is_outgoing
+            or bucket_owners.owner_of_incarnation(event.bucket_incarnation) in (None, bucket.owner)
+        ]
+        held |= commit.run(
+            partial(_count_in_bucket, bucket, own, limits, region, is_outgoing=is_outgoing)
+        )
     return held
 
 
@@ -112,12 +120,23 @@ def _count_in_bucket(
     return set() if passes else {(event.actor, event.seq) for event in counted}
 
 
+def owner_of(hold: DeleteHold) -> str:
+    """Return the owner of the bucket whose deletes this node has counted in a hold."""
+    counted_at = hold.held_since.timestamp() if hold.held_since else hold.window_at
+    return bucket_owners.last_owner_at(hold.bucket, round(counted_at * 1000))
+
+
 def _locked_hold(bucket: Bucket, region: str, *, is_outgoing: bool) -> DeleteHold:
     """Return and lock the row that counts a bucket's deletes from or to a region."""
     node_id = identity.load().node_id
     direction = "to" if is_outgoing else "from"
+    name = f"{node_id}:{direction}:{region}:{bucket.name}"
+    first = DeleteHold.objects.filter(name=name, window_at__gt=0).first()
+    if first is not None and owner_of(first) not in ("", bucket.owner):
+        # The hold of an earlier bucket of this name neither stops nor releases these deletes.
+        name = f"{name}:{bucket.incarnation.hex}"
     hold, _ = DeleteHold.objects.select_for_update().get_or_create(
-        name=f"{node_id}:{direction}:{region}:{bucket.name}",
+        name=name,
         defaults={
             "node_id": node_id,
             "region": region,

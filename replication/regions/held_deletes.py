@@ -17,7 +17,7 @@ from django.db.models import Max, QuerySet
 from cluster import conf
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failures import Cause
-from replication.log import applier, entries, event_log, registers
+from replication.log import applier, bucket_owners, entries, event_log, registers
 from replication.log.bucket_writes import get_bucket_setting, put_bucket_setting
 from replication.log.core.envelope import Batch
 from replication.log.doorbell import doorbell
@@ -119,6 +119,9 @@ def _parked(hold: DeleteHold) -> QuerySet[Delivery]:
         lane__destination=hold.region,
         state=DeliveryState.PARKED,
         event__bucket=hold.bucket,
+        event__bucket_incarnation__in=bucket_owners.incarnations_of(
+            hold.bucket, delete_guard.owner_of(hold)
+        ),
         cause=Cause.HELD_DELETES,
     )
 

@@ -122,7 +122,7 @@ def _progress(region: str, actor: int) -> Progress:
 
 
 def _read_rules() -> dict[str, list[Rule]]:
-    rows = BucketReplicationConfig.objects.filter(is_enabled=True).select_related("region")
+    rows = BucketReplicationConfig.in_effect.filter(is_enabled=True).select_related("region")
     by_bucket: dict[str, list[Rule]] = {}
     for rule in by_rank(row.to_rule() for row in rows):
         by_bucket.setdefault(rule.bucket, []).append(rule)

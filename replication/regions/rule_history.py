@@ -8,8 +8,10 @@ from typing import Any
 from django.db.models import QuerySet
 
 from replication.core.rules import Left, Rule
+from replication.log import bucket_owners
 from replication.log.errors import ControlError, StaleEdit
 from replication.models import BucketReplicationConfig, RegisterRevision, ReplicationRegion
+from replication.regions import rule_owners
 from replication.regions.core.rule_wording import SINCE, Change, changes, content_of, etag_of
 from replication.regions.core.shared_settings import Share, register_of
 from replication.regions.region_writes import save_rule
@@ -92,6 +94,7 @@ def restore_rule(
         raise ControlError(
             f"The destination region of that revision, {content['region']}, no longer exists."
         )
+    _refuse_other_owner(rule, row.value or {})
     return save_rule(
         name=rule.name,
         bucket=content["bucket"],
@@ -101,6 +104,18 @@ def restore_rule(
         author=author,
         **Rule.from_json(rule.name, content).options(),
     )
+
+
+def _refuse_other_owner(rule: BucketReplicationConfig, revision: Mapping[str, Any]) -> None:
+    """Refuse a revision that would send one account's objects where another one sent its own."""
+    bucket = str(revision["bucket"])
+    owner = rule_owners.owner_in(rule.name, rule.home, revision)
+    future_owner = rule.owner if bucket == rule.bucket else bucket_owners.present_owner(bucket)
+    if owner and owner != future_owner:
+        raise ControlError(
+            f"That revision was made for the bucket {bucket} of {owner}, which was deleted. Edit "
+            "the rule instead."
+        )
 
 
 class StaleRule(StaleEdit):

@@ -19,6 +19,7 @@ from replication.core.events import ReplicationEvent
 from replication.core.failures import Cause
 from replication.core.rules import Rule, by_rank, choose, choose_leaving
 from replication.log import ask_members, bodies, entries, event_log, links, quorum_reads, transport
+from replication.log.bucket_owners import rules_for
 from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.log.placement import holder_ids
 from replication.log.selectors import rules_of
@@ -171,7 +172,7 @@ def _leg(
         )
     if lane.destination_kind == DestinationKind.REGION:
         own = settings.RS3GW_REGION
-        there = [rule for rule in rules if rule.region == lane.destination]
+        there = [rule for rule in rules_for(event, rules) if rule.region == lane.destination]
         rule = choose(there, event, own_region=own) or choose_leaving(there, event, own_region=own)
         if rule is None:
             return Leg(state=LegState.NOT_MEANT)
@@ -325,7 +326,7 @@ def trace(question: TraceQuery) -> dict[str, Any]:
     """
     bucket = selectors.get_bucket(question.bucket)
     entry = entry_of(bucket, question)
-    rows = BucketReplicationConfig.objects.select_related("region")
+    rows = BucketReplicationConfig.in_effect.select_related("region")
     rules = by_rank(row.to_rule() for row in rows)
     explained = [] if entry is None else _explain(rules, entry, bucket)
     poll = RegionPoll(_region_questions(bucket, question, rules, explained))

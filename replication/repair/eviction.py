@@ -20,7 +20,7 @@ from cluster.services import joining
 from cluster.services.errors import ClusterConflict
 from cluster.services.member_table import REMOVED_WHILE_AWAY
 from replication.core.events import ReplicationEvent
-from replication.log import engine, entries, event_log, lanes, progress, selectors
+from replication.log import bucket_owners, engine, entries, event_log, lanes, progress, selectors
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.progress import may_evict
 from replication.log.errors import ControlError
@@ -295,6 +295,11 @@ def _target_bucket(row: QuarantinedVersion) -> Bucket:
     if bucket is None:
         raise ControlError(
             f"The bucket {row.bucket!r} no longer exists. Create it, then accept the object."
+        )
+    if bucket_owners.owner_of_incarnation(row.bucket_incarnation) not in (None, bucket.owner):
+        raise ControlError(
+            f"The bucket {row.bucket!r} was deleted, and another account has its name now. "
+            "Discard the object."
         )
     values = rows.read_siblings(bucket.pk, row.key)
     if any(v.version_id == row.version_id and not v.is_tombstone for v in values):

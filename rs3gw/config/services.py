@@ -44,8 +44,12 @@ class ApplyStopped(Rs3gwError):
 
 
 def export() -> dict[str, Any]:
-    """Return the configuration, without secrets and default values."""
-    return {REGION: settings.RS3GW_REGION, **write_document(_current(), KINDS)}
+    """Return the configuration, without secrets, default values, and what has lost its bucket."""
+    current = _current()
+    for kind, section in _SECTIONS.items():
+        lost = section.lost()
+        current[kind] = {name: fields for name, fields in current[kind].items() if name not in lost}
+    return {REGION: settings.RS3GW_REGION, **write_document(current, KINDS)}
 
 
 def plan(given: object, *, is_pruning: bool = False) -> Plan:

@@ -90,7 +90,7 @@ def of(bucket: Bucket) -> BucketSettings:
     cached = _kept.get(bucket.pk)
     if cached is not None and cached[0] == bucket.settings_revision:
         return cached[1]
-    config = _compile(bucket.name, bucket_writes.get_bucket_settings(bucket))
+    config = _compile(bucket, bucket_writes.get_bucket_settings(bucket))
     if len(_kept) >= CACHED_MAX:
         _kept.clear()
     _kept[bucket.pk] = (bucket.settings_revision, config)
@@ -160,22 +160,24 @@ def _backpressure(text: str, bucket_name: str) -> BackpressureLimits:
         return backlog.default_limits()
 
 
-def _compile(bucket_name: str, texts: Mapping[str, str]) -> BucketSettings:
+def _compile(bucket: Bucket, texts: Mapping[str, str]) -> BucketSettings:
     lock, acl, policy = texts.get("object_lock"), texts.get("acl"), texts.get("policy")
     block, ownership = texts.get("public_access_block"), texts.get("ownership", "ObjectWriter")
     config = BucketSettings(
         texts=texts,
         lock=None if lock is None else parse_configuration(lock.encode()),
-        policy=None if policy is None else _policy(policy, bucket_name),
+        policy=None if policy is None else _policy(policy, bucket.name),
         acl=None if acl is None else acl_from_json(json.loads(acl)),
         ownership=parse_ownership(ownership),
         public_access_block=(
             PublicAccessBlock() if block is None else parse_public_access_block(block.encode())
         ),
         cors=cors_from_json(json.loads(texts.get("cors", "[]"))),
-        backpressure=_backpressure(texts.get("backpressure", "{}"), bucket_name),
+        backpressure=_backpressure(texts.get("backpressure", "{}"), bucket.name),
     )
     is_open = config.policy is None and not is_closed(config.acl, config.ownership)
     return replace(
-        config, is_open=is_open, read_through_from=allowed_buckets.sources_of(bucket_name)
+        config,
+        is_open=is_open,
+        read_through_from=allowed_buckets.sources_of(bucket.name, bucket.owner),
     )

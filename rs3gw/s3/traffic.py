@@ -183,7 +183,7 @@ def _deliver(name: str, lines: list[str]) -> bool:
         target = selectors.get_bucket(place["bucket"])
         # A line starts with the owner. Another account may have taken over a bucket's name.
         body = "".join(line for line in lines if line.startswith(f"{target.owner} ")).encode()
-        if not body:
+        if not body or source.owner != target.owner:
             raise S3Error("AccessDenied", f"{target.name} belongs to another account.")
         quotas.check(target, key, len(body))
         admin_actions.store_object(

@@ -11,6 +11,7 @@ from django.utils.safestring import SafeString
 from replication.core.schedule_text import format_window
 from replication.log import bandwidth
 from replication.log.admin.schedule_field import ScheduleField
+from replication.log.bucket_owners import is_limit_of_former_owner
 from replication.models import BandwidthLimit, LimitScope
 from rs3gw.common import clock
 from rs3gw.common.units import format_rate
@@ -62,6 +63,8 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
 
     @admin.display(description="Now")
     def now(self, limit: BandwidthLimit) -> SafeString:
+        if is_limit_of_former_owner(limit):
+            return badge("Bucket has another owner", "off")
         if clock.now() < limit.to_limit().lifted_until:
             return badge("Lifted", "warn")
         if limit.scope == LimitScope.RULE:

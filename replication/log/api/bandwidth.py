@@ -7,6 +7,7 @@ from rest_framework.views import APIView
 from replication.core.schedule import RATE_MAX
 from replication.log import bandwidth
 from replication.log.bandwidth import LIFT_SECONDS_DEFAULT, LIFT_SECONDS_MAX, NodeBandwidth
+from replication.log.bucket_owners import is_limit_of_former_owner
 from replication.models import BandwidthLimit
 from rs3gw.common import clock
 from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
@@ -35,7 +36,7 @@ class LimitSerializer(ModelSerializer):
         ]
 
     def get_bytes_per_second_now(self, limit: BandwidthLimit) -> int:
-        return limit.to_limit().rate_at(clock.now())
+        return 0 if is_limit_of_former_owner(limit) else limit.to_limit().rate_at(clock.now())
 
 
 class BandwidthSerializer(Serializer):

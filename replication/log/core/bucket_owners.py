@@ -78,6 +78,13 @@ def owner_at(tenures: Iterable[Tenure], at_ms: int, account: str = "") -> str:
     return account if first is None else owner_of(first, known)
 
 
+def last_owner_at(tenures: Iterable[Tenure], at_ms: int) -> str:
+    """Return the owner of the last bucket that got a name by a time, or else of the first one."""
+    known = sorted(tenures, key=lambda one: (one.created_ms, one.account))
+    earlier = [one for one in known if one.created_ms <= at_ms]
+    return owner_of(earlier[-1] if earlier else known[0], known) if known else ""
+
+
 def status_of(owner: str, present_owner: str | None) -> BucketStatus:
     """Compare an `owner_at` with the owner of the bucket that has the name now, if there is one."""
     if present_owner is None:

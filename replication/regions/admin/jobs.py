@@ -6,6 +6,7 @@ from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
 from replication.jobs.admin import JobAdmin, change_all
+from replication.log import job_owners
 from replication.models import CopyJob, DeleteHold, HoldState, JobState
 from replication.regions import held_deletes
 from rs3gw.common.units import format_bytes
@@ -59,6 +60,8 @@ class CopyJobAdmin(JobAdmin):
 
     @admin.display(description="State", ordering="state")
     def status(self, job: CopyJob) -> SafeString:
+        if job.is_open and job_owners.bucket_status(job).is_lost:
+            return badge("Bucket deleted", "off")
         if job.state == JobState.DONE and job.left:
             return badge("Done, differences left", "warn")
         return super().status(job)

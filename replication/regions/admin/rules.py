@@ -22,6 +22,8 @@ from replication.jobs import controls
 from replication.jobs.admin import change_all
 from replication.log import bandwidth
 from replication.log.admin.schedule_field import ScheduleField
+from replication.log.core.bucket_owners import BucketStatus, describe
+from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, CopyKind
 from replication.regions import region_writes
 from replication.regions.admin.filter_field import FilterField
@@ -41,6 +43,16 @@ from rs3gw.storage import selectors
 _NAME = "replication_bucketreplicationconfig"
 COLUMNS = ["name", "route", "objects", "status", "pause_button", "lag", "problem"]
 BANDWIDTH_FIELDS = ["priority_class", "bandwidth_bytes_per_second", "schedule"]
+BUCKET_BADGES = {
+    BucketStatus.NOT_CREATED: "No bucket yet",
+    BucketStatus.DELETED: "Bucket deleted",
+    BucketStatus.OTHER_OWNER: "Bucket has another owner",
+}
+BUCKET_ADVICE = {
+    BucketStatus.NOT_CREATED: "The rule applies to the first bucket that gets this name.",
+    BucketStatus.DELETED: "The rule applies again if the same account creates the bucket again.",
+    BucketStatus.OTHER_OWNER: "The rule does not copy the new bucket. To copy it, add a new rule.",
+}
 Rules = QuerySet[BucketReplicationConfig]
 
 
@@ -87,6 +99,8 @@ class RuleListMixin(AdminMixin):
         return format_html("{} shared by {}", state, rule.home) if rule.home else state
 
     def _badge(self, rule: Any) -> SafeString:
+        if label := BUCKET_BADGES.get(rule.state.bucket_status):
+            return badge(label, "off")
         if not rule.is_enabled:
             return badge("Off", "off")
         if not rule.region.is_enabled:
@@ -226,6 +240,8 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
 
 
 def _verify(rule: BucketReplicationConfig, *, is_dry_run: bool, author: str) -> None:
+    if missing := describe(region_writes.bucket_status(rule), rule.bucket, rule.owner):
+        raise ControlError(f"{missing} There is nothing to compare.")
     order = Order(
         kind=CopyKind.VERIFY, region=rule.region.name, bucket=rule.bucket, is_dry_run=is_dry_run
     )
@@ -280,14 +296,21 @@ class BucketReplicationConfigAdmin(
         return field
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
-        return ["name", "home"] if obj else []
+        return ["name", "home", "missing_bucket"] if obj else []
+
+    @admin.display(description="Not in effect")
+    def missing_bucket(self, rule: BucketReplicationConfig) -> str:
+        status = region_writes.bucket_status(rule)
+        return f"{describe(status, rule.bucket, rule.owner)} {BUCKET_ADVICE.get(status, '')}"
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
-        """Show the home region of a shared rule."""
-        first, *others = self.fieldsets
-        if obj is None or not obj.home:
+        """Show the home region of a shared rule, and what has become of a missing bucket."""
+        if obj is None:
             return self.fieldsets
-        return [(None, {"fields": [*first[1]["fields"], "home"]}), *others]
+        first, *others = self.fieldsets
+        has_bucket = region_writes.bucket_status(obj) is BucketStatus.PRESENT
+        before, after = [] if has_bucket else ["missing_bucket"], ["home"] if obj.home else []
+        return [(None, {"fields": [*before, *first[1]["fields"], *after]}), *others]
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         self.refuse_stale(request, obj)

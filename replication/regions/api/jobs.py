@@ -10,6 +10,7 @@ from replication.core.jobs import Order
 from replication.jobs import controls
 from replication.jobs.api import ChangedByServices, JobViewSet
 from replication.jobs.turns import kinds
+from replication.log import job_owners
 from replication.models import CopyJob, CopyKind, DeleteHold, HoldState
 from replication.regions import held_deletes
 from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
@@ -22,6 +23,7 @@ class CopyJobSerializer(ModelSerializer):
     sample = serializers.ListField(
         child=serializers.DictField(child=serializers.CharField()), read_only=True
     )
+    bucket_status = serializers.SerializerMethodField()
 
     class Meta:
         model = CopyJob
@@ -31,6 +33,7 @@ class CopyJobSerializer(ModelSerializer):
             "state",
             "region",
             "bucket",
+            "bucket_status",
             "key",
             "rule",
             "is_dry_run",
@@ -57,6 +60,10 @@ class CopyJobSerializer(ModelSerializer):
             "worked_at",
             "finished_at",
         ]
+
+    def get_bucket_status(self, job: CopyJob) -> str:
+        """Return present, not_created, deleted, or other_owner: then the job is cancelled."""
+        return job_owners.bucket_status(job).value
 
 
 class OrderSerializer(Serializer):

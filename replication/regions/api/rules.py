@@ -48,6 +48,7 @@ class RuleSerializer(ModelSerializer):
     )
     waiting = serializers.SerializerMethodField()
     refusal = serializers.SerializerMethodField()
+    bucket_status = serializers.SerializerMethodField()
 
     region = serializers.SlugRelatedField(
         slug_field="name", queryset=ReplicationRegion.objects.all()
@@ -68,6 +69,8 @@ class RuleSerializer(ModelSerializer):
             "left",
             "waiting",
             "refusal",
+            "owner",
+            "bucket_status",
             "home",
             "revision",
         ]
@@ -81,13 +84,18 @@ class RuleSerializer(ModelSerializer):
         """Return why the destination refuses its changes, and what to do; empty if it does not."""
         return self._states[rule.pk].refusal
 
+    def get_bucket_status(self, rule: BucketReplicationConfig) -> str:
+        """Return present, not_created, deleted, or other_owner: then the rule copies nothing."""
+        return self._states[rule.pk].bucket_status.value
+
     @cached_property
     def _states(self) -> dict[int, RuleState]:
         shown: Any = self.parent.instance if self.parent else [self.instance]
         return states(shown)
 
     def validate_bucket(self, name: str) -> str:
-        if not Bucket.objects.filter(name=name, state__in=SERVED_STATES).exists():
+        is_unchanged = name == getattr(self.instance, "bucket", None)
+        if not (is_unchanged or Bucket.objects.filter(name=name, state__in=SERVED_STATES).exists()):
             raise serializers.ValidationError(f"There is no bucket {name!r}. Create it first.")
         return name
 

@@ -191,7 +191,7 @@ def _backfill_new_target(job: CopyJob, copies: _Copies) -> None:
 
 
 def _copies(job: CopyJob, bucket: Bucket) -> _Copies:
-    rules = BucketReplicationConfig.objects.filter(region__name=job.region, bucket=job.bucket)
+    rules = BucketReplicationConfig.in_effect.filter(region__name=job.region, bucket=job.bucket)
     region = ReplicationRegion.objects.get(name=job.region)
     return _Copies(
         bucket=bucket,

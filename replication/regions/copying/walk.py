@@ -78,7 +78,7 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
 
 
 def _selections(job: CopyJob) -> Iterator[Selection]:
-    rows = BucketReplicationConfig.objects.filter(region__name=job.region, is_enabled=True)
+    rows = BucketReplicationConfig.in_effect.filter(region__name=job.region, is_enabled=True)
     ranked = by_rank(rule.to_rule() for rule in rows.select_related("region"))
     remote = local_versions.remote_writers()
     for name in sorted({rule.bucket for rule in ranked}):

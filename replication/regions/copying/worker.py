@@ -74,7 +74,7 @@ def is_ours(name: str, last: str = "") -> bool:
 
 def begin_shared_rules() -> None:
     """Copy the objects of rules that were saved in another region, which copies only its own."""
-    rules = BucketReplicationConfig.objects.filter(is_enabled=True, is_paused=False)
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, is_paused=False)
     rules = rules.exclude(saved_in__in=["", settings.RS3GW_REGION]).select_related("region")
     for rule in rules:
         since = clock.from_ms(rule.selects_since_ms)
@@ -91,7 +91,7 @@ def begin_comparisons() -> None:
     interval_seconds = settings.RS3GW_COMPARE_INTERVAL_SECONDS
     if not interval_seconds:
         return
-    rules = BucketReplicationConfig.objects.filter(is_enabled=True, region__is_enabled=True)
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, region__is_enabled=True)
     # Leave out regions that another job copies to: they still lack what it has not sent.
     copying = CopyJob.objects.filter(state=JobState.RUNNING).exclude(kind=CopyKind.LEAVE)
     busy = copying.values_list("region", flat=True)
@@ -185,7 +185,7 @@ def require_rule(order: Order) -> None:
         raise ControlError("Name the remote region.")
     if order.kind == CopyKind.BACKFILL and not order.rule:
         raise ControlError("Name the rule whose objects are copied.")
-    rules = BucketReplicationConfig.objects.filter(region__name=order.region, is_enabled=True)
+    rules = BucketReplicationConfig.in_effect.filter(region__name=order.region, is_enabled=True)
     if order.bucket and not rules.filter(bucket=order.bucket).exists():
         raise ControlError(
             f"No enabled rule sends {order.bucket} to {order.region}. Add a rule first: "

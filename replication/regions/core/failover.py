@@ -65,6 +65,12 @@ class Decision:
     def main_now(self) -> str:
         return self.main if self.phase in (Phase.SWITCHED, Phase.DONE) else self.former
 
+    @property
+    def mixes_drill_and_bucket(self) -> bool:
+        """Whether it connects a drill's bucket with another one, which no drill does."""
+        names = {self.bucket, self.other_bucket}
+        return len(names) > 1 and any(name.startswith(DRILL_PREFIX) for name in names)
+
     def holds(self, region: str) -> bool:
         """Return whether a region must refuse writes."""
         hands_over = self.phase in (Phase.HOLDING, Phase.DRAINED) and self.main != region
@@ -77,6 +83,7 @@ class BucketReport:
 
     Attributes:
         is_sending: Whether an enabled rule copies it to the other region.
+        is_deleted: Whether the bucket that was copied no longer exists.
         is_held: Whether every node holds its writes.
         waiting: Changes that the other region has not confirmed.
         arriving: Changes of the other region that some running nodes here still lack.
@@ -91,6 +98,7 @@ class BucketReport:
     other_bucket: str
     owner: str = ""
     is_sending: bool = False
+    is_deleted: bool = False
     is_held: bool = False
     waiting: int = 0
     waiting_bytes: int = 0
@@ -113,6 +121,11 @@ class BucketReport:
     encryption: bool = False
     read_through: bool = False
     rpo_seconds: int = 0
+
+    @property
+    def has_no_bucket(self) -> bool:
+        """Whether the bucket is gone; an earlier release tells that by naming no owner."""
+        return self.is_deleted or bool(self.unfit and not self.owner)
 
     @property
     def undelivered(self) -> str:

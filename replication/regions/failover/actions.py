@@ -64,10 +64,12 @@ def promote(
         )
         for row in rows
     ]
+    if any(one.mixes_drill_and_bucket for one in promoted):
+        raise ControlError(f"Only drills can fail over buckets that begin with {DRILL_PREFIX}.")
     names = {row.bucket for row in rows}
     with transaction.atomic():
         for theirs in plan.last_report(region)[1]:
-            if theirs.other_bucket in names:
+            if theirs.other_bucket in names and not theirs.has_no_bucket:
                 decisions.prepare_reverse_rule(region, theirs, author)
         decisions.record(region, promoted)
     if current.is_reachable:
@@ -76,7 +78,10 @@ def promote(
 
 
 def check(current: FailoverPlan, buckets: Sequence[str], *, force: bool) -> list[FailoverBucket]:
-    """Return the buckets that a fail-over moves; raise `ControlError` if it cannot begin."""
+    """Return the buckets that a fail-over moves; raise `ControlError` if it cannot begin.
+
+    A bucket that was deleted or has another owner is left out, and the plan names it.
+    """
     here, region = settings.RS3GW_REGION, current.other_region
     if not current.is_reachable and not force:
         raise ControlError(
@@ -86,12 +91,17 @@ def check(current: FailoverPlan, buckets: Sequence[str], *, force: bool) -> list
         raise ControlError(f"No rule copies {min(unknown)} between {here} and {region}.")
     if not current.buckets:
         raise ControlError(f"This node knows no bucket that is copied between {here} and {region}.")
-    for row in current.buckets:
+    common = [row for row in current.buckets if not row.is_left_out]
+    if not common:
+        raise ControlError(
+            f"{current.buckets[0].bucket} cannot fail over. {current.buckets[0].unfit}"
+        )
+    for row in common:
         if row.unfit:
             raise ControlError(
                 f"{row.bucket} cannot fail over. {row.unfit} Name the other buckets to move them."
             )
-    rows = list(current.buckets) if force else current.movable
+    rows = common if force else current.movable
     if current.is_under_way and not force:
         raise ControlError("A fail-over is in progress. Wait for it, or cancel it.")
     if not rows:

@@ -26,6 +26,7 @@ serializer_of(
     unsent_changes="Changes of this region that the other one lacks.",
     conflicts="Concurrent writes of a key since the last fail-over.",
     unfit="Why the bucket cannot fail over.",
+    is_left_out="Whether it was deleted or has another owner; the others fail over without it.",
     blocker="Why only a forced fail-over is possible now.",
 )
 PlanSerializer = serializer_of(plan.FailoverPlan)

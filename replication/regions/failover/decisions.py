@@ -12,7 +12,7 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from replication.core.rules import OPTION_NAMES, Left
-from replication.log import registers, write_holds
+from replication.log import bucket_owners, registers, write_holds
 from replication.log.register_writes import delete_register, put_register
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions import pairing_keys, region_writes
@@ -36,11 +36,15 @@ def _outranks(current: registers.Value, new: registers.Value) -> bool:
 
 
 def by_region() -> dict[str, dict[str, Decision]]:
-    """Return all decisions, by the other region and the bucket's name here."""
+    """Return all decisions, by the other region and the bucket's name here.
+
+    A decision about a deleted bucket does not count while another account has its name.
+    """
     decisions: dict[str, dict[str, Decision]] = {}
     for name, value in registers.read_all([SCOPE]).items():
         region, _, bucket = name.partition("/")
-        decisions.setdefault(region, {})[bucket] = parse(Decision, value)
+        if not bucket_owners.is_register_of_former_owner(SCOPE, name, bucket):
+            decisions.setdefault(region, {})[bucket] = parse(Decision, value)
     return decisions
 
 
@@ -49,8 +53,11 @@ def made_with(region: str) -> dict[str, Decision]:
 
 
 def find(region: str, bucket: str) -> Decision | None:
-    value = registers.read(SCOPE, f"{region}/{bucket}")
-    return parse(Decision, value) if value else None
+    name = f"{region}/{bucket}"
+    value = registers.read(SCOPE, name)
+    if not value or bucket_owners.is_register_of_former_owner(SCOPE, name, bucket):
+        return None
+    return parse(Decision, value)
 
 
 def rules_to(region: str) -> QuerySet[BucketReplicationConfig]:
@@ -65,6 +72,9 @@ def record(region: str, decisions: Iterable[Decision]) -> None:
             if one.bucket in known and one.rank <= known[one.bucket].rank:
                 continue
             name = f"{region}/{one.bucket}"
+            if one.bucket not in known and registers.read(SCOPE, name):
+                # The decision about another account's bucket must not outrank this one.
+                delete_register(scope=SCOPE, name=name, author=AUTHOR)
             put_register(scope=SCOPE, name=name, value=asdict(one), author=one.author)
             _carry_out(region, one)
 

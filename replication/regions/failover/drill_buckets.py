@@ -46,9 +46,16 @@ def answer(region: str, name: str, action: str) -> dict[str, Any]:
     raise ValueError("a drill has no such step")
 
 
+def _get(name: str) -> Bucket:
+    bucket = selectors.get_bucket(name)
+    if bucket.owner != OWNER:
+        raise ControlError(f"{name} belongs to an account, not to a drill. Run the drill again.")
+    return bucket
+
+
 def write(name: str) -> dict[str, str]:
     """Write a new object; return its key and SHA-256, or nothing if writes are held."""
-    bucket, key = selectors.get_bucket(name), secrets.token_hex(8)
+    bucket, key = _get(name), secrets.token_hex(8)
     # Test both kinds of bodies: those inside their events, and those that are sent separately.
     data = secrets.token_bytes(secrets.choice([64, settings.RS3GW_INLINE_BODY_MAX_BYTES + 64]))
     try:
@@ -63,7 +70,7 @@ def write(name: str) -> dict[str, str]:
 def read(name: str) -> dict[str, str]:
     """Read every object, and return the SHA-256 of its bytes by key."""
     digests = {}
-    for entry in listing.all_versions(selectors.get_bucket(name)):
+    for entry in listing.all_versions(_get(name)):
         digest = hashlib.sha256()
         for chunk in bodies.open_body(entry):
             digest.update(chunk)

@@ -8,7 +8,8 @@ from typing import Any
 from django.conf import settings
 
 from cluster.errors import PeerError, PeerRefused
-from replication.log import links, transport
+from replication.log import bucket_owners, links, transport
+from replication.log.core.bucket_owners import BucketStatus
 from replication.log.errors import ControlError
 from replication.models import ReplicationRegion, SiteReport
 from replication.regions import pairing_keys, routing
@@ -113,7 +114,7 @@ def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
         if is_ahead or decision.hold_seconds > HOLD_SECONDS_MAX:
             raise ValueError("a decision is too far in the future; check the clocks")
         former = known.get(decision.bucket)
-        if decision.rank > former.rank if former else is_common(region, decision.bucket):
+        if decision.rank > former.rank if former else _may_decide(region, decision):
             newer.append(decision)
     if not newer:
         return
@@ -124,11 +125,49 @@ def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
         audit.record(audit.Action(who=who, via="api", action=f"POST {PATH}", changes=changes))
 
 
+def _may_decide(region: str, decision: Decision) -> bool:
+    """Return whether a region's first decision about a bucket counts here.
+
+    The bucket must be copied between the two regions, and have the same owner in both.
+    """
+    name = decision.bucket
+    owner = bucket_owners.last_owner_at(name, decision.at_ms)
+    is_former = bucket_owners.status_of(name, owner) is BucketStatus.OTHER_OWNER
+    if is_former or decision.mixes_drill_and_bucket:
+        return False
+    owner_there = _reported_owner(region, decision)
+    if owner_there not in ("", owner):
+        return False
+    rules = decisions.rules_to(region).filter(bucket=name)
+    if decision.other_bucket in {rule.destination_bucket or name for rule in rules}:
+        return True
+    buckets = Bucket.objects.filter(name=name, delete_hlc=None)
+    if buckets.filter(region=region).exists():
+        return True
+    # The bucket was here before. It may only have been opened to an account of that region.
+    has_same_accounts = ReplicationRegion.objects.filter(name=region, has_same_accounts=True)
+    return bool(owner_there) and has_same_accounts.exists() and _has_objects_of(region, name)
+
+
+def _reported_owner(region: str, decision: Decision) -> str:
+    """Return the owner of a decision's bucket in the other region; "" if it has reported none."""
+    reported = SiteReport.objects.filter(region=region).values_list("buckets", flat=True).first()
+    for report in reported or ():
+        if (report["bucket"], report["other_bucket"]) == (decision.other_bucket, decision.bucket):
+            return str(report["owner"])
+    return ""
+
+
+def _has_objects_of(region: str, bucket: str) -> bool:
+    buckets = Bucket.objects.filter(name=bucket, delete_hlc=None)
+    return ObjectVersion.objects.filter(bucket__in=buckets, origin_region=region).exists()
+
+
 def is_common(region: str, bucket: str) -> bool:
-    """Return whether a bucket is copied to or from a region; it may decide about no other."""
+    """Return whether a bucket is copied to or from a region."""
     buckets = Bucket.objects.filter(name=bucket, delete_hlc=None)
     return (
         decisions.rules_to(region).filter(bucket=bucket).exists()
         or buckets.filter(region=region).exists()
-        or ObjectVersion.objects.filter(bucket__in=buckets, origin_region=region).exists()
+        or _has_objects_of(region, bucket)
     )

@@ -2,7 +2,7 @@
 
 import math
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -16,7 +16,7 @@ from replication.regions.failover import decisions, exchange, reports
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.storage import selectors
-from rs3gw.storage.models import ConflictRecord
+from rs3gw.storage.models import Bucket, ConflictRecord
 
 FRESH_SECONDS = 30.0
 _STEPS = {
@@ -68,6 +68,7 @@ class FailoverBucket:
     conflicts: int
     status: str
     unfit: str
+    is_left_out: bool
     blocker: str
     notes: Sequence[str]
     differences: Sequence[CopyDifferences]
@@ -125,27 +126,25 @@ def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> Fail
     last, reported = last_report(region)
     age_seconds = max(0.0, clock.now() - last.heard_at.timestamp()) if last.heard_at else 0.0
     is_reachable = bool(last.heard_at) and not last.error and age_seconds < FRESH_SECONDS
-    ours, theirs = reports.of_region(region), {one.other_bucket: one for one in reported}
-    sources = Counter(one.other_bucket for one in reported)
-    targets = Counter(one.other_bucket for one in ours.values())
-    rows = []
-    for name in sorted({*ours, *theirs}):
+    rows, theirs = [], {}
+    for here, there in _pairs(reports.of_region(region), reported):
+        name = here.bucket
         if name not in buckets if buckets else name.startswith(DRILL_PREFIX):
             continue
-        here = ours.get(name) or BucketReport(bucket=name, other_bucket=theirs[name].bucket)
-        there = theirs.get(name) or BucketReport(bucket=here.other_bucket, other_bucket=name)
-        if sources[name] > 1 or targets[there.bucket] > 1 or here.other_bucket != there.bucket:
-            here = replace(here, unfit="Rules connect this bucket with more than one other bucket.")
+        theirs[name] = there
         row = _row(region, here, there, 0.0 if is_reachable else age_seconds)
-        if here.is_sending or there.is_sending or row.main_site or row.is_held:
+        is_copied = any(one.is_sending or one.is_deleted for one in (here, there))
+        if is_copied or row.main_site or row.is_held:
             rows.append(row)
     notes = []
+    if left_out := [row.bucket for row in rows if row.is_left_out]:
+        notes.append(f"A fail-over leaves out: {', '.join(left_out)}.")
     if Share.USERS not in pairing_keys.agreed(region):
         notes.append("The regions do not share users: applications need access keys in both.")
     loss = f"This node has no report from {region}, so it cannot tell what would be lost."
     if last.heard_at:
         loss = _loss(region, rows, None if is_reachable else age_seconds)
-    shown = [theirs[row.bucket] for row in rows if row.bucket in theirs]
+    shown = [theirs[row.bucket] for row in rows]
     if not is_reachable and any(one.is_copying or one.blocker for one in shown):
         loss += (
             " That report may be incomplete, and older objects may be missing too: see each bucket."
@@ -161,17 +160,39 @@ def make(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> Fail
     )
 
 
+def _pairs(
+    ours: Mapping[str, BucketReport], reported: Sequence[BucketReport]
+) -> Iterator[tuple[BucketReport, BucketReport]]:
+    """Yield both regions' reports of each bucket, by its name here."""
+    # Another bucket may be copied to where a deleted one was; its report counts then.
+    theirs = {one.other_bucket: one for one in sorted(reported, key=lambda r: not r.has_no_bucket)}
+    sources = Counter(one.other_bucket for one in reported if not one.has_no_bucket)
+    targets = Counter(one.other_bucket for one in ours.values() if not one.has_no_bucket)
+    for name in sorted({*ours, *theirs}):
+        here = ours.get(name) or BucketReport(bucket=name, other_bucket=theirs[name].bucket)
+        there = theirs.get(name)
+        if there is None or (there.has_no_bucket and here.other_bucket != there.bucket):
+            there = BucketReport(bucket=here.other_bucket, other_bucket=name)
+        if here.is_deleted and there.is_sending and selectors.find_bucket(name):
+            # The new owner's bucket is a copy of one there.
+            here = BucketReport(bucket=name, other_bucket=there.bucket)
+        is_ambiguous = sources[name] > 1 or targets[there.bucket] > 1
+        if not here.is_deleted and (is_ambiguous or here.other_bucket != there.bucket):
+            here = replace(here, unfit="Rules connect this bucket with more than one other bucket.")
+        yield here, there
+
+
 def _row(
     region: str, here: BucketReport, there: BucketReport, report_age_seconds: float
 ) -> FailoverBucket:
     local, name = settings.RS3GW_REGION, here.bucket
     bucket, decision = selectors.find_bucket(name), decisions.find(region, name)
     unfit = here.unfit or there.unfit
-    if bucket is None:
-        unfit = f"{local} has no bucket {name}."
-    elif there.owner not in ("", bucket.owner):
-        unfit = f"The bucket has a different owner in {region}, so it is not a copy."
-    elif not decision and not exchange.is_common(region, name):
+    why_left_out = _why_left_out(region, bucket, here, there)
+    is_complete = there.is_sending and not (there.waiting or there.is_copying or there.blocker)
+    if bucket is None or why_left_out:
+        unfit = why_left_out
+    elif not (decision or is_complete or exchange.is_common(region, name)):
         unfit = f"No data for this bucket has arrived from {region} yet."
     elif bucket.writes_held_for not in ("", region):
         unfit = f"Its main site is {bucket.writes_held_for}."
@@ -197,6 +218,7 @@ def _row(
         conflicts=conflicts,
         status=status_of(decision, region),
         unfit=unfit,
+        is_left_out=bool(why_left_out),
         blocker=there.blocker,
         notes=notes,
         differences=[
@@ -213,6 +235,19 @@ def _row(
         ],
         decision=decision,
     )
+
+
+def _why_left_out(
+    region: str, bucket: Bucket | None, here: BucketReport, there: BucketReport
+) -> str:
+    """Return why the regions no longer have a bucket in common; "" if they have."""
+    if bucket is None:
+        return f"{settings.RS3GW_REGION} has no bucket {here.bucket}."
+    if here.is_deleted or there.has_no_bucket:
+        return here.unfit if here.is_deleted else there.unfit
+    if there.owner not in ("", bucket.owner):
+        return f"The bucket has a different owner in {region}, so it is not a copy."
+    return ""
 
 
 def _loss(region: str, rows: Sequence[FailoverBucket], report_age_seconds: float | None) -> str:

@@ -18,10 +18,11 @@ from replication.core.filters import ReplicationFilter
 from replication.core.jobs import Order
 from replication.core.rules import Rule
 from replication.jobs import controls
-from replication.log import bucket_writes, rule_backlog, selectors, write_holds
+from replication.log import bucket_writes, job_owners, rule_backlog, selectors, write_holds
 from replication.log.rule_backlog import Unsent
 from replication.models import (
     OPEN_STATES,
+    BucketReplicationConfig,
     CopyJob,
     CopyKind,
     Delivery,
@@ -167,13 +168,29 @@ def of_region(region: str) -> dict[str, BucketReport]:
             blocker=max(part.blocker for part in parts),
         )
         reports[local.bucket] = _with_jobs(_with_rules(total, region), region)
-    return reports
+    return dict(_of_former_owners(region)) | reports
+
+
+def _of_former_owners(region: str) -> Iterator[tuple[str, BucketReport]]:
+    """Yield reports of the copied buckets whose names have passed to other accounts."""
+    rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
+    for rule in rules.exclude(pk__in=decisions.rules_to(region)):
+        report = BucketReport(
+            bucket=rule.bucket, other_bucket=rule.destination_bucket or rule.bucket
+        )
+        yield rule.bucket, _as_deleted(report)
+
+
+def _as_deleted(report: BucketReport) -> BucketReport:
+    """Return the report of a bucket that is gone; it must not hold up an earlier release either."""
+    unfit = f"The bucket {report.bucket} was deleted in {settings.RS3GW_REGION}."
+    return replace(report, is_deleted=True, is_sending=False, unfit=unfit, blocker="")
 
 
 def _with_rules(report: BucketReport, region: str) -> BucketReport:
     local, bucket = settings.RS3GW_REGION, storage.find_bucket(report.bucket)
     if bucket is None:
-        return replace(report, unfit=f"{local} has no bucket {report.bucket}.")
+        return replace(_as_deleted(report), unfit=f"{local} has no bucket {report.bucket}.")
     enabled = [rule for rule in selectors.rules_of(bucket.name) if rule.is_enabled]
     rules = [rule for rule in enabled if rule.region == region]
     notes = list(_notes(rules, enabled))
@@ -229,7 +246,7 @@ def _with_jobs(report: BucketReport, region: str) -> BucketReport:
         report, is_copying=report.is_sending and copies.filter(state__in=OPEN_STATES).exists()
     )
     job = jobs.filter(kind=CopyKind.RESYNC, bucket=report.bucket).first()
-    if job is None:
+    if job is None or job_owners.is_of_former_owner(job):
         return report
     return replace(
         report,

@@ -7,7 +7,8 @@ from datetime import datetime
 from django.db.models import Count, Max, Min
 
 from replication.core.failures import OF_ONE_BUCKET
-from replication.log import rule_backlog
+from replication.log import bucket_owners, rule_backlog
+from replication.log.core.bucket_owners import BucketStatus, status_of
 from replication.models import (
     BucketReplicationConfig,
     Delivery,
@@ -37,6 +38,7 @@ class RuleState:
     problem: str = ""
     problem_at: datetime | None = None
     refusal: str = ""
+    bucket_status: BucketStatus = BucketStatus.PRESENT
 
 
 def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
@@ -45,6 +47,7 @@ def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
     in_log = rule_backlog.of_rules(rules[0].bucket if len(rules) == 1 else "")
     deliveries, failing = _open_deliveries(), _failing_lanes()
     refused_buckets = {(row.region, row.bucket): row for row in RefusedBucket.objects.all()}
+    owners = bucket_owners.present_owners(rule.bucket for rule in rules)
     now = clock.utcnow()
     by_id = {}
     for rule in rules:
@@ -58,6 +61,7 @@ def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
         since = min(filter(None, (in_log[rule.name].since, oldest)), default=now)
         by_id[rule.pk] = replace(
             state,
+            bucket_status=status_of(rule.owner, owners.get(rule.bucket)),
             waiting=state.waiting + in_log[rule.name].changes,
             lag_seconds=max(0.0, (now - since).total_seconds()),
         )

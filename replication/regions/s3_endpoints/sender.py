@@ -12,6 +12,7 @@ from cluster.errors import PeerError, PeerUnreachable
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failures import Cause, reason_text
 from replication.core.rules import Rule, precedes
+from replication.log.bucket_owners import owner_of_incarnation
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.envelope import ItemResult
 from replication.log.errors import DestinationRefused, EventRefused
@@ -62,9 +63,11 @@ class S3Sender:
 
     def send(self, parcels: Sequence[Parcel]) -> tuple[int, list[ItemResult]]:
         """Synchronise every key that the events name."""
-        groups: dict[tuple[str, str], list[Parcel]] = {}
+        groups: dict[tuple[str, str | None, str], list[Parcel]] = {}
         for parcel in parcels:
-            groups.setdefault((parcel.event.bucket, parcel.event.key), []).append(parcel)
+            event = parcel.event
+            owner = owner_of_incarnation(event.bucket_incarnation)
+            groups.setdefault((event.bucket, owner, event.key), []).append(parcel)
         deadline = clock.monotonic() + TURN_SECONDS
 
         def is_over() -> bool:
@@ -140,10 +143,14 @@ def sender_to(region: ReplicationRegion, rules: Sequence[Rule]) -> S3Sender:
 
 
 def _bucket_of(event: ReplicationEvent) -> Bucket | None:
-    """Return the present bucket of that name, else the one that the event is about."""
-    return selectors.find_bucket(event.bucket) or selectors.find_incarnation(
-        event.bucket_incarnation
-    )
+    """Return the owner's present bucket of that name, else the one that the event is about."""
+    owner = owner_of_incarnation(event.bucket_incarnation)
+    present = selectors.find_bucket(event.bucket)
+    if present is not None and present.owner == owner:
+        return present
+    own = selectors.find_incarnation(event.bucket_incarnation)
+    # If the account was deleted, a new one of its name continues the same bucket.
+    return None if own == present else own
 
 
 def _update_of(group: Sequence[Parcel], source: Bucket, rule: Rule) -> KeyUpdate:

@@ -84,7 +84,7 @@ def recheck_due() -> int:
 
 
 def _recheck(region: ReplicationRegion, rows: Sequence[UnconfirmedKey]) -> int:
-    enabled = BucketReplicationConfig.objects.filter(region=region, is_enabled=True)
+    enabled = BucketReplicationConfig.in_effect.filter(region=region, is_enabled=True)
     rules = by_rank(rule.to_rule() for rule in enabled.select_related("region"))
     if not rules:
         UnconfirmedKey.objects.filter(region=region.name).delete()

@@ -2,10 +2,12 @@
 
 A new offer is sent at once, and all offers come with the report of links every minute. An offer
 grants nothing: the source checks its rules at each read.
+
+An offer lists each bucket as `NAME`, and as `NAME/OWNER`, which earlier releases leave out.
 """
 
 import json
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from http import HTTPStatus
 
 from django.db.models import F
@@ -26,6 +28,7 @@ from rs3gw.storage.models import Bucket
 
 PATH = "/_cluster/read/offer"
 MEMBER_PATH = "/_cluster/read/offered"
+ENTRY_CHARS_MAX = 160
 
 
 def made_to(region: str) -> list[str]:
@@ -33,7 +36,13 @@ def made_to(region: str) -> list[str]:
     rules = BucketReplicationConfig.in_effect.filter(
         region__name=region, is_enabled=True, read_through=True
     )
-    return sorted({rule.destination_bucket or rule.bucket for rule in rules})
+    rows = rules.select_related("region")
+    return sorted({entry for row in rows for entry in _entries(row.to_rule())})
+
+
+def _entries(rule: Rule) -> list[str]:
+    name = rule.target_bucket
+    return [name, f"{name}/{rule.owner}"] if rule.owner else [name]
 
 
 def send(rule: Rule) -> None:
@@ -41,7 +50,7 @@ def send(rule: Rule) -> None:
     older = cluster_selectors.nodes_without("read-through")
     try:
         region_requests.ask(
-            rule.region, PATH, {"buckets": [*made_to(rule.region), rule.target_bucket]}
+            rule.region, PATH, {"buckets": [*made_to(rule.region), *_entries(rule)]}
         )
     except PeerError as error:
         if isinstance(error, PeerRefused) and error.status == HTTPStatus.NOT_FOUND:
@@ -52,21 +61,36 @@ def send(rule: Rule) -> None:
         )
 
 
-def sources_of(bucket_name: str) -> tuple[str, ...]:
+def sources_of(bucket_name: str, owner: str) -> tuple[str, ...]:
     """Return the regions that a bucket here may read from, by priority."""
     regions = ReplicationRegion.objects.values_list("name", "read_through_buckets")
-    return tuple(region for region, buckets in regions if bucket_name in (buckets or ()))
+    return tuple(region for region, offer in regions if _includes(offer or (), bucket_name, owner))
+
+
+def _includes(offer: Collection[str], name: str, owner: str) -> bool:
+    names_owner = any(entry.startswith(f"{name}/") for entry in offer)
+    return (f"{name}/{owner}" if names_owner else name) in offer
+
+
+def _is_valid(entry: object) -> bool:
+    is_short = isinstance(entry, str) and len(entry) <= ENTRY_CHARS_MAX
+    return is_short and not check_bucket_name(_name_in(str(entry)))
+
+
+def _name_in(entry: str) -> str:
+    return entry.partition("/")[0]
 
 
 def save(region: str, buckets: Iterable[str]) -> None:
     row = ReplicationRegion.objects.filter(name=region)
-    names = {name for name in buckets if not check_bucket_name(name)}
+    names = set(filter(_is_valid, buckets))
     changed = names ^ set(row.values_list("read_through_buckets", flat=True).first() or ())
 
     def write() -> None:
         row.update(read_through_buckets=sorted(names))
         # S3 requests cache the sources with the settings of their bucket.
-        Bucket.objects.filter(name__in=changed).update(settings_revision=F("settings_revision") + 1)
+        offered = Bucket.objects.filter(name__in=set(map(_name_in, changed)))
+        offered.update(settings_revision=F("settings_revision") + 1)
 
     if changed:
         commit.run(write)

@@ -2,9 +2,10 @@
 
 import json
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import chain
+from typing import Any
 
 from prometheus_client import Counter
 
@@ -14,6 +15,8 @@ from replication.log import entries
 from replication.log.errors import ReadRefused
 from replication.log.selectors import applied
 from replication.regions import pairing_keys
+from replication.regions.gate import buckets, rights
+from replication.regions.gate.core.admission import Refused, Source
 from replication.regions.secrets_between_regions import from_region
 from replication.regions.serving import region_requests
 from replication.regions.serving.source import PIECE_BYTES
@@ -64,15 +67,31 @@ def find(
 def _pending_entry(region: str, bucket: Bucket, answer: bytes) -> Entry | None:
     """Return the version in an answer, if replication has yet to bring it to this bucket."""
     reply = json.loads(answer)
-    event = ReplicationEvent.from_wire(reply["event"])
-    # A bucket of the same name may belong to another account.
-    if selectors.find_incarnation(event.bucket_incarnation) != bucket:
+    event = _admitted(region, bucket, reply)
+    if event is None:
         return None
     # What has arrived and is gone was deleted here, even if its tombstone is forgotten.
     arrived = applied().get(event.actor)
     if arrived is not None and arrived.contains(event.seq) and not reply["is_being_copied"]:
         return None
     return entries.event_entry(from_region(event, pairing_keys.accepted_secrets(region)), bucket)
+
+
+def _admitted(region: str, bucket: Bucket, reply: Mapping[str, Any]) -> ReplicationEvent | None:
+    """Return the event of an answer as it would arrive; None unless it is of the bucket's owner."""
+    event = ReplicationEvent.from_wire(reply["event"])
+    record = reply.get("bucket")
+    if record is None:
+        # An earlier release does not name the owner, so only a copy of its bucket is served.
+        if selectors.find_incarnation(event.bucket_incarnation) != bucket:
+            return None
+        record = {"owner": bucket.owner, "region": bucket.region}
+    source = Source.from_record(event.bucket_incarnation, {**record, "name": bucket.name})
+    decision = buckets.admit(region, source)
+    if source.account != bucket.owner or isinstance(decision, Refused) or decision.bucket != bucket:
+        return None
+    checked = rights.check(event, decision)
+    return checked if isinstance(checked, ReplicationEvent) else None
 
 
 def _is_deleted_here(entry: Entry, *, is_current: bool) -> bool:

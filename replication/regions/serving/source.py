@@ -42,7 +42,15 @@ def entry(region: str, question: Question) -> bytes:
         return b""
     rule, _, event = max(offered, key=lambda one: one[1].hlc)
     event = for_region(event, pairing_keys.signing_secret(region))
-    return json.dumps({"event": event.to_wire(), "is_being_copied": is_being_copied(rule)}).encode()
+    bucket = selectors.find_bucket(rule.bucket)
+    if bucket is None:
+        return b""
+    reply = {
+        "event": event.to_wire(),
+        "bucket": {"owner": bucket.owner, "region": bucket.region},
+        "is_being_copied": is_being_copied(rule),
+    }
+    return json.dumps(reply).encode()
 
 
 @answering

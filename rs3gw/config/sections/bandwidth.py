@@ -8,10 +8,12 @@ from django.forms import model_to_dict
 from replication.core.schedule import check_rate, parse_schedule
 from replication.log import bandwidth
 from replication.log.api.bandwidth import NewLimitSerializer
+from replication.log.bucket_owners import is_limit_of_former_owner
 from replication.models import BandwidthLimit, LimitScope
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, rest_defaults
+from rs3gw.storage.selectors import find_bucket
 
 _SCOPES = (LimitScope.NODE, LimitScope.REGION, LimitScope.BUCKET)
 _DEFAULTS = rest_defaults(NewLimitSerializer, without=("scope", "name")) | {"schedule": []}
@@ -36,6 +38,14 @@ def _read() -> dict[str, Fields]:
     }
 
 
+def _lost() -> set[str]:
+    return {
+        f"{limit.scope}/{limit.name}"
+        for limit in BandwidthLimit.objects.filter(scope=LimitScope.BUCKET)
+        if find_bucket(limit.name) is None or is_limit_of_former_owner(limit)
+    }
+
+
 def _save(change: Change, author: str) -> None:
     scope, _, limited = change.name.partition("/")
     bandwidth.save_limit(scope=scope, name=limited, **change.after, author=author)
@@ -53,4 +63,5 @@ BANDWIDTH = Section(
     read=_read,
     save=_save,
     remove=_remove,
+    lost=_lost,
 )

@@ -81,5 +81,6 @@ RULES = Section(
     read=_read,
     save=_save,
     remove=lambda name, author: region_writes.delete_rule(rule=_ROWS.get(name=name), author=author),
+    lost=lambda: {row.name for row in _ROWS.all() if region_writes.bucket_status(row).is_lost},
     homes=lambda: dict(_ROWS.exclude(home="").values_list("name", "home")),
 )

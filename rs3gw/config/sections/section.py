@@ -28,6 +28,8 @@ class Section:
         save: Takes a change and its author, and creates or changes the object.
         remove: Takes the name of an object and the author.
         homes: Returns the objects that a paired region owns, each with the name of that region.
+        lost: Returns the names of objects whose bucket was deleted. An export leaves them out:
+            elsewhere they would apply to any bucket of that name.
         needs_secret: Returns whether a new object must name a secret, if its kind has one.
     """
 
@@ -37,6 +39,7 @@ class Section:
     save: Callable[[Change, str], object]
     remove: Callable[[str, str], object]
     homes: Callable[[], Mapping[str, str]] = dict
+    lost: Callable[[], Collection[str]] = tuple
     needs_secret: Callable[[Fields], bool] = lambda fields: True
 
 

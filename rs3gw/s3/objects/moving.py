@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from replication.jobs.turns import Turn
-from replication.log import bodies, consistency, object_writes
+from replication.log import bodies, bucket_owners, consistency, object_writes
 from replication.log.errors import ControlError
 from replication.models import CopyJob, CopyKind
 from replication.repair import read_repair
@@ -31,6 +31,7 @@ def start_move(selection: Selection, target: Bucket, to_prefix: str, *, author: 
     """Start to give the objects keys in which `to_prefix` replaces the selection's prefix."""
     check_move(selection, target, to_prefix)
     options = {"names": list(selection.names), "to_bucket": target.name, "to_prefix": to_prefix}
+    options["to_owner"] = target.owner
     return jobs.start(CopyKind.MOVE, selection.bucket, selection.prefix, options, author)
 
 
@@ -43,6 +44,10 @@ def start_delete(selection: Selection, *, author: str) -> CopyJob:
 def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     job = turn.job
     target = selectors.get_bucket(job.options["to_bucket"])
+    started_ms, account = round(job.started_at.timestamp() * 1000), job.options.get("to_owner", "")
+    if bucket_owners.owner_at(target.name, started_ms, account) != target.owner:
+        turn.finish(f"{target.name} was deleted, and another account has its name now.")
+        return
     for entry in _remaining(job, bucket):
         key = job.options["to_prefix"] + entry.key[len(job.key) :]
         try:

@@ -71,6 +71,15 @@ def test_another_bucket_encrypts_and_keeps_its_quota(api, s3):
     assert s3.head_object(Bucket="safe", Key="1")["ServerSideEncryption"] == "AES256"
 
 
+def test_a_move_ends_when_another_account_has_the_name_of_its_destination(api, s3):
+    safe, before = bucket_writes.create_bucket(name="safe"), contents(s3)
+    start(api, "move", prefix="a/", to_prefix="", to_bucket="safe")
+    bucket_writes.delete_bucket(bucket=safe)
+    bucket_writes.create_bucket(name="safe", owner="bob")
+    assert "another account has its name" in finish().last_error
+    assert contents(s3) == before
+
+
 def test_orders_that_make_no_sense_are_refused(api, s3):
     assert start(api, "move", prefix="a/", to_prefix="a/in/").status_code == 400
     assert start(api, "move", to_prefix="", to_bucket="missing").status_code == 404

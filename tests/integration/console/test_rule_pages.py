@@ -58,7 +58,7 @@ def test_the_list_tells_how_rules_fare_and_pauses_them(
         region_writes.save_rule(
             name=f"more-{number}", bucket="photos", region=rule.region, is_paused=number > 3
         )
-    with django_assert_max_num_queries(20):
+    with django_assert_max_num_queries(22):
         page = console.get(url_of("changelist")).content.decode()
     assert "The key starts with “logs/”" in page
     assert "Copying, " in page

@@ -46,10 +46,10 @@ def test_a_missed_offer_comes_with_the_report_of_links(bucket, region, monkeypat
     peer = SimpleNamespace(request=lambda *_, **__: SimpleNamespace(body=json.dumps(report)))
     monkeypatch.setattr(transport, "reachable_client", lambda _: peer)
     topology.ask_links()
-    assert allowed_buckets.sources_of("photos") == ("eu-west-1",)
+    assert allowed_buckets.sources_of("photos", "root") == ("eu-west-1",)
     del report["read_through"]
     topology.ask_links()
-    assert allowed_buckets.sources_of("photos") == ()
+    assert allowed_buckets.sources_of("photos", "root") == ()
 
 
 def test_neither_a_forgotten_delete_nor_a_namesake_bucket_is_read_through(

@@ -269,6 +269,57 @@ def test_what_cannot_be_done_is_refused(sites, west, monkeypatch):
         sites.promote(WEST)
 
 
+def copy_and_delete(sites, west, name, *, next_owner=""):
+    """Copy an empty bucket to the west and delete it in the east."""
+    bucket = bucket_writes.create_bucket(name=name)
+    region_writes.save_rule(name=name, bucket=name, region=west)
+    sites.work(EAST)
+    bucket_writes.delete_bucket(bucket=bucket)
+    if next_owner:
+        bucket_writes.create_bucket(name=name, owner=next_owner)
+    sites.work(EAST)
+    sites.work(WEST)
+
+
+@pytest.mark.parametrize("force", [True, False])
+def test_deleted_buckets_are_named_and_the_others_fail_over(sites, west, force):
+    copy_and_delete(sites, west, "deleted")
+    copy_and_delete(sites, west, "taken", next_owner="bob")
+    sites.regions.is_down = force
+    sites.promote(WEST, force=force)
+    sites.regions.is_down = False
+    sites.settle()
+    assert sites.writable() == [WEST]
+    assert put(selectors.get_bucket("taken"), "still-writable")
+    with sites.at(WEST):
+        assert plan.make(EAST).notes[0] == "A fail-over leaves out: deleted, taken."
+        assert set(decisions.made_with(EAST)) == {"copies"}
+        with pytest.raises(ControlError, match="deleted cannot fail over"):
+            actions.promote(EAST, buckets=["deleted"], force=True, author="admin")
+
+
+def test_a_hold_returns_with_its_owners_bucket_and_spares_another_owners(sites, west):
+    bucket = bucket_writes.create_bucket(name="empty", owner="alice")
+    region_writes.save_rule(name="empty", bucket="empty", region=west)
+    sites.work(EAST)
+    sites.promote(WEST, buckets=["empty"], force=True)
+    assert selectors.get_bucket("empty").writes_held_for == WEST
+    for owner, held_for in (("bob", ""), ("alice", WEST)):
+        bucket_writes.delete_bucket(bucket=bucket)
+        bucket = bucket_writes.create_bucket(name="empty", owner=owner)
+        sites.work(EAST, delivers=False)
+        sites.work(WEST, delivers=False)
+        assert selectors.get_bucket("empty").writes_held_for == held_for
+
+
+@pytest.mark.parametrize("name_there", ["unrelated", "rs3gw-drill-1"])
+def test_a_decision_that_pairs_a_bucket_with_another_than_its_copy_is_ignored(sites, name_there):
+    wrong = Decision(bucket=name_there, other_bucket="photos", main=WEST, at_ms=1, phase=Phase.DONE)
+    with sites.at(WEST):
+        exchange.ask(EAST, exchange.PATH, {"decisions": [asdict(wrong)]})
+    assert sites.writable() == [EAST, WEST]
+
+
 def test_a_region_has_a_say_only_about_common_buckets_and_only_by_agreement(sites):
     bucket_writes.create_bucket(name="private")
     valid = Decision(bucket="copies", other_bucket="photos", main=WEST, at_ms=1, phase=Phase.DONE)

@@ -8,7 +8,7 @@ from botocore.exceptions import ClientError
 from django.core.management import call_command
 
 from replication.jobs import controls, turns
-from replication.log import bodies
+from replication.log import bodies, bucket_writes
 from replication.log.errors import ControlError, KeyClaimed
 from replication.models import ReplicationRegion
 from replication.regions import region_writes
@@ -225,3 +225,24 @@ def test_imports_are_steered_by_rest_and_on_the_command_line(origin, admin_clien
     call_command("import_bucket", *words, stdout=said)
     assert '"bytes_per_second": 1048576' in said.getvalue()
     assert "another secret" not in said.getvalue()
+
+
+def test_an_import_serves_and_fills_only_the_buckets_of_its_owner(origin):
+    origin.put("private", b"of the first owner")
+    job = begin(origin)
+    for owner, is_served in (("root", True), ("bob", False)):
+        bucket_writes.delete_bucket(bucket=selectors.get_bucket("here"))
+        assert imports.advice_of(job).endswith("was deleted. Cancel the import.")
+        bucket = bucket_writes.create_bucket(name="here", owner=owner)
+        read_through.forget()
+        assert bool(read_through.seek(bucket, "private", is_stored=False)) == is_served
+    turns.work_on_all([job])
+    assert (job.state, selectors.is_bucket_empty(bucket)) == ("cancelled", True)
+    assert "another account has its name" in job.last_error
+
+
+def test_an_import_into_a_deleted_bucket_does_not_keep_its_source(origin):
+    begin(origin)
+    bucket_writes.delete_bucket(bucket=selectors.get_bucket("here"))
+    region_writes.delete_region(region=ReplicationRegion.objects.get(name="far"))
+    assert not ReplicationRegion.objects.exists()

@@ -187,3 +187,14 @@ def test_a_bucket_that_is_deleted_or_made_again_deletes_nothing_there(versioned)
     far.send()
     assert (far.head("a"), far.read("b")) == (None, b"x")
     assert far.waiting() == []
+
+
+def test_a_waiting_change_of_a_deleted_bucket_sends_nothing_of_the_next_owner(far):
+    far.send()
+    far.put("private")
+    object_writes.delete_objects(far.bucket, [object_writes.Delete("private")])
+    bucket_writes.delete_bucket(bucket=far.bucket)
+    far.bucket = bucket_writes.create_bucket(name=far.bucket.name, owner="bob")
+    far.put("private", b"of bob")
+    far.send()
+    assert (far.head("private"), far.waiting()) == (None, [])

@@ -1,0 +1,91 @@
+"""Everything that stores a bucket's name has a line in "When a bucket is deleted" in the manual.
+
+A name outlives its bucket, and another account may take it. If a test here fails, decide what
+happens to the new field or register then, test it, and add it here and to docs/buckets.md.
+"""
+
+import re
+from pathlib import Path
+
+from django.apps import apps
+
+from replication.log import registers
+
+MANUAL = Path(__file__).parents[3] / "docs" / "buckets.md"
+# Words in the first column of the manual's table, with the fields and register scopes that they
+# stand for.
+HOLDERS = {
+    "settings": ["bucket:"],
+    "replication rules": [
+        "BucketReplicationConfig.bucket",
+        "rule:",
+        "shared:",
+        "standby-rule:",
+        "UnconfirmedKey.bucket",
+        "RefusedBucket.bucket",
+        "refused-bucket:",
+    ],
+    "changes that wait": [
+        "ReplicationEventRecord.bucket",
+        "ReplicationEventRecord.bucket_incarnation",
+        "QuarantinedVersion.bucket",
+        "QuarantinedVersion.bucket_incarnation",
+    ],
+    "jobs": ["CopyJob.bucket", "CopyJob.cursor_bucket", "job:", "job-progress:"],
+    "bandwidth limit": ["BandwidthLimit.name", "bandwidth:"],
+    "main site": ["SiteReport.buckets", "main-site:", "write-hold:", "drill:"],
+    "held deletes": ["DeleteHold.bucket", "delete-hold:", "delete-decision:"],
+    "read-through": ["ReplicationRegion.read_through_buckets"],
+    "openings": ["BucketOpening.bucket", "opening:", "Refusal.bucket", "refusal:"],
+    "usage history": ["UsageDay.bucket", "Comparison.bucket"],
+    "policies of users": ["s3_user:", "s3_policy:", "access_key:"],
+}
+# These name a bucket of another region or endpoint, whose owner is decided there.
+ELSEWHERE = {
+    "BucketReplicationConfig.destination_bucket",
+    "RefusedBucket.destination_bucket",
+    "ClaimedBucket.bucket",
+    "claimed_bucket:",
+    "ForeignUpload.bucket",
+    "ReplicationGrant.buckets",
+    "replication_grant:",
+    "StorageClass.bucket",
+    "storage_class:",
+}
+SCOPES_WITHOUT_BUCKETS = {
+    "alert:",
+    "alert_channel:",
+    "alert_rule:",
+    "drill-schedule:",
+    "mail_server:",
+    "notification_target:",
+    "pairing:",
+    "partner:",
+    "person:",
+    "region:",
+    "s3_group:",
+    "session_end:",
+}
+LISTED = {name for names in HOLDERS.values() for name in names} | ELSEWHERE
+
+
+def test_every_field_with_a_bucket_name_is_listed():
+    fields = {
+        f"{model.__name__}.{field.name}"
+        for model in apps.get_models()
+        for field in model._meta.fields
+        if "bucket" in f"{field.name} {field.help_text if field.name == 'name' else ''}"
+        if field.get_internal_type() in ("CharField", "TextField", "JSONField", "UUIDField")
+    }
+    assert fields == {name for name in LISTED if "." in name}
+
+
+def test_every_register_scope_is_listed():
+    scopes = {f"{scope}:" for scope in registers.defined_scopes()}
+    assert scopes == {name for name in LISTED if ":" in name} | SCOPES_WITHOUT_BUCKETS
+
+
+def test_the_manual_has_a_line_for_each():
+    section = MANUAL.read_text().partition("## When a bucket is deleted")[2].partition("\n## ")[0]
+    first_column = " ".join(re.findall(r"^\|([^|]+)\|", section, flags=re.MULTILINE))
+    assert [words for words in HOLDERS if words not in first_column] == []
