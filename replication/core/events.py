@@ -62,6 +62,10 @@ _TEXTS = (
 # Keys of payloads: the event was made from the index, and what rules decided about the copy.
 COPIED = "copied"
 PLACED = "placed"
+# Keys of payloads that stay inside a region: the change that a stand-in's event repeats, and the
+# dot of the version that a stand-in with a changed attribute stands for.
+ORIGINAL = "original"
+OF_ORIGINAL = "of_original"
 ATTRIBUTE_KINDS = frozenset(
     {
         EventKind.PUT_OBJECT_TAGGING,
@@ -114,6 +118,12 @@ class ReplicationEvent:
     body_sha256: str = ""
     body_size_bytes: int = 0
     created_at_ms: int = 0
+
+    @property
+    def written_in(self) -> str:
+        """The region that made the change; not `origin_region` for the event of a stand-in."""
+        original = self.payload.get(ORIGINAL)
+        return self.origin_region if original is None else str(original["region"])
 
     @classmethod
     def put_object(

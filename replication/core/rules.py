@@ -205,12 +205,12 @@ def mismatch(rule: Rule, event: ReplicationEvent, *, own_region: str) -> str:
         return f"it applies to the bucket {rule.bucket}"
     if not rule.is_enabled:
         return "the rule is off"
-    if event.origin_region == rule.region:
+    written_in = event.written_in
+    if written_in == rule.region:
         return "it was written there"
-    if event.origin_region != own_region and not rule.forwards:
+    if written_in != own_region and not rule.forwards:
         return (
-            f"it was written in {event.origin_region}, and the rule does not forward other "
-            "regions' writes"
+            f"it was written in {written_in}, and the rule does not forward other regions' writes"
         )
     if not event.key or event.kind == EventKind.PUT_OBJECT_TIER:
         return why_it_stays(event.kind, event.payload)

@@ -25,6 +25,7 @@ from replication.log import (
     notification_hooks,
     region_hooks,
     registers,
+    stand_ins,
 )
 from replication.log.bucket_state import Places
 from replication.log.core.applied import AppliedRanges
@@ -97,6 +98,8 @@ class _BatchState:
         newer: For events that readers do not see: what they see instead, by dot.
         logged: Dots of events from another region that this node's log has already.
         written: Dots of events that were written together, before the others.
+        may_be_elsewhere: Dots of events whose version may be stored in another place here.
+        has_savepoints: Whether an event of this batch has failed before.
         sent_through: The numbers up to which a node of another region has sent all its changes.
     """
 
@@ -108,6 +111,8 @@ class _BatchState:
         self.newer: dict[Dot, Newer] = {}
         self.logged: frozenset[Dot] = frozenset()
         self.written: frozenset[Dot] = frozenset()
+        self.may_be_elsewhere: frozenset[Dot] = frozenset()
+        self.has_savepoints = False
         self.places = Places(batch.bucket_records)
         self.sent_through = {} if self.is_member else batch.through
 
@@ -246,20 +251,23 @@ def _apply_all(
     regions = {event.actor: event.origin_region for event in events}
     ranges = _load_ranges(set(regions))
     new: dict[int, set[int]] = {actor: set() for actor in ranges}
+    observe_clocks(events)
+    state.has_savepoints = has_savepoints
     if not state.is_member:
         state.logged = event_log.logged((event.actor, event.seq) for event in events)
-    observe_clocks(events)
+        state.may_be_elsewhere = stand_ins.candidates(events, state.places)
     if len(events) > 1 and not has_savepoints:
         state.written = _write_together(events, ranges, state)
     for event in events:
         is_copy = entries.is_copy(event)
         is_known = event.seq in new[event.actor] or ranges[event.actor].contains(event.seq)
-        if is_known and not is_copy:
+        is_duplicate = is_known and not is_copy
+        if is_duplicate and (event.actor, event.seq) not in state.may_be_elsewhere:
             results.append(_duplicate(event, state))
             continue
         try:
             with transaction.atomic() if has_savepoints else nullcontext():
-                result, shard = _apply_unless_protected(event, state)
+                result, shard = _apply_in_its_place(event, state, is_duplicate=is_duplicate)
         except Exception as error:
             if not has_savepoints:
                 raise _ApplyError from error
@@ -274,6 +282,25 @@ def _apply_all(
     for actor, seq in state.sent_through.items():
         database.execute(_NOTE_SETTLED, (seq, actor, seq))
     return results, shards
+
+
+def _apply_in_its_place(
+    event: ReplicationEvent, state: _BatchState, *, is_duplicate: bool
+) -> tuple[ItemResult, int | None]:
+    """Apply an event. If this region has its version in another place, that goes to a stand-in."""
+    if state.gate is not None and (event.actor, event.seq) in state.may_be_elsewhere:
+        outcome = stand_ins.apply(
+            event, state.places, state.batch.inline_bodies, state.gate.protect
+        )
+        if isinstance(outcome, stand_ins.Handled):
+            return _result(event, outcome.code, outcome.reason), outcome.shard
+        event = outcome
+    if is_duplicate:
+        return _duplicate(event, state), None
+    is_placed = state.is_member and PLACED in event.payload
+    kept_shard = stand_ins.keep_former_copy(event, state.places) if is_placed else None
+    result, shard = _apply_unless_protected(event, state)
+    return result, shard if kept_shard is None else kept_shard
 
 
 def _apply_unless_protected(
@@ -296,6 +323,7 @@ def _write_together(
 ) -> frozenset[Dot]:
     """Write the objects whose keys hold nothing here with a few statements for all of them."""
     new = [e for e in events if entries.is_copy(e) or not ranges[e.actor].contains(e.seq)]
+    new = [e for e in new if (e.actor, e.seq) not in state.may_be_elsewhere]
     try:
         return write_new_keys(new, state.places, state.batch.inline_bodies)
     except Exception as error:
@@ -348,8 +376,9 @@ def _apply(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None
         event = replace(event, payload={k: v for k, v in event.payload.items() if k != NOTIFY})
     if state.is_member or (entries.is_copy(event) and code != "applied"):
         return code, None
-    if entries.placing_of(event) != HERE:
-        # The later state of a change replaces the earlier one in the log too.
+    is_new_copy = entries.is_copy(event) and event.kind != EventKind.CREATE_BUCKET
+    if is_new_copy or entries.placing_of(event) != HERE:
+        # The later state or place of a change replaces the earlier one in the log too.
         event_log.take_out(event)
     elif (event.actor, event.seq) in state.logged:
         return code, None
@@ -373,7 +402,7 @@ def _apply_object(event: ReplicationEvent, state: _BatchState) -> str:
         if inline is not None:
             rows.upsert_inline(sha256, inline)
     entry = entries.event_entry(event, place.bucket)
-    merged = versions.merge_copy(entry)
+    merged = versions.merge_copy(entry, may_be_elsewhere=state.has_savepoints)
     if "changes" in event.payload:
         for attribute in entries.event_changes(event):
             attributes.write(VersionDot(event.actor, event.seq), attribute)

@@ -212,7 +212,7 @@ def join_page(batch: Batch) -> None:
             inline = batch.inline_bodies.get(sha256)
             if inline is not None and rows.is_whole(sha256, inline):
                 rows.upsert_inline(sha256, inline)
-        versions.merge_copy(entries.event_entry(event, place.bucket))
+        versions.merge_copy(entries.event_entry(event, place.bucket), may_be_elsewhere=True)
         for attribute in entries.event_changes(event):
             attributes.write(VersionDot(event.actor, event.seq), attribute)
         places.settle(place)

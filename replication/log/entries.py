@@ -5,7 +5,14 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Any
 
-from replication.core.events import COPIED, PLACED, EventKind, ReplicationEvent
+from replication.core.events import (
+    COPIED,
+    OF_ORIGINAL,
+    ORIGINAL,
+    PLACED,
+    EventKind,
+    ReplicationEvent,
+)
 from replication.core.filters import Facts
 from rs3gw.common import clock, hlc
 from rs3gw.common.logs import request_ids
@@ -60,6 +67,8 @@ def entry_event(
         payload["settles"] = entry.settles.to_json()
     if entry.placing != HERE:
         payload[PLACED] = entry.placing
+        if entry.is_stand_in:
+            payload[ORIGINAL] = dict(entry.headers.original)
     return ReplicationEvent(
         event_id=request_ids.new_event_id(),
         actor=entry.actor,
@@ -249,7 +258,7 @@ def attribute_event(
     It repeats what the version is like, and whether another region wrote it, because rules select
     by that.
     """
-    stamp = attribute.stamp
+    stamp, written = attribute.stamp, entry.as_written()
     return ReplicationEvent(
         event_id=request_ids.new_event_id(),
         actor=stamp.actor,
@@ -267,7 +276,8 @@ def attribute_event(
             "of_seq": entry.seq,
             "value": dict(attribute.value),
             "was": _facts(entry),
-            **({"of_replica": True} if is_replica else {}),
+            **({"of_replica": True} if is_replica or entry.is_stand_in else {}),
+            **({OF_ORIGINAL: [written.actor, written.seq]} if entry.is_stand_in else {}),
         },
         created_at_ms=hlc.physical_ms(stamp.hlc),
     )
@@ -284,6 +294,8 @@ def event_attribute(event: ReplicationEvent) -> tuple[VersionDot, Attribute]:
     if not isinstance(value, dict):
         raise ValueError("value is not an object")
     stamp = Stamp(event.actor, event.seq, event.hlc)
+    if original := payload.get(ORIGINAL):
+        stamp = Stamp(int(original["actor"]), int(original["seq"]), event.hlc)
     version = VersionDot(int(payload["of_actor"]), int(payload["of_seq"]))
     return version, Attribute(ATTRIBUTE_NAMES[event.kind], value, stamp)
 

@@ -171,10 +171,11 @@ def _incoming_of_old_objects(
         state=ObjectState.LIVE,
         hlc__lte=window_hlc,
     )
-    rows = list(old.values_list("key", "version_id", "actor", "seq"))
-    versions = {(key, version_id) for key, version_id, _, _ in rows}
+    rows = list(old.values_list("key", "version_id", "actor", "seq", "headers__original"))
+    versions = {(key, version_id) for key, version_id, *_ in rows}
     keys = {key for key, _ in versions}
-    dots = {(actor, seq) for _, _, actor, seq in rows}
+    dots = {(actor, seq) for _, _, actor, seq, _ in rows}
+    dots |= {(original["actor"], original["seq"]) for *_, original in rows if original}
 
     def is_destructive(event: ReplicationEvent) -> bool:
         if decided_hlc(entries.placing_of(event)):

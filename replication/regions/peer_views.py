@@ -13,7 +13,7 @@ from cluster.peer.auth import problem, signed
 from replication.log.errors import ControlError
 from replication.log.peer_views import sender_of
 from replication.regions import pairing, share_agreements, tracing
-from replication.regions.copying import remote_index
+from replication.regions.copying import copy_answers
 from replication.regions.core.topology import shared_with
 from replication.regions.insight import topology
 from replication.regions.pairing import INVITE_SCOPE
@@ -30,7 +30,7 @@ def copies(request: HttpRequest) -> HttpResponse:
     """Answer whether a range of keys is the same here, or which items are missing."""
     try:
         question = json.loads(request.peer_body)  # type: ignore[attr-defined]
-        return JsonResponse(remote_index.answer(sender_of(request).region, question))
+        return JsonResponse(copy_answers.answer(sender_of(request).region, question))
     except (KeyError, TypeError, ValueError, RecursionError, AttributeError) as error:
         return problem(400, MalformedQuestion(f"The comparison is malformed: {error!r}"))
 
@@ -159,7 +159,7 @@ def trace(request: HttpRequest) -> HttpResponse:
     try:
         query = json.loads(request.peer_body)  # type: ignore[attr-defined]
         if not sender_of(request).is_member():
-            return JsonResponse(tracing.answer_region(query))
+            return JsonResponse(tracing.answer_region(sender_of(request).region, query))
         version_id = query["version_id"]
         question = tracing.TraceQuery(
             bucket=str(query["bucket"]),

@@ -16,7 +16,7 @@ from replication.log.core.envelope import ItemResult
 from replication.log.core.lanes import DELIVERED_CODES
 from replication.log.senders import Parcel
 from replication.log.transport import PeerSender, exchange
-from replication.regions import rewriting
+from replication.regions import copy_policies, rewriting
 from replication.regions.core import rewriting as core
 from replication.regions.refusals import refused_buckets
 from replication.regions.secrets_between_regions import for_region
@@ -89,6 +89,8 @@ class RegionSender(PeerSender):
         event = (
             rewriting.removal_of_copy(original, rule) if rule and parcel.is_leaving else original
         )
+        if event is not None and rule and copy_policies.is_of_policy(event):
+            event = copy_policies.for_copy(event, rule)
         if event is None:
             return "superseded", ""
         is_large = event.body_size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES

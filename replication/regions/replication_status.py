@@ -31,6 +31,7 @@ from replication.models import (
     RefusedBucket,
     ToldArrival,
 )
+from replication.regions.copying import coverage
 from replication.regions.core.replication_status import (
     ArrivalStatus,
     Progress,
@@ -78,7 +79,7 @@ class Arrival:
 
 def is_replica(entry: Entry) -> bool:
     """Return whether another region wrote a version."""
-    return entry.actor in _remote_writers.get()
+    return entry.actor in _remote_writers.get() or entry.is_stand_in
 
 
 def of_version(bucket_name: str, entry: Entry) -> Arrival | None:
@@ -101,7 +102,16 @@ def _status(rule: Rule, entry: Entry) -> ArrivalStatus:
     if refused_since and clock.from_ms(hlc.physical_ms(entry.hlc)) >= refused_since:
         return ArrivalStatus.FAILED
     sent = _progress(rule.region, entry.actor)
-    return sent.status_of(entry.seq, rule_since_ms=rule.selects_since_ms)
+    status = sent.status_of(entry.seq, rule_since_ms=rule.selects_since_ms)
+    # A region may answer a lane that it has a version which is only in a former destination.
+    is_older = hlc.physical_ms(entry.hlc) < rule.places_since_ms
+    if status is ArrivalStatus.COMPLETED and is_older and rule.name in _not_copied.get():
+        return ArrivalStatus.PENDING
+    return status
+
+
+def _read_not_copied() -> frozenset[str]:
+    return coverage.may_be_misplaced([rule for rules in _rules.get().values() for rule in rules])
 
 
 def _read_refused_since() -> dict[tuple[str, str], datetime]:
@@ -198,6 +208,7 @@ def _needs_no_listing() -> Q:
 
 
 _refused_since = Expiring(_read_refused_since, FRESH_SECONDS)
+_not_copied = Expiring(_read_not_copied, FRESH_SECONDS)
 _rules = Expiring(_read_rules, FRESH_SECONDS)
 _remote_writers = Expiring(_read_remote_writers, FRESH_SECONDS)
 _own = Expiring(read_own, OWN_FRESH_SECONDS)
@@ -291,5 +302,5 @@ def save_from_gossip(node_id: str, section: object) -> None:
 
 def forget() -> None:
     """Clear the caches; for tests."""
-    for cache in (_refused_since, _rules, _remote_writers, _own, _reports):
+    for cache in (_refused_since, _not_copied, _rules, _remote_writers, _own, _reports):
         cache.forget()

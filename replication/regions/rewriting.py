@@ -134,7 +134,7 @@ def _tagged_version(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | N
     if row is None:
         return None
     entry = rows.to_entry(row)
-    if entry.is_tombstone or entry.origin_region == rule.region:
+    if entry.is_tombstone or entry.as_written().origin_region == rule.region:
         return None
     return entries.entry_event(
         entry,

@@ -35,6 +35,8 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions import pauses, replication_status, routing
+from replication.regions.copying.copy_answers import is_shared_with
+from replication.regions.copying.local_versions import writers_of
 from replication.regions.core.rewriting import new_key, route_of
 from replication.regions.core.timeline import is_readable
 from replication.regions.core.trace import (
@@ -47,6 +49,7 @@ from replication.regions.core.trace import (
     verdict,
 )
 from replication.regions.core.trace_summary import SILENT, Explained, explain, legs_of, summarise
+from replication.regions.gate import buckets as gate_buckets
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.logs.request_ids import request_of
 from rs3gw.storage import selectors
@@ -81,6 +84,7 @@ class TraceQuery:
 
 def served_of(entry: Entry) -> Served:
     """Return what a reader gets from an index entry."""
+    entry = entry.as_written()
     kind = ServedKind.DELETED if entry.is_tombstone else ServedKind.OBJECT
     return Served(
         actor=entry.actor,
@@ -147,7 +151,7 @@ def _events(question: TraceQuery) -> list[dict[str, Any]]:
                 "request_id": request_of(event.event_id),
                 "version_id": event.version_id,
                 "written_at": clock.from_ms(hlc.physical_ms(event.hlc)).isoformat(),
-                "written_in": event.origin_region,
+                "written_in": event.written_in,
                 "destinations": legs,
             }
         )
@@ -277,28 +281,44 @@ def _ask_region(destination: transport.Destination, body: bytes) -> Json:
     raise failure
 
 
-def answer_region(query: Mapping[str, object]) -> dict[str, object]:
+def answer_region(region: str, query: Mapping[str, object]) -> dict[str, object]:
     """Return what a remote region may know of a key here.
 
-    A region names a bucket by its incarnation, which it knows only when the bucket went from it to
-    here or from here to it. By its name it learns no more than whether it keeps versions, and it
-    may write to it anyway.
+    It learns what is served in a bucket that came from it or goes there. Of another bucket that
+    accepts its changes, it learns whether it keeps versions, and about its own writes.
 
     Raises:
         ValueError: The question has another form.
     """
-    name, incarnation = query.get("bucket"), query.get("incarnation")
+    name, incarnation, account = (query.get(one) for one in ("bucket", "incarnation", "account"))
+    if not isinstance(account, str | None):
+        raise ValueError("An account is a name.")
     if isinstance(name, str) and incarnation is None:
-        bucket = selectors.find_bucket(name)
+        bucket = gate_buckets.destination(region, name, str(UUID(int=0)), account or "")
         return {"versioning": None if bucket is None else bucket.versioning}
     key, version_id = query.get("key"), query.get("version_id")
     if not isinstance(key, str) or not isinstance(version_id, str | None):
         raise ValueError("Name an incarnation, a key, and a version or null.")
-    bucket = selectors.find_incarnation(str(UUID(str(incarnation))))
+    incarnation = str(UUID(str(incarnation)))
+    if isinstance(name, str):
+        bucket = gate_buckets.destination(region, name, incarnation, account or "")
+    else:
+        # An earlier release names only the incarnation.
+        bucket = selectors.find_incarnation(incarnation)
     if bucket is None or bucket.state not in SERVED_STATES:
         return {"served": None}
-    entry = entry_of(bucket, TraceQuery(bucket=bucket.name, key=key, version_id=version_id))
+    if is_shared_with(region, bucket, incarnation):
+        entry = entry_of(bucket, TraceQuery(bucket=bucket.name, key=key, version_id=version_id))
+    else:
+        entry = _newest_from(region, bucket, key, version_id)
     return {"served": None if entry is None else served_of(entry).to_json()}
+
+
+def _newest_from(region: str, bucket: Bucket, key: str, version_id: str | None) -> Entry | None:
+    """Return the newest value of a key, or of one version, that a region wrote."""
+    writers = writers_of(region)
+    theirs = (e for e in quorum_reads.entries_of(bucket, key) if e.as_written().actor in writers)
+    return next((entry for entry in theirs if version_id in (None, entry.version_id)), None)
 
 
 def without_versions(rules: Sequence[Rule]) -> tuple[list[str], list[str]]:
@@ -306,7 +326,11 @@ def without_versions(rules: Sequence[Rule]) -> tuple[list[str], list[str]]:
 
     A bucket that is not there yet is made by the first change, with the versioning of its source.
     """
-    questions = {rule.region: {"bucket": rule.target_bucket} for rule in rules}
+    questions = {
+        rule.region: {"bucket": rule.target_bucket, "account": source.owner}
+        for rule in rules
+        if (source := selectors.find_bucket(rule.bucket))
+    }
     answers = RegionPoll(questions).answers()
     unversioned = [
         region
@@ -379,6 +403,8 @@ def _region_questions(
     incarnation = str(bucket.incarnation)
     return {
         rule.region: {
+            "bucket": rule.target_bucket,
+            "account": bucket.owner,
             "incarnation": route_of(rule, settings.RS3GW_REGION).incarnation(incarnation),
             "key": new_key(question.key, rule),
             "version_id": question.version_id,
@@ -409,7 +435,7 @@ def _version_json(entry: Entry) -> dict[str, Any]:
     return served_of(entry).to_json() | {
         "is_latest": entry.is_latest,
         "written_at": entry.last_modified.isoformat(),
-        "written_by": entry.origin_node,
+        "written_by": entry.as_written().origin_node,
     }
 
 

@@ -61,7 +61,7 @@ from replication.repair.anti_entropy import index_sums
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import commit, conflicts, resolution, rows, versions
-from rs3gw.storage.core.placing import decided_hlc
+from rs3gw.storage.core.placing import STAND_IN, decided_hlc
 from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import (
@@ -79,8 +79,9 @@ ATTRIBUTES_MAX = 20_000
 BUCKETS_MAX = 500
 REVISIONS_KEPT = 100
 _TOMBSTONES = (
-    "SELECT id, bucket_id, key, version_id, actor, seq, hlc, context FROM storage_objectversion "
-    "WHERE state = 'tombstone' AND hlc < %s AND \"placing\" / 2 < %s "
+    "SELECT id, bucket_id, key, version_id, actor, seq, hlc, context "  # noqa: S608
+    "FROM storage_objectversion "
+    f"WHERE state = 'tombstone' AND hlc < %s AND \"placing\" %% {STAND_IN} / 2 < %s "
     "AND (hlc > %s OR (hlc = %s AND id > %s)) "
     "ORDER BY hlc, id LIMIT %s"
 )

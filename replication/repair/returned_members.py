@@ -219,7 +219,7 @@ def _judge(context: _ReviewContext, entry: Entry, known: Known) -> Fate:
 
 
 def _is_entry(value: Sibling, entry: Entry) -> bool:
-    return (value.stamp.actor, value.stamp.seq) == (entry.actor, entry.seq)
+    return value.row_dot == (entry.actor, entry.seq)
 
 
 def _same_version(entry: Entry) -> list[Sibling]:

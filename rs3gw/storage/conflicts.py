@@ -116,7 +116,7 @@ def _entries(siblings: Sequence[Sibling]) -> list[Entry]:
 
 
 def _add_values(record: ConflictRecord, stamps: Sequence[Stamp], known: Iterable[Entry]) -> None:
-    entries = {(entry.actor, entry.seq): entry for entry in known}
+    entries = {(entry.actor, entry.seq): entry for entry in map(Entry.as_written, known)}
     for stamp in stamps:
         entry = entries.get((stamp.actor, stamp.seq))
         ConflictValue.objects.create(

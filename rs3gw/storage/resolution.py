@@ -154,11 +154,9 @@ def decision(text: str, siblings: Sequence[Sibling]) -> Decision:
 
 def _describe(siblings: Sequence[Sibling]) -> list[Candidate]:
     stored = [s.row_id for s in siblings if s.row_id]
-    entries = {(entry.actor, entry.seq): entry for entry in rows.read_entries(stored)}
+    entries = {entry.row_id: entry.as_written() for entry in rows.read_entries(stored)}
     return [
-        candidate_of(
-            s.payload if isinstance(s.payload, Entry) else entries[s.stamp.actor, s.stamp.seq]
-        )
+        candidate_of(s.payload if isinstance(s.payload, Entry) else entries[s.row_id])
         for s in siblings
     ]
 

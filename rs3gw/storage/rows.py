@@ -9,6 +9,7 @@ import json
 from collections import deque
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import lru_cache
 from typing import Any, NoReturn
 
@@ -29,6 +30,7 @@ from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
 from rs3gw.storage import damaged_rows
 from rs3gw.storage.core import row_sums
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders, PartInfo, Settlement
+from rs3gw.storage.core.placing import STAND_IN
 from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import Bucket
@@ -70,6 +72,10 @@ _DELETE_VERSION = Returning(
 _OF_KEY = (
     f"SELECT {ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE bucket_id = %s AND key = %s AND is_latest"
+)
+_STAND_INS = (
+    f"SELECT {ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
+    f'WHERE bucket_id = %s AND key = %s AND "placing" >= {STAND_IN}'
 )
 _CHANGE = (
     "UPDATE storage_objectversion SET headers = %s, tags = %s, listed_sum = %s, entry_sum = %s "
@@ -157,7 +163,7 @@ def check_absence(bucket_id: int, key: str) -> None:
 
 def _siblings(bucket_id: int, key: str, found: Iterable[Row]) -> list[Sibling]:
     """Check and convert rows that begin with `_SIBLING_COLUMNS`."""
-    siblings = []
+    siblings, has_stand_ins = [], False
     for row in found:
         row_id, version_id, actor, seq, stamp, context, state, is_latest, placing = row[:9]
         listed_sum, entry_sum = row[9:11]
@@ -179,7 +185,23 @@ def _siblings(bucket_id: int, key: str, found: Iterable[Row]) -> list[Sibling]:
             placing=placing,
         )
         siblings.append(sibling)
-    return siblings
+        has_stand_ins |= placing >= STAND_IN
+    return _as_written(bucket_id, key, siblings) if has_stand_ins else siblings
+
+
+def _as_written(bucket_id: int, key: str, siblings: Iterable[Sibling]) -> list[Sibling]:
+    """Give stand-ins the stamps of their originals, so that they compete as those would."""
+    stand_ins = map(to_entry, fetch_all(_STAND_INS, (bucket_id, key)))
+    originals = {entry.row_id: entry.as_written() for entry in stand_ins}
+    values = []
+    for sibling in siblings:
+        if original := originals.get(sibling.row_id):
+            stamp = Stamp(original.actor, original.seq, original.hlc)
+            dot = sibling.row_dot
+            values.append(replace(sibling, stamp=stamp, placing=original.placing, stand_in=dot))
+        elif sibling.placing < STAND_IN:
+            values.append(sibling)
+    return values
 
 
 def read_rows(row_ids: Sequence[int]) -> list[Row]:

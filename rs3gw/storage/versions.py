@@ -19,6 +19,7 @@ from rs3gw.storage.conflicts import KeyChange
 from rs3gw.storage.core.objects import NULL_VERSION, Entry, Settlement
 from rs3gw.storage.core.placing import HERE
 from rs3gw.storage.core.siblings import (
+    NO_DOT,
     Dot,
     JoinResult,
     Newer,
@@ -86,9 +87,9 @@ def write_entry(
     entry.last_modified = clock.from_ms(hlc.physical_ms(stamp.hlc))
     entry.settles = _settlement(siblings, entry) if len(siblings) > 1 else None
     entry.placing, entry.is_latest = HERE, True
-    if entry.headers.tier:
-        # A move belongs to the old dot, so the new version is on the disks.
-        entry.headers = replace(entry.headers, tier="")
+    if entry.headers.tier or entry.headers.original:
+        # Both belong to the old dot: the new version is on the disks, and stands for no other.
+        entry.headers = replace(entry.headers, tier="", original={})
     # Readers see a write that follows all values. Only a conflict, or a deleted version that
     # uncovers another one, needs the whole join.
     has_others = len(siblings) > 1 or (siblings and siblings[0].version_id != entry.version_id)
@@ -137,9 +138,9 @@ def merge_entry(entry: Entry, *, inline: bytes | None) -> Merged:
         return Merged("applied")
     stored, outcome = _put(complete, siblings, inline)
     if outcome == "superseded":
-        conflicts.complete(complete)
+        conflicts.complete(complete.as_written())
         if entry.settles is not None:
-            conflicts.settle(complete, entry.settles)
+            conflicts.settle(complete.as_written(), entry.settles)
         return Merged(outcome)
     is_seen = outcome == "applied" and stored.is_latest
     return Merged(outcome, None if is_seen else newer_for(complete))
@@ -154,6 +155,7 @@ def _replaces_all(entry: Entry, siblings: Sequence[Sibling]) -> bool:
     [old] = siblings
     return (
         old.version_id == entry.version_id
+        and not entry.is_stand_in
         and (old.stamp.actor != entry.actor or old.stamp.seq < entry.seq)
         and entry.context.covers(old.stamp.actor, old.stamp.seq)
         and not old.context.covers(entry.actor, entry.seq)
@@ -166,14 +168,16 @@ def is_replaced(bucket: Bucket, key: str, change: Sibling) -> bool:
 
 
 def sibling_of(entry: Entry) -> Sibling:
+    written = entry.as_written()
     return Sibling(
-        Stamp(entry.actor, entry.seq, entry.hlc),
+        Stamp(written.actor, written.seq, entry.hlc),
         entry.context,
         entry.is_tombstone,
         entry.version_id,
-        payload=entry,
+        payload=written,
         is_marker=entry.is_delete_marker,
-        placing=entry.placing,
+        placing=written.placing,
+        stand_in=NO_DOT if written is entry else (entry.actor, entry.seq),
     )
 
 
@@ -192,7 +196,7 @@ def _put(entry: Entry, siblings: Sequence[Sibling], inline: bytes | None) -> tup
     gone = rows.read_entries([s.row_id for s in result.dropped]) if entry.settles else []
     for sibling in result.dropped:
         # A copy that a rule removes keeps its attributes, because it may come back.
-        is_same = sibling.stamp == incoming.stamp
+        is_same = sibling.row_dot == incoming.row_dot
         rows.delete_versions([sibling.row_id], keeps_attributes=is_same)
     best = latest([*others, incoming], resolution.picker(entry.bucket_id))
     row_id = rows.insert_entry(entry, is_latest=best is incoming)
@@ -211,7 +215,7 @@ def _put(entry: Entry, siblings: Sequence[Sibling], inline: bytes | None) -> tup
                 before=before,
                 after=after,
                 gone=gone,
-                write=entry,
+                write=entry.as_written(),
             )
         )
     return replace(entry, row_id=row_id, is_latest=best is incoming), "applied"
@@ -310,12 +314,16 @@ def write_new_keys(found: Collection[Entry], inline: Mapping[str, bytes]) -> fro
     return frozenset((entry.actor, entry.seq) for entry in new)
 
 
-def merge_copy(entry: Entry) -> Merged:
+def merge_copy(entry: Entry, *, may_be_elsewhere: bool = False) -> Merged:
     """Merge a copy from another node, and remove it from the key that it had before.
 
     Rules of other regions never move or remove what was written in this region.
+
+    Args:
+        may_be_elsewhere: Look for its dot in other places even if no rule has placed it. Two
+            members may have received it by two ways at once.
     """
-    if entry.placing != HERE and not _may_move(entry):
+    if (may_be_elsewhere or entry.placing != HERE) and not _may_move(entry):
         return Merged("superseded")
     return merge_entry(entry, inline=None)
 
@@ -326,20 +334,24 @@ def _may_move(entry: Entry) -> bool:
     if row is None:
         return True
     bucket_id, key, version_id, placing, region = row
-    if region == settings.RS3GW_REGION:
-        return False
+    is_own = region == settings.RS3GW_REGION
     if (bucket_id, key) == (entry.bucket_id, entry.key):
-        return True
-    if placing >= entry.placing:
+        return not is_own or placing == entry.placing
+    if is_own or _rank(placing, bucket_id, key) >= _rank(entry.placing, entry.bucket_id, entry.key):
         return False
     dot = (entry.actor, entry.seq)
     forget_values(
         bucket_id,
         key,
         version_id,
-        lambda values: [v for v in values if (v.stamp.actor, v.stamp.seq) == dot],
+        lambda values: [v for v in values if v.row_dot == dot],
     )
     return True
+
+
+def _rank(placing: int, bucket_id: int, key: str) -> tuple[int, str, str]:
+    """Return the rank of a copy's place; all members keep the copy in the highest."""
+    return placing, Bucket.objects.values_list("name", flat=True).get(pk=bucket_id), key
 
 
 def apply_strategies() -> int:

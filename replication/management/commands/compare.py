@@ -81,6 +81,8 @@ def _region_lines(job: CopyJob) -> Iterator[str]:
     )
     for example in job.sample:
         yield f"{example['bucket']}/{example['key']}: {example['cause']}"
+    if job.last_error:
+        yield job.last_error
 
 
 def _peer_lines(runs: list[Comparison]) -> Iterator[str]:

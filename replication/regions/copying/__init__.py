@@ -2,5 +2,6 @@
 
 `worker` runs the jobs. `walk` compares a bucket key by key, `single_object` copies one object, and
 `removal` deletes copies of objects that were deleted here or no longer match a rule.
-`local_versions` reads the local index, and `remote_index` queries the index of the other region.
+`local_versions` reads the local index, and `remote_index` queries the index of the other region,
+where `copy_answers` answers.
 """

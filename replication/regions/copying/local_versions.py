@@ -84,31 +84,31 @@ def _changes(bucket_id: int, after: str, until: str) -> dict[Dot, list[Attribute
     return changes
 
 
-def stored_dots(dots: Sequence[Dot]) -> set[Dot]:
-    """Return which of these versions this node stores; withdrawn copies do not count."""
-    stored: set[Dot] = set()
+def stored_places(dots: Sequence[Dot]) -> dict[Dot, tuple[int, str]]:
+    """Return bucket id and key of those versions that this node stores, except withdrawn copies."""
+    stored: dict[Dot, tuple[int, str]] = {}
     wanted = sorted(set(dots))
     for start in range(0, len(wanted), DOTS_AT_ONCE):
         chunk = wanted[start : start + DOTS_AT_ONCE]
         placeholders = ", ".join(["(%s, %s)"] * len(chunk))
         statement = (
-            "SELECT actor, seq FROM storage_objectversion "  # noqa: S608
+            "SELECT actor, seq, bucket_id, key FROM storage_objectversion "  # noqa: S608
             f"WHERE (actor, seq) IN (SELECT * FROM (VALUES {placeholders}) AS dots) "
             f'AND "placing" %% 2 = {HERE}'
         )
         matches = database.fetch_all(statement, [number for dot in chunk for number in dot])
-        stored |= {(int(actor), int(seq)) for actor, seq in matches}
+        stored |= {(actor, seq): (bucket_id, key) for actor, seq, bucket_id, key in matches}
     return stored
 
 
 def entry_item(entry: Entry) -> Item:
     kind = "marker" if entry.is_delete_marker else "tombstone" if entry.is_tombstone else "live"
-    return Item(entry.key, entry.version_id, entry.actor, entry.seq, kind)
+    written = entry.as_written()
+    return Item(entry.key, entry.version_id, written.actor, written.seq, kind)
 
 
 def change_item(entry: Entry, change: Attribute) -> Item:
-    detail = detail_of(change)
-    return Item(entry.key, entry.version_id, entry.actor, entry.seq, ATTRIBUTE, detail)
+    return replace(entry_item(entry), kind=ATTRIBUTE, detail=detail_of(change))
 
 
 def detail_of(change: Attribute) -> str:
@@ -118,6 +118,10 @@ def detail_of(change: Attribute) -> str:
 def remote_writers() -> dict[int, str]:
     """Return the region of each known writer of another region."""
     return dict(AppliedActor.objects.filter(is_remote=True).values_list("actor", "region"))
+
+
+def writers_of(region: str) -> frozenset[int]:
+    return frozenset(actor for actor, name in remote_writers().items() if name == region)
 
 
 def parcel_of(event: ReplicationEvent, rule: Rule) -> Parcel:

@@ -1,61 +1,80 @@
-"""Both sides of the request that compares a bucket with its copy in another region.
+"""Asks another region how the copy of a bucket differs; `copy_answers` is the other side.
 
 An rs3gw region is compared by sums and dots, an S3 endpoint by listing its keys.
-
-The asking region learns only about its own writes: which of the items it sent are missing here, and
-which of its other writes are in the same key range.
 """
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, cast
 
 from django.conf import settings
 
 from cluster.errors import PeerError
 from replication.core.digest import Item
-from replication.log import bucket_state
 from replication.log.senders import Original, Sender
 from replication.log.transport import PeerSender
-from replication.regions.copying import local_versions
-from replication.regions.copying.local_versions import Page
-from replication.regions.core.copies import ATTRIBUTE, Answer, Span, is_older_change, sum_of
+from replication.regions.core.copies import (
+    ATTRIBUTE,
+    Answer,
+    Span,
+    change_detail,
+    item_from_json,
+    item_to_json,
+    sum_of,
+)
 from replication.regions.delete_guard import GuardedSender
-from rs3gw.storage import attributes, rows, selectors
-from rs3gw.storage.attributes import VersionDot
-from rs3gw.storage.core.placing import is_away
-from rs3gw.storage.models import Bucket
-from rs3gw.storage.selectors import SERVED_STATES
 
 if TYPE_CHECKING:
     from replication.regions.s3_endpoints.sender import S3Sender
 
 COPIES_PATH = "/_cluster/copies"
 ASK_SECONDS = 60.0
-ITEMS_MAX = 5000
-ROWS_MAX = 5000
+PROBE_PAGES_MAX = 20
+_NO_SUCH_CHANGE = change_detail("place", (0, 0, 0))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Destination:
+    """A bucket and its incarnation as the other region names them, and the source's owner."""
+
+    bucket: str
+    incarnation: str
+    account: str
 
 
 def compare(
-    sender: Sender, bucket: str, incarnation: str, span: Span, expected: Sequence[Original]
+    sender: Sender, destination: Destination, span: Span, expected: Sequence[Original]
 ) -> Answer:
     """Return the expected objects that a copy lacks, and its extra items from this region.
 
-    `bucket` and `incarnation` are those at the destination. `expected` has all objects that the
-    copy should have in `span`, sorted by key.
+    `expected` has all objects that the copy should have in `span`, sorted by key.
 
     Raises:
         PeerError: The destination does not answer.
     """
     if isinstance(sender, GuardedSender):
-        return compare(sender.inner, bucket, incarnation, span, expected)
+        return compare(sender.inner, destination, span, expected)
     if not isinstance(sender, PeerSender):
-        return cast("S3Sender", sender).compare(bucket, incarnation, span, expected)
+        s3_sender = cast("S3Sender", sender)
+        return s3_sender.compare(destination.bucket, destination.incarnation, span, expected)
+    try:
+        return _compare_with_region(sender, destination, span, expected)
+    except (KeyError, IndexError, TypeError, ValueError) as error:
+        raise PeerError(
+            f"The region sent an unreadable answer to a comparison: {error!r}"
+        ) from None
+
+
+def _compare_with_region(
+    sender: PeerSender, destination: Destination, span: Span, expected: Sequence[Original]
+) -> Answer:
     items = [original.item for original in expected]
     total, count = sum_of(items)
     question = {
-        "bucket": bucket,
-        "incarnation": incarnation,
+        "bucket": destination.bucket,
+        "incarnation": destination.incarnation,
+        "account": destination.account,
         "after": span.after,
         "until": span.until,
         "through": span.through_hlc,
@@ -65,22 +84,54 @@ def compare(
         "count": count,
     }
     # Try one sum first. The other region sums up only what this region wrote.
-    is_local = all(one.parcel.event.origin_region == settings.RS3GW_REGION for one in expected)
+    local = [one.item for one in expected if one.parcel.event.written_in == settings.RS3GW_REGION]
+    is_local = len(local) == len(items)
     if span.has_same_keys and is_local and _ask(sender, question).get("is_equal") is True:
         return Answer()
-    reply = _ask(sender, {**question, "items": [_item_to_json(item) for item in items]})
+    reply = _ask(sender, {**question, "items": [item_to_json(item) for item in items]})
     # An earlier release ignores `since` and also names copies of earlier buckets of that name.
     is_of_this_bucket = reply.get("since") == span.since_hlc
-    try:
-        return Answer(
-            until=str(reply["until"]),
-            lacking=frozenset(items[int(index)] for index in reply["lacking"]),
-            others=tuple(map(_item_from_json, reply["others"])) if is_of_this_bucket else (),
-        )
-    except (KeyError, IndexError, TypeError, ValueError) as error:
-        raise PeerError(
-            f"The region sent an unreadable answer to a comparison: {error!r}"
-        ) from None
+    answer = Answer(
+        until=str(reply["until"]),
+        lacking=frozenset(items[int(index)] for index in reply["lacking"]),
+        others=tuple(map(item_from_json, reply["others"])) if is_of_this_bucket else (),
+        shown=frozenset(items[int(index)] for index in reply.get("shown", ())),
+    )
+    if "misplaced" in reply:
+        misplaced = frozenset(items[int(index)] for index in reply["misplaced"])
+        return replace(answer, lacking=answer.lacking - misplaced, misplaced=misplaced)
+    unsure = [
+        item
+        for item in local
+        if item.kind not in {ATTRIBUTE, "tombstone"} and item not in answer.lacking
+        if not answer.until or item.key <= answer.until
+    ]
+    return replace(answer, misplaced=_misplaced(sender, question, unsure))
+
+
+def _misplaced(
+    sender: PeerSender, question: Mapping[str, object], items: Sequence[Item]
+) -> frozenset[Item]:
+    """Return the versions that a region of an earlier release has, but not in this place.
+
+    Such a region looks for a version in all its buckets. Asked for a change that no version has,
+    it says which versions it stores anywhere, and lists what the bucket really holds.
+    """
+    if not items:
+        return frozenset()
+    probes = [item_to_json(replace(i, kind=ATTRIBUTE, detail=_NO_SUCH_CHANGE)) for i in items]
+    keys = [item.key for item in items]
+    after = question["after"] if question["has_same_keys"] else min(keys)[:-1]
+    asked = {**question, "until": max(keys), "has_same_keys": True, "since": 0, "items": probes}
+    misplaced: set[Item] = set()
+    for _ in range(PROBE_PAGES_MAX):
+        reply = _ask(sender, {**asked, "after": after})
+        stored = {items[int(index)] for index in reply["lacking"]}
+        in_bucket = set(map(item_from_json, reply["others"]))
+        misplaced |= {item for item in stored - in_bucket if item.key > str(after)}
+        if not (after := reply["until"]):
+            break
+    return frozenset(misplaced)
 
 
 def _ask(sender: PeerSender, question: Mapping[str, object]) -> dict[str, Any]:
@@ -88,109 +139,3 @@ def _ask(sender: PeerSender, question: Mapping[str, object]) -> dict[str, Any]:
     response = sender.client.request("POST", COPIES_PATH, body=body, timeout_seconds=ASK_SECONDS)
     reply = json.loads(response.body)
     return reply if isinstance(reply, dict) else {}
-
-
-def _item_to_json(item: Item) -> list[str | int]:
-    return [item.key, item.version_id, item.actor, item.seq, item.kind, item.detail]
-
-
-def _item_from_json(values: object) -> Item:
-    if not isinstance(values, list) or len(values) != 6:
-        raise ValueError("an item has six values")
-    key, version_id, actor, seq, kind, detail = values
-    return Item(str(key), str(version_id), int(actor), int(seq), str(kind), str(detail))
-
-
-def answer(region: str, question: Mapping[str, Any]) -> dict[str, object]:
-    """Answer another region's `compare`; the request's signature proves which region asks.
-
-    Raises:
-        KeyError, TypeError, ValueError: The question is malformed.
-    """
-    span = Span(
-        after=str(question["after"]),
-        until=str(question["until"]),
-        through_hlc=int(question["through"]),
-        # A node of an earlier release does not send it.
-        since_hlc=int(question.get("since", 0)),
-    )
-    total, count = int(str(question["sum"]), 16), int(question["count"])
-    items = [_item_from_json(values) for values in question.get("items", [])]
-    if len(items) > ITEMS_MAX:
-        raise ValueError(f"more than {ITEMS_MAX} items")
-    incarnation = str(question["incarnation"])
-    bucket = _bucket(str(question["bucket"]), incarnation)
-    page = Page((), "", {})
-    if bucket is not None and question["has_same_keys"] is True:
-        page = local_versions.read_page(bucket.pk, span.after, ROWS_MAX, until=span.until)
-    their_writes = _written_by(region, page, span)
-    if "items" not in question:
-        return {"is_equal": not page.until and sum_of(their_writes) == (total, count)}
-    covered = [item for item in items if not page.until or item.key <= page.until]
-    place = bucket_state.known_place(incarnation) if incarnation else None
-    lacking = {
-        item
-        for item in _lacking(bucket, covered)
-        # What was deleted here together with its bucket is not missing.
-        if place is None or not place.seen.covers(item.actor, item.seq)
-    }
-    others = set(their_writes) - set(items)
-    return {
-        "since": span.since_hlc,
-        "until": page.until,
-        "lacking": [index for index, item in enumerate(items) if item in lacking],
-        "others": [_item_to_json(item) for item in sorted(others)],
-    }
-
-
-def _bucket(name: str, incarnation: str) -> Bucket | None:
-    if not incarnation:
-        return selectors.find_bucket(name)
-    bucket = selectors.find_incarnation(incarnation)
-    return bucket if bucket is not None and bucket.state in SERVED_STATES else None
-
-
-def _written_by(region: str, page: Page, span: Span) -> list[Item]:
-    """Return a region's writes in a key range, up to the span's cut-off time."""
-    writers = {actor for actor, name in local_versions.remote_writers().items() if name == region}
-    items: list[Item] = []
-    for entry in page.entries:
-        if not span.since_hlc <= entry.hlc <= span.through_hlc or is_away(entry.placing):
-            continue
-        if entry.actor in writers:
-            items.append(local_versions.entry_item(entry))
-        for change in page.changes.get((entry.actor, entry.seq), ()):
-            if change.stamp.actor in writers and change.stamp.hlc <= span.through_hlc:
-                items.append(local_versions.change_item(entry, change))
-    return items
-
-
-def _lacking(bucket: Bucket | None, items: Sequence[Item]) -> set[Item]:
-    stored = local_versions.stored_dots([(item.actor, item.seq) for item in items])
-    lacking: set[Item] = set()
-    versions: set[local_versions.Dot] = set()
-    for item in items:
-        dot = (item.actor, item.seq)
-        if item.kind != ATTRIBUTE:
-            if dot not in stored and _is_new(bucket, item):
-                lacking.add(item)
-                versions.add(dot)
-        elif dot in versions or (dot in stored and not _has_change(item)):
-            lacking.add(item)
-    return lacking
-
-
-def _is_new(bucket: Bucket | None, item: Item) -> bool:
-    """Return whether a write is new here: no local version supersedes it."""
-    siblings = [] if bucket is None else rows.read_siblings(bucket.pk, item.key)
-    same = [value for value in siblings if value.version_id == item.version_id]
-    if item.kind == "tombstone":
-        same = [value for value in same if not value.is_tombstone]
-        if not same:
-            return False
-    return not any(value.context.covers(item.actor, item.seq) for value in same)
-
-
-def _has_change(item: Item) -> bool:
-    changes = attributes.read(VersionDot(item.actor, item.seq))
-    return is_older_change(item.detail, [local_versions.detail_of(change) for change in changes])

@@ -47,7 +47,7 @@ def copy_once(*, bucket: Bucket, key: str, region: str, author: str) -> CopyJob:
     entry = selectors.find_entry(bucket, key)
     if entry is None:
         raise NoSuchKey
-    if _region_of(entry) == region:
+    if _region_of(entry.as_written()) == region:
         raise ControlError(
             f"This version was written in {region} itself. To restore it in that region, write it "
             "again."

@@ -5,24 +5,39 @@ few hundred keys at a time by one checksum. Missing versions are sent with their
 and context, as a lane would send them.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from django.conf import settings
 from django.db.models import Count, Sum
 
+from cluster import selectors as cluster_selectors
 from replication.core.digest import Cause, Difference
 from replication.core.rules import by_rank
 from replication.jobs.turns import Turn
 from replication.log import bucket_state
+from replication.log.bucket_state import SHARD_MASK
 from replication.log.selectors import frontiers
 from replication.log.senders import Original, Sender
-from replication.models import BucketReplicationConfig, CopyJob, CopyKind
+from replication.models import (
+    BucketReplicationConfig,
+    CopyJob,
+    CopyKind,
+    RegionKind,
+    ReplicationRegion,
+)
 from replication.regions import resending
-from replication.regions.copying import local_versions, remote_index, removal
+from replication.regions.copying import coverage, local_versions, remote_index, removal
 from replication.regions.copying.local_versions import Selection
 from replication.regions.copying.sending import send
-from replication.regions.core.copies import Answer, Span, judge
+from replication.regions.core.copies import (
+    MISPLACED,
+    UNKNOWN_WRITE,
+    Answer,
+    Span,
+    judge,
+    unknown_writes,
+)
 from replication.regions.core.rewriting import route_of
 from rs3gw.common import clock, hlc
 from rs3gw.storage import selectors
@@ -35,6 +50,17 @@ NOTHING_LEFT = (
     "{bucket} is empty here and has {count} objects in {region}. Nothing was deleted there: "
     "this node may have lost its index. Delete the objects there if they are not needed."
 )
+ADVICE = {
+    MISPLACED: (
+        "{region} has objects of {bucket}, such as {key}, only in a former destination. Upgrade "
+        "all its nodes; the next comparison then copies them."
+    ),
+    UNKNOWN_WRITE: (
+        "In {region}, {key} of {bucket} was changed in this region's name by a write that this "
+        "region does not have: a second node with its keys ran, or a lost disk had the change. "
+        "To copy the object again, write it again, for example by copying it onto itself."
+    ),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +84,9 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
     """
     job = turn.job
     selections = [one for one in _selections(job) if one.bucket.name >= job.cursor_bucket]
+    if _waits_for_removal(job, selections):
+        turn.finish("It starts again when the former copies have been removed.")
+        return
     if not job.total_objects:
         _count_all(job, selections)
     for index, selection in enumerate(selections):
@@ -90,6 +119,16 @@ def _selections(job: CopyJob) -> Iterator[Selection]:
             yield Selection(bucket=bucket, ranked=rules, only_rule=job.rule, remote=remote)
 
 
+def _waits_for_removal(job: CopyJob, selections: Sequence[Selection]) -> bool:
+    """Return whether a rule's copies are being removed first, so that they move with their dots."""
+    rules = [rule for one in selections for rule in one.ranked if rule.name == job.rule]
+    return any(map(coverage.is_moving, rules)) and not _is_s3(job)
+
+
+def _is_s3(job: CopyJob) -> bool:
+    return ReplicationRegion.objects.filter(name=job.region, kind=RegionKind.S3).exists()
+
+
 def _count_all(job: CopyJob, selections: Sequence[Selection]) -> None:
     versions = ObjectVersion.objects.filter(bucket__in=[one.bucket.pk for one in selections])
     totals = versions.aggregate(objects=Count("pk"), size=Sum("size_bytes"))
@@ -115,6 +154,9 @@ def _compare_next(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> 
     repaired = 0 if job.is_dry_run else _repair(turn, sender, selection, result)
     for difference in result.differences:
         job.note_difference(difference.cause, selection.bucket.name, difference.key)
+        if advice := ADVICE.get(difference.cause):
+            name, key = selection.bucket.name, difference.key
+            turn.set_error(advice.format(region=job.region, bucket=name, key=key))
     job.repaired += repaired
     job.left += len(result.differences) - repaired
     done = [entry for entry in result.page.entries if not result.until or entry.key <= result.until]
@@ -139,10 +181,14 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
         since_hlc=bucket_state.served_since_hlc(selection.bucket),
     )
     passage = route_of(selection.ranked[0], settings.RS3GW_REGION)
-    incarnation = passage.incarnation(str(selection.bucket.incarnation))
-    answer = remote_index.compare(sender, passage.other_bucket, incarnation, span, expected)
+    destination = remote_index.Destination(
+        bucket=passage.other_bucket,
+        incarnation=passage.incarnation(str(selection.bucket.incarnation)),
+        account=selection.bucket.owner,
+    )
+    answer = remote_index.compare(sender, destination, span, expected)
     # Two buckets may be copied to one: leave out the versions of the other one.
-    stored = local_versions.stored_dots([(item.actor, item.seq) for item in answer.others])
+    stored = local_versions.stored_places([(item.actor, item.seq) for item in answer.others])
     others = tuple(item for item in answer.others if (item.actor, item.seq) not in stored)
     answer = replace(answer, others=others)
     known = {(entry.key, entry.version_id) for entry in page.entries}
@@ -153,7 +199,15 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
         if difference.cause != Cause.DELETED_HERE
         or any(removal.replicates_delete(selection, item) for item in difference.only_there)
     ]
+    if job.kind == CopyKind.VERIFY and answer.others and not _is_s3(job):
+        differences += unknown_writes(items, answer, is_known=_knows_change(written))
     return _PageComparison(page, expected, answer, differences)
+
+
+def _knows_change(written: Mapping[int, int]) -> Callable[[int, int], bool]:
+    """Return a test whether a change of this region was applied here, or a member will send it."""
+    members = {node.actor for node in cluster_selectors.members()}
+    return lambda actor, seq: seq <= written.get(actor, 0) or actor & ~SHARD_MASK in members
 
 
 def _repair(
@@ -164,7 +218,7 @@ def _repair(
     lacking = {item for d in page.differences for item in d.only_here}
     parcels = [original.parcel for original in page.expected if original.item in lacking]
     failed = send(turn, sender, parcels)
-    repaired = len(page.differences) - len(deleted) - len(failed)
+    repaired = sum(bool(d.only_here) for d in page.differences) - len(failed)
     items = [item for difference in deleted for item in difference.only_there]
     live = ObjectVersion.objects.filter(
         bucket=selection.bucket, is_latest=True, state=ObjectState.LIVE

@@ -5,12 +5,16 @@ them it lacks, and which other writes of the source it holds. An item that a lat
 not missing. A key that the source knows never counts as deleted.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from replication.core.digest import Cause, Difference, Item, Leaf
+from rs3gw.storage.core.siblings import NULL_VERSION
 
 ATTRIBUTE = "attribute"
+# Causes of differences that sending does not repair.
+MISPLACED = "in_former_destination"
+UNKNOWN_WRITE = "unknown_write"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,11 +45,28 @@ class Answer:
         until: Last key that the answer covers; "" for the end of the range.
         lacking: The named items that the copy lacks.
         others: The asking region's other writes in the copy.
+        shown: The named items that are the current versions of their keys there.
+        misplaced: Named items that the region has elsewhere, and cannot store twice before its
+            upgrade.
     """
 
     until: str = ""
     lacking: frozenset[Item] = frozenset()
     others: tuple[Item, ...] = ()
+    shown: frozenset[Item] = frozenset()
+    misplaced: frozenset[Item] = frozenset()
+
+
+def item_to_json(item: Item) -> list[str | int]:
+    return [item.key, item.version_id, item.actor, item.seq, item.kind, item.detail]
+
+
+def item_from_json(values: object) -> Item:
+    """Read what `item_to_json` wrote; raises `ValueError` or `TypeError`."""
+    if not isinstance(values, list) or len(values) != 6:
+        raise ValueError("an item has six values")
+    key, version_id, actor, seq, kind, detail = values
+    return Item(str(key), str(version_id), int(actor), int(seq), str(kind), str(detail))
 
 
 def sum_of(items: Iterable[Item]) -> Leaf:
@@ -104,7 +125,29 @@ def judge(
     result += [
         Difference(key, Cause.DELETED_HERE, (), tuple(items)) for key, items in deleted.items()
     ]
+    misplaced = {item.key for item in answer.misplaced}
+    result += [Difference(key, MISPLACED, (), ()) for key in misplaced]
     return sorted(result, key=lambda difference: (difference.key, difference.cause))
+
+
+def unknown_writes(
+    named: Iterable[Item], answer: Answer, *, is_known: Callable[[int, int], bool]
+) -> list[Difference]:
+    """Return the keys that a write in this region's name, unknown here, has changed in the copy.
+
+    Args:
+        is_known: Whether this region has, or will get, the change with an actor and a number.
+    """
+    live = {(item.key, item.version_id) for item in named if item.kind == "live"}
+    hidden = {key for key, _ in live} - {item.key for item in answer.shown}
+    keys = {
+        item.key
+        for item in answer.others
+        if item.kind != ATTRIBUTE and not is_known(item.actor, item.seq)
+        if item.key in hidden
+        or (item.version_id != NULL_VERSION and (item.key, item.version_id) in live)
+    }
+    return [Difference(key, UNKNOWN_WRITE, (), ()) for key in sorted(keys)]
 
 
 def _cause(items: Sequence[Item], *, has_older: bool) -> str:

@@ -13,11 +13,18 @@ from fnmatch import fnmatchcase
 from typing import Any
 from uuid import UUID
 
-from replication.core.events import COPIED, PLACED, EventKind, ReplicationEvent
+from replication.core.events import (
+    COPIED,
+    OF_ORIGINAL,
+    ORIGINAL,
+    PLACED,
+    EventKind,
+    ReplicationEvent,
+)
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import COMPRESSION_LEVEL_MAX, PRIORITY_MAX, Rule, choose
 from rs3gw.storage.core.names import check_bucket_name
-from rs3gw.storage.core.placing import HERE, placed
+from rs3gw.storage.core.placing import HERE, STAND_IN, placed
 from rs3gw.storage.core.siblings import NULL_VERSION
 
 STEPS_MAX = 20
@@ -162,6 +169,29 @@ def digest_of(steps: Sequence[Step]) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
+def as_written(event: ReplicationEvent) -> ReplicationEvent:
+    """Return an event about a stand-in as other regions know it: with the original's dot."""
+    if ORIGINAL not in event.payload and OF_ORIGINAL not in event.payload:
+        return event
+    payload = dict(event.payload)
+    if OF_ORIGINAL in payload:
+        payload["of_actor"], payload["of_seq"] = payload.pop(OF_ORIGINAL)
+    original = payload.pop(ORIGINAL, None)
+    if original is None:
+        return replace(event, payload=payload)
+    if PLACED in payload:
+        payload[PLACED] %= STAND_IN
+        payload["headers"] = {n: v for n, v in payload["headers"].items() if n != ORIGINAL}
+    return replace(
+        event,
+        actor=original["actor"],
+        seq=original["seq"],
+        origin_region=original["region"],
+        origin_node=original["node"],
+        payload=payload | {COPIED: True},
+    )
+
+
 def withdrawal(
     event: ReplicationEvent, decided_hlc: int, *, hides_older: bool = False
 ) -> ReplicationEvent:
@@ -174,7 +204,7 @@ def withdrawal(
         decided_hlc: When it was decided; 0 for a version that has not been sent.
         hides_older: Whether older versions of the key stay, and are not to show in its place.
     """
-    kind = EventKind.DELETE_OBJECT_VERSION
+    event, kind = as_written(event), EventKind.DELETE_OBJECT_VERSION
     if event.version_id == NULL_VERSION:
         kind = EventKind.DELETE_OBJECT
     elif hides_older:
@@ -193,6 +223,7 @@ def withdrawal(
 
 def restoration(event: ReplicationEvent, decided_hlc: int) -> ReplicationEvent:
     """Return the event that restores a removed copy, which is wanted since `decided_hlc`."""
+    event = as_written(event)
     placing = max(placed(decided_hlc, is_here=True), int(event.payload.get(PLACED, HERE)))
     return replace(event, payload={**event.payload, COPIED: True, PLACED: placing})
 
@@ -228,6 +259,7 @@ def choose_former(
 
 def reshape(event: ReplicationEvent, rule: Rule, *, own_region: str) -> ReplicationEvent:
     """Return an event with a rule's transforms applied, except those of its body."""
+    event = as_written(event)
     keeps_name = event.bucket == rule.bucket == rule.target_bucket
     if keeps_name and not rule.transforms and not rule.storage_class:
         return event

@@ -28,11 +28,13 @@ from replication.models import (
     Delivery,
     DeliveryState,
     DestinationKind,
+    JobState,
     Lane,
     LaneState,
     RefusedBucket,
     ReplicationEventRecord,
 )
+from replication.regions.copying.coverage import is_moving
 from replication.regions.core.failover import BucketReport, parse
 from replication.regions.core.rewriting import body_steps
 from replication.regions.failover import decisions
@@ -242,11 +244,15 @@ def _notes(rules: Sequence[Rule], enabled: Sequence[Rule]) -> Iterator[str]:
 def _with_jobs(report: BucketReport, region: str) -> BucketReport:
     jobs = CopyJob.objects.filter(region=region, bucket__in=["", report.bucket])
     copies = jobs.filter(kind__in=[CopyKind.BACKFILL, CopyKind.RESYNC], is_dry_run=False)
-    report = replace(
-        report, is_copying=report.is_sending and copies.filter(state__in=OPEN_STATES).exists()
-    )
+    rules = [rule for rule in selectors.rules_of(report.bucket) if rule.region == region]
+    is_copying = copies.filter(state__in=OPEN_STATES).exists() or any(map(is_moving, rules))
+    report = replace(report, is_copying=report.is_sending and is_copying)
     job = jobs.filter(kind=CopyKind.RESYNC, bucket=report.bucket).first()
     if job is None or job_owners.is_of_former_owner(job):
+        return report
+    placed_at = clock.from_ms(max((rule.places_since_ms for rule in rules), default=0))
+    if job.state == JobState.DONE and job.finished_at and job.finished_at < placed_at:
+        # It has compared the bucket with a former destination, or by another filter.
         return report
     return replace(
         report,

@@ -10,7 +10,7 @@ from django.conf import settings
 from replication.core.events import REGISTER_KINDS, EventKind, ReplicationEvent
 from replication.core.failures import Cause, reason_text
 from replication.core.own_region import why_it_stays
-from replication.log import entries
+from replication.log import entries, stand_ins
 from replication.log.core.envelope import Batch, ItemResult
 from replication.log.core.lanes import DELIVERED_CODES
 from replication.models import RefusalCause
@@ -93,6 +93,8 @@ class Gate:
             return Refusal("parked", Cause.WRONG_ORIGIN)
         if event.kind in REGISTER_KINDS:
             return event
+        if stand_ins.is_forged(event):
+            raise ValueError("it has fields that stay inside a region")
         if why_it_stays(event.kind, event.payload):
             return Refusal("superseded")
         decision = self._decide(event)

@@ -17,7 +17,7 @@ from rs3gw.storage.attributes import VersionDot
 from rs3gw.storage.core.attributes import LEGAL_HOLD, RETENTION, Attribute, supersedes
 from rs3gw.storage.core.history import needed_versions
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.placing import HERE, is_away
+from rs3gw.storage.core.placing import is_away
 from rs3gw.storage.core.siblings import NULL_VERSION, Sibling, join
 from rs3gw.storage.models import Bucket
 
@@ -41,6 +41,11 @@ def why_protected(bucket: Bucket, entry: Entry) -> str:
     return ""
 
 
+def is_locked(entry: Entry) -> bool:
+    """Return whether a retention or a legal hold protects a version now."""
+    return not entry.is_tombstone and bool(locks.describe(entry.headers.lock, _now()))
+
+
 def check(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
     """Return a change of a key as it is applied here, or why it is not.
 
@@ -48,7 +53,7 @@ def check(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal
     """
     if event.kind in entries.ATTRIBUTE_NAMES:
         return _check_attribute(event, bucket)
-    refusal = _refused_move(event, bucket) or refused_replacement(event, bucket)
+    refusal = refused_replacement(event, bucket)
     if refusal is None and "changes" in event.payload:
         return _without_weaker_locks(event, bucket)
     return refusal or event
@@ -65,7 +70,8 @@ def refused_replacement(event: ReplicationEvent, bucket: Bucket) -> Refusal | No
         if not protection or (old.is_delete_marker and change.is_delete_marker):
             continue
         if event.kind == EventKind.PUT_OBJECT and _has_same_bytes(old, change):
-            is_same_write = (old.actor, old.seq) == (change.actor, change.seq)
+            written = old.as_written()
+            is_same_write = (written.actor, written.seq) == (change.actor, change.seq)
             # A rule may confirm its copy. The same version under a new dot would lose its lock.
             if is_same_write or (protection == _HISTORY and old.version_id != NULL_VERSION):
                 continue
@@ -108,19 +114,6 @@ def _refusal(old: Entry, change: Entry, protection: str) -> Refusal:
     # The end of any other lock may still be on its way, from another node of the sender.
     code = "parked" if locks.is_final(old.headers.lock, _now()) else "retry"
     return Refusal(code, Cause.LOCKED, message)
-
-
-def _refused_move(event: ReplicationEvent, bucket: Bucket) -> Refusal | None:
-    """Refuse to move a protected copy: an edited rule takes it away from its former key."""
-    placing = entries.placing_of(event)
-    old = None if placing == HERE else _stored(VersionDot(event.actor, event.seq))
-    if old is None or (old.bucket_id, old.key) == (bucket.pk, event.key) or old.placing >= placing:
-        return None
-    former = Bucket.objects.get(pk=old.bucket_id)
-    if protection := why_protected(former, old):
-        message = f"{protection} protects its copy in {former.name}, which the rule would remove"
-        return Refusal("parked", Cause.LOCKED, message)
-    return None
 
 
 def _check_attribute(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
@@ -168,7 +161,7 @@ def _is_kept_here(entry: Entry, name: str, current: Attribute | None) -> bool:
         return True
     actor = entry.actor if current is None else current.stamp.actor
     if current is None and entry.origin_region:
-        return entry.origin_region == own
+        return entry.as_written().origin_region == own
     return not AppliedActor.objects.filter(actor=actor, is_remote=True).exists()
 
 

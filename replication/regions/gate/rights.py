@@ -13,6 +13,7 @@ from django.conf import settings
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failures import Cause
 from replication.log import entries
+from replication.regions import copy_policies
 from replication.regions.gate import s3_rules
 from replication.regions.gate.buckets import Admitted
 from replication.regions.gate.core.admission import Way
@@ -43,7 +44,7 @@ _IGNORED = Refusal("superseded")
 def check(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:
     """Return an event as it is applied here, or why it is not."""
     if admitted.is_copy:
-        return event
+        return copy_policies.with_name_of_copy(event)
     event = replace(event, bucket_incarnation=admitted.incarnation)
     if event.kind not in entries.KEY_KINDS:
         return _check_bucket_change(event, admitted)

@@ -9,8 +9,10 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from replication.core.failures import Cause
+from replication.core.rules import Rule
 from replication.log import failures, routes, selectors
 from replication.models import (
+    BucketReplicationConfig,
     Comparison,
     CopyJob,
     CopyKind,
@@ -20,6 +22,8 @@ from replication.models import (
     LinkCanary,
     RefusedBucket,
 )
+from replication.regions.copying import coverage
+from replication.regions.copying.coverage import Coverage
 from replication.regions.core.canaries import Evidence, Limits, Truth, judge
 from replication.regions.core.refusals import describe
 from rs3gw.common import clock
@@ -150,9 +154,22 @@ def _comparisons() -> dict[tuple[str, str], tuple[datetime | None, bool]]:
         for row in done.order_by("finished_at")
     }
     copies = CopyJob.objects.filter(kind=CopyKind.VERIFY, bucket="", compared_at__isnull=False)
-    return members | {
-        (str(DestinationKind.REGION), job.region): (job.compared_at, job.is_equal) for job in copies
-    }
+    regions = {job.region: (job.compared_at, job.is_equal) for job in copies}
+    rows = BucketReplicationConfig.in_effect.filter(is_enabled=True, region__name__in=regions)
+    rules = [row.to_rule() for row in rows.select_related("region")]
+    # What was found before a rule got its destination says nothing about that bucket.
+    covered = coverage.of_rules(rules)
+    for rule in rules:
+        compared_at = regions[rule.region][0]
+        if covered[rule.name] is Coverage.NOT_COPIED and _is_newer(rule, compared_at):
+            regions[rule.region] = None, False
+        elif covered[rule.name] is Coverage.WITH_GAPS:
+            regions[rule.region] = compared_at, False
+    return members | {(str(DestinationKind.REGION), name): one for name, one in regions.items()}
+
+
+def _is_newer(rule: Rule, compared_at: datetime | None) -> bool:
+    return compared_at is None or clock.from_ms(rule.places_since_ms) > compared_at
 
 
 def _limits() -> Limits:

@@ -12,8 +12,8 @@ from replication.core.rules import Rule, by_rank
 from replication.log import bodies, entries, transport
 from replication.log.entries import facts_of_entry
 from replication.log.errors import ControlError
-from replication.models import BucketReplicationConfig, Lane, ReplicationRegion
-from replication.regions import routing
+from replication.models import BucketReplicationConfig, Lane, RegionKind, ReplicationRegion
+from replication.regions import copy_policies, routing
 from replication.regions.core.preview import Leaving, Sample, Tally, time_left_seconds, winning_rule
 from replication.regions.core.rewriting import choose_former, may_leave
 from rs3gw.common import clock, database
@@ -134,7 +134,7 @@ def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
         seconds_left=time_left_seconds(wire_bytes, _bytes_per_second(rule)),
         leaving=leaving(rule, seconds_max=limit_seconds),
         free_bytes=free_bytes,
-        warnings=_warnings(tally, free_bytes),
+        warnings=[*_warnings(tally, free_bytes), *_policy_warnings(rule)],
     )
 
 
@@ -212,6 +212,12 @@ def _ask_for_space(region_name: str) -> int | None:
         return int(answer.body)
     except (cluster_transport.PeerError, ValueError):
         return None
+
+
+def _policy_warnings(rule: Rule) -> tuple[str, ...]:
+    """Return which parts of the policy stay here; an S3 endpoint gets no settings anyway."""
+    is_s3 = ReplicationRegion.objects.filter(name=rule.region, kind=RegionKind.S3).exists()
+    return () if is_s3 else copy_policies.notes(rule)
 
 
 def _warnings(tally: Tally, free_bytes: int | None) -> list[str]:

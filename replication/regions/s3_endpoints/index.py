@@ -137,7 +137,8 @@ class _Expected:
 
 
 def _is_about(original: Original, entry: Entry) -> bool:
-    return (original.item.actor, original.item.seq) == (entry.actor, entry.seq)
+    written = entry.as_written()
+    return (original.item.actor, original.item.seq) == (written.actor, written.seq)
 
 
 def compare(copy: Copy, span: Span, originals: Sequence[Original]) -> Answer:

@@ -312,7 +312,8 @@ def found_of(
 def _is_intact(remote: RemoteKey, head: RemoteObject, entry: Entry, rule: Rule) -> bool:
     """Return whether a copy has the bytes that were sent; True for a copy of another version."""
     identity = head.mark.identity
-    if identity is None or (identity.actor, identity.seq) != (entry.actor, entry.seq):
+    written = entry.as_written()
+    if identity is None or (identity.actor, identity.seq) != (written.actor, written.seq):
         return True
     sent = uploads.content_begun(remote, identity) or head.mark.content
     sent = sent or content_of(entry, rule, identity.shape)

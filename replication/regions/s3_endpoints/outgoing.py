@@ -132,6 +132,7 @@ def content_of(entry: Entry, rule: Rule, shape: str) -> Content:
 
 def identity_of(entry: Entry, rule: Rule) -> Identity:
     """Return the identity of the copy that a rule makes of a version."""
+    entry = entry.as_written()
     bodies = [sha256 for sha256, _ in entry.contents()]
     joined = hashlib.sha256("".join(bodies).encode()).hexdigest()
     return Identity(

@@ -62,7 +62,7 @@ def marks_of(bucket: Bucket, entry: Entry) -> tuple[Mark, ...]:
     if arrival is None or entry.is_delete_marker:
         return ()
     if arrival.status == ArrivalStatus.REPLICA:
-        return (Mark(entry.origin_region or "another region", "wrote it", "info"),)
+        return (Mark(entry.as_written().origin_region or "another region", "wrote it", "info"),)
     return tuple(Mark(region, *_MARKS[status]) for region, status in arrival.regions.items())
 
 

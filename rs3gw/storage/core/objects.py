@@ -1,7 +1,7 @@
 """Index entries and their headers, as plain values."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import cached_property, lru_cache
 from typing import Any
@@ -28,7 +28,7 @@ TEXT_FIELDS = (
     "owner",
     "tier",
 )
-FACT_FIELDS = ("acl", "lock", "encryption", "source", "imported")
+FACT_FIELDS = ("acl", "lock", "encryption", "source", "imported", "original")
 _MAPPING_FIELDS = (*FACT_FIELDS, "metadata", "tags")
 
 
@@ -47,6 +47,7 @@ class ObjectHeaders:
             object there was.
         imported: Of a version that an import brought: `etag` and `version` at its source.
             `MODIFIED_MS` is the date that clients see instead of the time of the write.
+        original: Of a stand-in: `actor`, `seq`, `region` and `node` of the write it stands for.
     """
 
     content_type: str = DEFAULT_CONTENT_TYPE
@@ -64,6 +65,7 @@ class ObjectHeaders:
     encryption: Mapping[str, str] = field(default_factory=dict)
     source: Mapping[str, str] = field(default_factory=dict)
     imported: Mapping[str, str] = field(default_factory=dict)
+    original: Mapping[str, Any] = field(default_factory=dict)
     metadata: Mapping[str, str] = field(default_factory=dict)
     tags: Mapping[str, str] = field(default_factory=dict)
 
@@ -217,6 +219,26 @@ class Entry:
     origin_region: str = ""
     settles: Settlement | None = None
     placing: int = placing.HERE
+
+    @property
+    def is_stand_in(self) -> bool:
+        """Whether it stands for another region's write; see `replication.log.stand_ins`."""
+        return self.placing >= placing.STAND_IN
+
+    def as_written(self) -> "Entry":
+        """Return a stand-in with the dot and origin of its original; other entries as they are."""
+        if self.placing < placing.STAND_IN:
+            return self
+        original = self.headers.original
+        return replace(
+            self,
+            actor=original["actor"],
+            seq=original["seq"],
+            origin_region=original["region"],
+            origin_node=original["node"],
+            headers=replace(self.headers, original={}),
+            placing=self.placing - placing.STAND_IN,
+        )
 
     def bodies(self) -> tuple[tuple[str, int], ...]:
         """Return (sha256, size in bytes) of each body as it is stored, in order."""

@@ -4,9 +4,12 @@ A rule may stop matching an object that it has copied, and match it again later.
 is not a delete: the same version may come back. So each version has a number that grows with each
 decision, and the greater number wins. A copy that was never removed has `HERE`. Of two decisions at
 the same time, the one that keeps the copy wins.
+
+The number of a stand-in (`replication.log.stand_ins`) has `STAND_IN` added.
 """
 
 HERE = 1
+STAND_IN = 2**62
 
 
 def placed(decided_hlc: int, *, is_here: bool) -> int:
@@ -26,4 +29,4 @@ def is_away(placing: int) -> bool:
 
 def decided_hlc(placing: int) -> int:
     """Return the time of the decision; 0 if there was none."""
-    return placing // 2
+    return placing % STAND_IN // 2

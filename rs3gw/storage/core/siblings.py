@@ -17,6 +17,7 @@ from rs3gw.storage.core import placing
 
 Outcome = Literal["applied", "duplicate", "superseded"]
 Dot = tuple[int, int]
+NO_DOT: Dot = (0, 0)
 # The version of keys whose bucket keeps no versions.
 NULL_VERSION = "null"
 
@@ -41,6 +42,7 @@ class Sibling:
     Attributes:
         payload: The entry of a value that is not stored yet.
         placing: Whether it is a copy that a rule has removed; see `rs3gw.storage.core.placing`.
+        stand_in: If it is stored as a stand-in, the dot of its row; `stamp` is the original's.
         row_id: Its row in the index; 0 before it is stored.
         is_latest: Whether readers see that row; None if the row and its checksum disagree on that.
     """
@@ -52,6 +54,7 @@ class Sibling:
     payload: object = field(default=None, compare=False)
     is_marker: bool = False
     placing: int = placing.HERE
+    stand_in: Dot = NO_DOT
     row_id: int = field(default=0, compare=False)
     is_latest: bool | None = field(default=None, compare=False)
 
@@ -59,6 +62,11 @@ class Sibling:
     def is_away(self) -> bool:
         """Return whether it stands for a copy that was taken away; it then reads as a delete."""
         return placing.is_away(self.placing)
+
+    @property
+    def row_dot(self) -> Dot:
+        """Return the dot under which its row and its attributes are stored."""
+        return (self.stamp.actor, self.stamp.seq) if self.stand_in == NO_DOT else self.stand_in
 
     def is_delete(self) -> bool:
         """Return whether it says that the key is deleted, by a tombstone or a delete marker."""
@@ -128,9 +136,9 @@ def join(current: Sequence[Sibling], incoming: Sibling) -> JoinResult:
     return JoinResult(tuple(siblings), dropped, "applied")
 
 
-def _decided(sibling: Sibling) -> tuple[int, bool]:
+def _decided(sibling: Sibling) -> tuple[int, bool, Dot]:
     """Return the rank of a state of a write; the greater one wins."""
-    return sibling.placing, sibling.is_marker
+    return sibling.placing, sibling.is_marker, sibling.stand_in
 
 
 # Chooses one of several concurrent values; a function of their set alone, whatever the order.

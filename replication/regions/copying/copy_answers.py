@@ -1,0 +1,222 @@
+"""Tells another region how a bucket here differs from its source; `remote_index` asks.
+
+A version counts only in the bucket and under the key that the question names. The asking region
+learns only about its own writes: which of the items it sent are missing, and which of its other
+writes are in the same key range.
+"""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cache
+from typing import Any
+
+from cluster import selectors as cluster_selectors
+from replication.core.digest import Item
+from replication.log import bucket_state, stand_ins
+from replication.log.selectors import rules_of
+from replication.regions.copying import local_versions
+from replication.regions.copying.local_versions import Dot, Page
+from replication.regions.core.copies import (
+    ATTRIBUTE,
+    Span,
+    is_older_change,
+    item_from_json,
+    item_to_json,
+    sum_of,
+)
+from replication.regions.gate import buckets, protection
+from rs3gw.common import clock
+from rs3gw.common.vector_clock import NOTHING_SEEN, VectorClock
+from rs3gw.storage import attributes, rows, selectors
+from rs3gw.storage.attributes import VersionDot
+from rs3gw.storage.core.attributes import ACL
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.placing import is_away
+from rs3gw.storage.core.siblings import Sibling
+from rs3gw.storage.models import Bucket, BucketState
+
+ITEMS_MAX = 5000
+ROWS_MAX = 5000
+SEARCH_SECONDS_MAX = 30.0
+_NO_PAGE = Page((), "", {})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Asker:
+    """A region that asks about a bucket here.
+
+    Attributes:
+        writers: The writer ids of that region.
+        account: The owner of the source; "" if an earlier release asks.
+        shares_bucket: Whether it may learn of keys that others wrote.
+    """
+
+    writers: frozenset[int]
+    account: str
+    shares_bucket: bool
+
+    def wrote(self, entry: Entry) -> bool:
+        return entry.as_written().actor in self.writers
+
+
+def answer(region: str, question: Mapping[str, Any]) -> dict[str, object]:
+    """Answer another region's comparison; the request's signature proves which region asks.
+
+    Raises:
+        KeyError, TypeError, ValueError: The question is malformed.
+    """
+    span = Span(
+        after=str(question["after"]),
+        until=str(question["until"]),
+        through_hlc=int(question["through"]),
+        has_same_keys=question["has_same_keys"] is True,
+        # A node of an earlier release does not send it.
+        since_hlc=int(question.get("since", 0)),
+    )
+    total, count = int(str(question["sum"]), 16), int(question["count"])
+    items = [item_from_json(values) for values in question.get("items", [])]
+    if len(items) > ITEMS_MAX:
+        raise ValueError(f"more than {ITEMS_MAX} items")
+    name, incarnation = str(question["bucket"]), str(question["incarnation"])
+    account = str(question.get("account", ""))
+    bucket = buckets.destination(region, name, incarnation, account)
+    asker = _Asker(
+        writers=local_versions.writers_of(region),
+        account=account,
+        shares_bucket=bucket is not None and is_shared_with(region, bucket, incarnation),
+    )
+    page = _NO_PAGE if bucket is None else _page(bucket, span, asker, items)
+    their_writes = dict(_written_by(asker, page, span))
+    if "items" not in question:
+        return {"is_equal": not page.until and sum_of(their_writes) == (total, count)}
+    covered = [item for item in items if not page.until or item.key <= page.until]
+    deleted = _deleted_with_bucket(name, incarnation)
+    missed = [item for item in covered if not deleted.covers(item.actor, item.seq)]
+    lacking = set(missed) if bucket is None else _lacking(bucket, missed, asker)
+    others = [
+        item
+        for item in sorted(their_writes.keys() - set(items))
+        # The source would repeat a delete that is refused here.
+        if not protection.is_locked(their_writes[item])
+    ]
+    shown = {item for item, entry in their_writes.items() if entry.is_latest}
+    misplaced = set() if bucket is None else _waiting_for_upgrade(lacking)
+    return {
+        "since": span.since_hlc,
+        "until": page.until,
+        "lacking": [index for index, item in enumerate(items) if item in lacking],
+        "others": [item_to_json(item) for item in others],
+        "shown": [index for index, item in enumerate(items) if item in shown],
+        "misplaced": [index for index, item in enumerate(items) if item in misplaced],
+    }
+
+
+def is_shared_with(region: str, bucket: Bucket, incarnation: str) -> bool:
+    """Return whether a bucket came from a region or goes there, so that it may know all keys.
+
+    A region knows an incarnation only if the bucket went from it to here or from here to it.
+    """
+    if incarnation and selectors.find_incarnation(incarnation) == bucket:
+        return True
+    return any(rule.region == region for rule in rules_of(bucket.name))
+
+
+def _page(bucket: Bucket, span: Span, asker: _Asker, items: Sequence[Item]) -> Page:
+    """Return the first versions of a span. The page ends at a key that the asker may know.
+
+    Raises:
+        ValueError: No such key was found in time.
+    """
+    if not span.has_same_keys:
+        return _NO_PAGE
+    after, deadline = span.after, clock.monotonic() + SEARCH_SECONDS_MAX
+    while clock.monotonic() < deadline:
+        page = local_versions.read_page(bucket.pk, after, ROWS_MAX, until=span.until)
+        if asker.shares_bucket or not page.until:
+            return page
+        known = [entry.key for entry in page.entries if asker.wrote(entry)]
+        known += [item.key for item in items if after < item.key <= page.until]
+        if known:
+            return replace(page, until=max(known))
+        after = page.until
+    raise ValueError("the bucket has too many objects of other writers in this range")
+
+
+def _deleted_with_bucket(name: str, incarnation: str) -> VectorClock:
+    """Return what was deleted with a copy; it is not missed until the bucket is made again."""
+    present = selectors.find_bucket(name)
+    place = bucket_state.known_place(incarnation) if incarnation else None
+    if place is None or present not in (None, place.bucket):
+        return NOTHING_SEEN
+    return NOTHING_SEEN if place.bucket.state == BucketState.LIVE else place.seen
+
+
+def _written_by(asker: _Asker, page: Page, span: Span) -> Iterator[tuple[Item, Entry]]:
+    """Yield a region's writes in a page, up to the span's cut-off time, with their versions."""
+    for entry in page.entries:
+        if not span.since_hlc <= entry.hlc <= span.through_hlc or is_away(entry.placing):
+            continue
+        is_theirs = asker.wrote(entry)
+        if is_theirs:
+            yield local_versions.entry_item(entry), entry
+        for change in page.changes.get((entry.actor, entry.seq), ()):
+            is_due = change.stamp.actor in asker.writers and change.stamp.hlc <= span.through_hlc
+            if is_due and (is_theirs or asker.shares_bucket):
+                yield local_versions.change_item(entry, change), entry
+
+
+def _lacking(bucket: Bucket, items: Sequence[Item], asker: _Asker) -> set[Item]:
+    places = local_versions.stored_places([(item.actor, item.seq) for item in items])
+    siblings_of = cache(lambda key: rows.read_siblings(bucket.pk, key))
+    takes_acl = buckets.takes_object_acl(bucket, asker.account)
+
+    def row_of(item: Item) -> Dot | None:
+        """Return the dot under which an item's version is stored in its place, if it is."""
+        dot = item.actor, item.seq
+        if places.get(dot) == (bucket.pk, item.key):
+            return dot
+        values = siblings_of(item.key)
+        same = (s for s in values if (s.stamp.actor, s.stamp.seq) == dot and not s.is_away)
+        return next((sibling.row_dot for sibling in same), None)
+
+    lacking: set[Item] = set()
+    versions: set[tuple[str, int, int]] = set()
+    for item in items:
+        row, version = row_of(item), (item.key, item.actor, item.seq)
+        if item.kind != ATTRIBUTE:
+            if row is None and _is_new(siblings_of(item.key), item, asker):
+                lacking.add(item)
+                versions.add(version)
+        elif not takes_acl and item.detail.startswith(f"{ACL} "):
+            continue
+        elif version in versions or (row is not None and not _has_change(row, item)):
+            lacking.add(item)
+    return lacking
+
+
+def _waiting_for_upgrade(lacking: Collection[Item]) -> set[Item]:
+    """Return the lacking items that need a stand-in, if older members rule that out."""
+    if not lacking or not cluster_selectors.nodes_without(stand_ins.FEATURE):
+        return set()
+    elsewhere = local_versions.stored_places([(item.actor, item.seq) for item in lacking])
+    return {item for item in lacking if (item.actor, item.seq) in elsewhere}
+
+
+def _is_new(siblings: Sequence[Sibling], item: Item, asker: _Asker) -> bool:
+    """Return whether a write is new to a key: none of its values supersedes it."""
+    same = [value for value in siblings if value.version_id == item.version_id]
+    if item.kind == "tombstone":
+        same = [
+            value
+            for value in same
+            if not value.is_tombstone
+            and (asker.shares_bucket or value.stamp.actor in asker.writers)
+        ]
+        if not same:
+            return False
+    return not any(value.context.covers(item.actor, item.seq) for value in same)
+
+
+def _has_change(row: Dot, item: Item) -> bool:
+    changes = attributes.read(VersionDot(*row))
+    return is_older_change(item.detail, [local_versions.detail_of(change) for change in changes])
