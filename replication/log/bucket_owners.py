@@ -12,6 +12,7 @@ from replication.log.core.bucket_names import conflict_name
 from replication.log.core.bucket_owners import BucketStatus, Tenure
 from replication.models import (
     BandwidthLimit,
+    BucketOpening,
     BucketReplicationConfig,
     CopyJob,
     DeleteHold,
@@ -128,6 +129,7 @@ def is_referred_to(name: str) -> bool:
         ).exists()
         or DeleteHold.objects.filter(bucket=name, state=HoldState.HELD).exists()
         or QuarantinedVersion.objects.filter(bucket=name, outcome="").exists()
+        or BucketOpening.objects.filter(bucket=name).exists()
         or registers_of_name.exists()
     )
 

@@ -107,6 +107,12 @@ def skip_all(parked: QuerySet[Delivery], *, reason: str) -> int:
     return sum(skip_parked(batch, reason=reason) for batch in _batches(parked))
 
 
+def drop_all(parked: QuerySet[Delivery]) -> None:
+    """Delete the rows of events parked for a region, which a copy job makes up for."""
+    for batch in _batches(parked):
+        Delivery.objects.filter(pk__in=[delivery.pk for delivery in batch]).delete()
+
+
 def retry_failures(
     *, cause: str, kind: str, destination: str, state: str = "", bucket: str = ""
 ) -> int:

@@ -5,10 +5,10 @@ node may be gone later. Every read of an object asks, so answers use data up to 
 """
 
 import logging
+import math
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
 
 from django.conf import settings
 from django.db.models import Exists, OuterRef, Q
@@ -22,8 +22,10 @@ from replication.log.core.progress import ranges_of
 from replication.log.entries import facts_of_entry
 from replication.log.progress import SHARD_MASK
 from replication.models import (
+    OPEN_STATES,
     AppliedActor,
     BucketReplicationConfig,
+    CopyJob,
     Delivery,
     DeliveryState,
     DestinationKind,
@@ -32,6 +34,7 @@ from replication.models import (
     ToldArrival,
 )
 from replication.regions.copying import coverage
+from replication.regions.core.refusals import NO_LONGER_REFUSED
 from replication.regions.core.replication_status import (
     ArrivalStatus,
     Progress,
@@ -98,9 +101,9 @@ def of_version(bucket_name: str, entry: Entry) -> Arrival | None:
 
 
 def _status(rule: Rule, entry: Entry) -> ArrivalStatus:
-    refused_since = _refused_since.get().get((rule.region, rule.bucket))
-    if refused_since and clock.from_ms(hlc.physical_ms(entry.hlc)) >= refused_since:
-        return ArrivalStatus.FAILED
+    for since, until, status in _refusals.get().get((rule.region, rule.bucket), ()):
+        if since <= hlc.physical_ms(entry.hlc) / 1000 <= until:
+            return status
     sent = _progress(rule.region, entry.actor)
     status = sent.status_of(entry.seq, rule_since_ms=rule.selects_since_ms)
     # A region may answer a lane that it has a version which is only in a former destination.
@@ -114,9 +117,17 @@ def _read_not_copied() -> frozenset[str]:
     return coverage.may_be_misplaced([rule for rules in _rules.get().values() for rule in rules])
 
 
-def _read_refused_since() -> dict[tuple[str, str], datetime]:
-    rows = RefusedBucket.objects.values_list("region", "bucket", "since")
-    return {(region, bucket): since for region, bucket, since in rows}
+def _read_refusals() -> dict[tuple[str, str], list[tuple[float, float, ArrivalStatus]]]:
+    """Return by region and bucket the times of writing for which a refusal decides the status."""
+    spans: dict[tuple[str, str], list[tuple[float, float, ArrivalStatus]]] = {}
+    for row in RefusedBucket.objects.all():
+        spans[row.region, row.bucket] = [(row.since.timestamp(), math.inf, ArrivalStatus.FAILED)]
+    # Refused changes may have left the log, so only the end of the job says that they arrived.
+    jobs = CopyJob.objects.filter(state__in=OPEN_STATES, reason__endswith=NO_LONGER_REFUSED)
+    for region, bucket, started_at in jobs.values_list("region", "bucket", "started_at"):
+        span = (0.0, started_at.timestamp(), ArrivalStatus.PENDING)
+        spans.setdefault((region, bucket), []).append(span)
+    return spans
 
 
 def _sends(rule: Rule, entry: Entry) -> bool:
@@ -207,7 +218,7 @@ def _needs_no_listing() -> Q:
     return is_no_version | Q(Exists(of_refused_bucket), cause=Cause.NOT_ALLOWED)
 
 
-_refused_since = Expiring(_read_refused_since, FRESH_SECONDS)
+_refusals = Expiring(_read_refusals, FRESH_SECONDS)
 _not_copied = Expiring(_read_not_copied, FRESH_SECONDS)
 _rules = Expiring(_read_rules, FRESH_SECONDS)
 _remote_writers = Expiring(_read_remote_writers, FRESH_SECONDS)
@@ -302,5 +313,5 @@ def save_from_gossip(node_id: str, section: object) -> None:
 
 def forget() -> None:
     """Clear the caches; for tests."""
-    for cache in (_refused_since, _not_copied, _rules, _remote_writers, _own, _reports):
+    for cache in (_refusals, _not_copied, _rules, _remote_writers, _own, _reports):
         cache.forget()

@@ -17,9 +17,9 @@ from replication.core.rules import Rule
 from replication.jobs import controls
 from replication.log import drain, operator_actions, progress, selectors
 from replication.models import CopyKind, Delivery, DeliveryState, DestinationKind, RefusedBucket
-from replication.regions.core.refusals import Resends, describe
+from replication.regions.core.refusals import NO_LONGER_REFUSED, Resends, describe
 from replication.regions.gate import permission
-from replication.regions.refusals import refused_buckets
+from replication.regions.refusals import refused_buckets, storing
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.selectors import find_bucket
@@ -27,6 +27,8 @@ from rs3gw.storage.selectors import find_bucket
 logger = logging.getLogger(__name__)
 ASK_EVERY_SECONDS = 10.0
 ROUND_SECONDS_MAX = 20.0
+# For each refused bucket. Status and lag of all buckets are read from the table of these rows.
+PARKED_MAX = 10_000
 LEFT_THE_LOG = "It was refused for as long as the log keeps a change. A copy job makes up for it."
 _asked_at: dict[tuple[str, str], float] = {}
 _resends = Resends()
@@ -103,6 +105,10 @@ def _review(region: str, bucket: str) -> None:
         return
     reason = reason or (known.reason if known else _describe(enabled[0], found["message"]))
     refused_buckets.note(enabled[0], reason, since=found["since"] or clock.utcnow())
+    # Older nodes know a failed version only by its row.
+    if not storing.older_nodes():
+        for newest_dropped in parked.order_by("-pk")[PARKED_MAX : PARKED_MAX + 1]:
+            operator_actions.drop_all(parked.filter(pk__lte=newest_dropped.pk))
 
 
 def _describe(rule: Rule, message: str) -> str:
@@ -128,7 +134,7 @@ def _send_again(rules: list[Rule], parked: QuerySet[Delivery]) -> None:
     if was_refused or number == 1:
         for rule in rules:
             order = Order(kind=CopyKind.BACKFILL, region=region, bucket=bucket, rule=rule.name)
-            controls.start(order, f"{region} no longer refuses the bucket", is_anew=True)
+            controls.start(order, f"{region} {NO_LONGER_REFUSED}", is_anew=True)
         refused_buckets.end(region, bucket)
     if was_refused or number:
         operator_actions.retry_all(parked)

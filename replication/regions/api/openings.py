@@ -23,7 +23,7 @@ RefusalSerializer = serializer_of(
     "Refusal",
     account="The owner of the source bucket in that region.",
     cause="not_allowed, locked or settings_stay.",
-    is_problem="False for settings_stay: the objects arrive.",
+    is_problem="False for settings_stay, and for deleted versions that history keeps here.",
     message="The reason that the sender was given.",
     fix="What to do about it.",
     can_be_opened="Whether opening the bucket to the account would end it.",

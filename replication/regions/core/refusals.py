@@ -13,6 +13,10 @@ from replication.core.failures import Cause
 
 SLOTS = 100
 SETTINGS_STAY = "settings_stay"
+# The gate's message for a delete that the sender need not repeat: history is there to outlast it.
+KEPT_BY_HISTORY = "the bucket's history protects it"
+# The end of the reason of a copy job that makes up for a refusal.
+NO_LONGER_REFUSED = "no longer refuses the bucket"
 # A refusal that has not happened again for this long is not shown.
 LIFETIME = timedelta(days=7)
 REWRITE_AFTER = timedelta(minutes=15)
@@ -21,6 +25,11 @@ REPLACE_AFTER = timedelta(hours=1)
 RESEND_SECONDS_MIN = 15.0
 RESEND_SECONDS_MAX = 600.0
 CLEARINGS_MAX = 3
+
+
+def is_problem(cause: str, message: str) -> bool:
+    """Return whether a refusal leaves changes parked at the sender, so that somebody must act."""
+    return cause != SETTINGS_STAY and message != KEPT_BY_HISTORY
 
 
 def title_of(cause: str, *, region: str, bucket: str, account: str) -> str:
@@ -45,7 +54,7 @@ def advice_on(cause: str, *, region: str, owner: str | None, may_write: bool) ->
     if cause == Cause.LOCKED:
         return (
             "A lock or the bucket's history protects these versions, so they stay as they are. If "
-            f"nobody meant to remove them, find out who did so in {region}."
+            f"nobody meant to remove them, find out who tried to in {region}."
         )
     if cause == SETTINGS_STAY:
         return (

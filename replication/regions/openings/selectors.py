@@ -1,14 +1,14 @@
 """Openings and refusals as people see them: whether each applies, and what to do."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
 
+from replication.log.bucket_owners import present_owners
 from replication.models import BucketOpening, Refusal, RefusalCause, ReplicationRegion
-from replication.regions.core.refusals import advice_on, title_of
+from replication.regions.core.refusals import advice_on, is_problem, title_of
+from replication.regions.openings.services import is_of_former_owner
 from replication.regions.refusals import services as refusals
-from rs3gw.storage.models import Bucket
-from rs3gw.storage.selectors import SERVED_STATES
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,21 +47,26 @@ class RefusedChanges:
 def openings(*, region: str = "", bucket: str = "") -> list[Opening]:
     """Return the openings for a region and a bucket; "" means all."""
     rows = list(BucketOpening.objects.filter(**_given(region=region, bucket=bucket)))
-    owners = _owners({row.bucket for row in rows})
+    owners = present_owners(row.bucket for row in rows) if rows else {}
     return [_opening(row, owners.get(row.bucket)) for row in rows]
 
 
 def refused_changes(*, region: str = "", bucket: str = "") -> list[RefusedChanges]:
-    """Return the refusals for a region and a bucket, the latest first; "" means all."""
+    """Return the refusals for a region and a bucket, problems first; "" means all."""
     rows = list(refusals.current().filter(**_given(region=region, bucket=bucket)))
     if not rows:
         return []
-    owners = _owners({row.bucket for row in rows})
+    owners = present_owners(row.bucket for row in rows)
     opened = BucketOpening.objects.filter(bucket__in=list(owners))
-    writers = set(opened.values_list("region", "account", "bucket", "owner"))
+    writers = {
+        (one.region, one.account, one.bucket, one.owner)
+        for one in opened.filter(account__in={row.account for row in rows})
+        if not is_of_former_owner(one)
+    }
     same = ReplicationRegion.objects.filter(has_same_accounts=True).values_list("name", flat=True)
     writers |= {(name, owner, bucket, owner) for name in same for bucket, owner in owners.items()}
-    return [_refused_changes(row, owners.get(row.bucket), writers) for row in rows]
+    found = (_refused_changes(row, owners.get(row.bucket), writers) for row in rows)
+    return sorted(found, key=lambda one: not one.is_problem)
 
 
 def _refused_changes(
@@ -74,7 +79,7 @@ def _refused_changes(
         bucket=row.bucket,
         account=row.account,
         cause=row.cause,
-        is_problem=row.cause != RefusalCause.SETTINGS_STAY,
+        is_problem=is_problem(row.cause, row.message),
         title=title_of(row.cause, region=row.region, bucket=row.bucket, account=row.account),
         message=row.message,
         fix=advice_on(row.cause, region=row.region, owner=owner, may_write=may_write),
@@ -92,6 +97,8 @@ def _opening(row: BucketOpening, owner: str | None) -> Opening:
         why_not = f"The bucket was deleted. This applies again if {row.owner} creates it again."
     elif owner != row.owner:
         why_not = f"It was opened for a bucket of {row.owner}. The name now belongs to {owner}."
+    elif is_of_former_owner(row):
+        why_not = f"It was opened for a bucket of a deleted account that was also called {owner}."
     return Opening(
         region=row.region,
         bucket=row.bucket,
@@ -102,13 +109,6 @@ def _opening(row: BucketOpening, owner: str | None) -> Opening:
         opened_by=row.opened_by,
         opened_at=row.opened_at,
     )
-
-
-def _owners(names: Collection[str]) -> Mapping[str, str]:
-    if not names:
-        return {}
-    buckets = Bucket.objects.filter(name__in=names, state__in=SERVED_STATES)
-    return dict(buckets.values_list("name", "owner"))
 
 
 def _given(**values: str) -> dict[str, str]:

@@ -8,7 +8,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from replication.log import registers
+from replication.log import bucket_owners, registers
 from replication.log.errors import ControlError
 from replication.log.register_writes import delete_register, put_register
 from replication.models import BucketOpening, RefusalCause, RegionKind, ReplicationRegion
@@ -27,9 +27,16 @@ def define_registers() -> None:
 
 def is_open(region: str, account: str, bucket: Bucket) -> bool:
     """Return whether an admin has opened a bucket here to an account of a paired region."""
-    return BucketOpening.objects.filter(
+    opening = BucketOpening.objects.filter(
         region=region, account=account, bucket=bucket.name, owner=bucket.owner
-    ).exists()
+    ).first()
+    return opening is not None and not is_of_former_owner(opening)
+
+
+def is_of_former_owner(opening: BucketOpening) -> bool:
+    """Return whether a bucket's name has passed to another account, even one with the same ID."""
+    name = _name(opening.region, opening.bucket, opening.account)
+    return bucket_owners.is_register_of_former_owner(SCOPE, name, opening.bucket)
 
 
 def open_bucket(*, bucket: Bucket, region: str, account: str, author: str) -> BucketOpening:

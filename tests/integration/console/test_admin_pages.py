@@ -131,7 +131,7 @@ def test_the_number_of_queries_does_not_grow_with_the_rows(
     many = queries_of(console, url)
 
     assert many <= few
-    assert many <= (50 if name == "admin:index" else 40)
+    assert many <= (52 if name == "admin:index" else 40)
 
 
 def test_a_huge_list_is_counted_only_so_far(console, make_events, monkeypatch):

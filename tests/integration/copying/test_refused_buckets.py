@@ -229,6 +229,46 @@ def test_refused_changes_leave_the_log_and_a_job_makes_up_for_them(
     assert in_west(regions, "archive") == {"a": "x"}
 
 
+def test_changes_over_the_limit_of_parked_ones_are_pending_until_the_job_has_copied_them(
+    regions, archive, monkeypatch
+):
+    monkeypatch.setattr(resending, "PARKED_MAX", 2)
+    for key in "abcd":
+        put(archive, key)
+    send()
+    work()
+    assert (state_of("archive").parked, status_of(archive, "a")) == (2, "FAILED")
+
+    open_archive(regions)
+    resending.watch()
+    assert status_of(archive, "a") == "PENDING"
+    work()
+
+    assert (len(in_west(regions, "archive")), status_of(archive, "a")) == (4, "COMPLETED")
+
+
+def test_a_deleted_version_that_history_keeps_is_no_problem(regions, photos):
+    bucket_writes.put_bucket_setting(bucket=photos, name="versioning", value="Enabled")
+    put(find_bucket("photos"), "p")
+    send()
+    with regions.at(WEST):
+        days = '{"days": 30, "since_ms": 0}'
+        bucket_writes.put_bucket_setting(bucket=find_bucket("photos"), name="history", value=days)
+    version = find_entry(photos, "p").version_id
+    rule = BucketReplicationConfig.objects.get()
+    region_writes.save_rule(
+        name="photos", bucket="photos", region=rule.region, version_deletes=True
+    )
+
+    object_writes.delete_object(bucket=find_bucket("photos"), key="p", version_id=version)
+    send()
+
+    with regions.at(WEST):
+        assert [(one.cause, one.is_problem) for one in incoming.refused_changes()] == [
+            ("locked", False)
+        ]
+
+
 def test_a_refusal_ends_with_its_rule_but_not_while_the_region_is_down(regions, archive):
     put(archive, "a")
     send()
