@@ -127,7 +127,7 @@ def _apply_grant(name: str, value: Any) -> None:
 
 
 def _apply_claim(name: str, value: registers.Value) -> None:
-    key = dict(zip(("region", "account", "bucket"), name.split("/"), strict=True))
+    key: dict[str, Any] = dict(zip(("region", "account", "bucket"), name.split("/"), strict=True))
     if value is None:
         ClaimedBucket.objects.filter(**key).delete()
     else:
