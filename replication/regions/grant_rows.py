@@ -100,7 +100,7 @@ def is_from_upgrade(value: registers.Value) -> bool:
 
 
 def _apply_grant(name: str, value: Any) -> None:
-    region, account = name.split("/")
+    region, account = name.rsplit("/", 1)
     rows = ReplicationGrant.objects.filter(region=region, account=account)
     if value is None:
         rows.delete()
@@ -127,7 +127,9 @@ def _apply_grant(name: str, value: Any) -> None:
 
 
 def _apply_claim(name: str, value: registers.Value) -> None:
-    key: dict[str, Any] = dict(zip(("region", "account", "bucket"), name.split("/"), strict=True))
+    key: dict[str, Any] = dict(
+        zip(("region", "account", "bucket"), name.rsplit("/", 2), strict=True)
+    )
     if value is None:
         ClaimedBucket.objects.filter(**key).delete()
     else:

@@ -98,9 +98,7 @@ def demand_second_factor(user: User, *, is_needed: bool) -> None:
 
 def can_be_shared(user: Any) -> bool:
     """Return False for single sign-on and individual permissions, which each node keeps itself."""
-    return bool(
-        user.has_usable_password() and _assigned_role(user) and not user.socialaccount_set.all()
-    )
+    return bool(user.has_usable_password() and role_of(user) and not user.socialaccount_set.all())
 
 
 def use_on_all_nodes(user: User) -> None:
@@ -118,11 +116,7 @@ def use_on_all_nodes(user: User) -> None:
 
 
 def role_of(user: Any) -> Role | None:
-    """Return a person's role; None for none, for individual permissions, and while blocked."""
-    return _assigned_role(user) if user.is_active else None
-
-
-def _assigned_role(user: Any) -> Role | None:
+    """Return a person's role, even while blocked; None for none, or for individual permissions."""
     if not user.is_staff:
         return None
     if user.is_superuser:

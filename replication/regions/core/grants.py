@@ -34,11 +34,13 @@ class Usage:
         claimants: They named it through S3 before.
         writers: Their rules copy to it under the objects' own keys, not below a prefix.
         users: Their rules or imports name it in any way.
+        reserving: Their grants list it; see `reserves`.
     """
 
     claimants: Set[str] = frozenset()
     writers: Set[str] = frozenset()
     users: Set[str] = frozenset()
+    reserving: Set[str] = frozenset()
 
 
 class Verdict(Enum):
@@ -62,7 +64,14 @@ def verdict_for(account: str, bucket: str, patterns: Iterable[str], usage: Usage
         return Verdict.TAKEN
     if account in usage.claimants:
         return Verdict.GRANTED
-    return Verdict.IN_USE if account in usage.writers else Verdict.IF_NEW
+    if account in usage.writers:
+        return Verdict.IN_USE
+    return Verdict.TAKEN if usage.reserving else Verdict.IF_NEW
+
+
+def reserves(patterns: Iterable[str], bucket: str) -> bool:
+    """Return whether a grant keeps other accounts from claiming a bucket; `*` alone does not."""
+    return any(fnmatchcase(bucket, pattern) for pattern in patterns if pattern.strip("*"))
 
 
 def is_made_through_s3(rule_name: str) -> bool:

@@ -19,7 +19,7 @@ from replication.models import (
     Unsent,
 )
 from replication.regions import grant_rows
-from replication.regions.core.grants import ROOT, Usage, Verdict, verdict_for
+from replication.regions.core.grants import ROOT, Usage, Verdict, reserves, verdict_for
 from replication.regions.core.imports import Options
 from replication.regions.destinations import names_of_endpoint
 from rs3gw.common.errors import Rs3gwError
@@ -90,7 +90,9 @@ def _usage(region: ReplicationRegion, bucket: str) -> Usage:
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, region__in=names)
     imports = [job for job in jobs if Options.from_json(job.options).source == bucket]
     claims = grant_rows.claims().filter(region__in=names, bucket=bucket)
+    grants = grant_rows.grants().filter(region__in=names)
     return Usage(
+        reserving={grant.account for grant in grants if reserves(grant.buckets, bucket)},
         claimants=set(claims.values_list("account", flat=True)),
         writers={rule.owner for rule in rules if not rule.renames},
         users={*(rule.owner for rule in rules), *map(job_owners.owner_of, imports)},

@@ -43,6 +43,10 @@ class NewAccessKeySerializer(Serializer):
         default="root", help_text="Id of the user that the key belongs to."
     )
     policy = serializers.CharField(required=False, allow_blank=True, help_text=_POLICY_HELP)
+    is_enabled = serializers.BooleanField(default=True)
+    ends_at = serializers.DateTimeField(
+        required=False, allow_null=True, help_text="When the key expires; null for never."
+    )
     access_key_id = serializers.CharField(required=False, help_text="Random when left out.")
     secret_key = serializers.CharField(
         required=False, trim_whitespace=False, help_text="Random when left out."
@@ -91,7 +95,15 @@ class AccessKeyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[A
     @operation(body=NewAccessKeySerializer, answer=CreatedAccessKeySerializer, status=201)
     def create(self, request: Request, data: Data) -> Response:
         """Create a key, with a random id and secret unless they are given."""
-        return _with_secret(*access_keys.create_access_key(**data, author=author_of(request)))
+        author = author_of(request)
+        is_enabled, ends_at = data.pop("is_enabled"), data.pop("ends_at", None)
+        key, secret = access_keys.create_access_key(**data, author=author)
+        if ends_at is not None:
+            access_keys.end_access_key(key, ends_at, author=author)
+        if not is_enabled:
+            access_keys.disable_access_key(key, author=author)
+        key.refresh_from_db()
+        return _with_secret(key, secret)
 
     @operation(body=ChangeAccessKeySerializer, answer=AccessKeySerializer)
     def partial_update(self, request: Request, data: Data, access_key_id: str) -> object:

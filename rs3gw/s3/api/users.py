@@ -56,6 +56,7 @@ class NewS3UserSerializer(Serializer):
     )
     display_name = serializers.CharField(default="", allow_blank=True)
     email = serializers.CharField(default="", allow_blank=True)
+    is_enabled = serializers.BooleanField(default=True)
 
 
 class ChangeS3UserSerializer(QuotaSerializer):
@@ -92,7 +93,9 @@ class S3UserViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3Us
     @operation(body=NewS3UserSerializer, answer=S3UserSerializer, status=201)
     def create(self, request: Request, data: Data) -> object:
         """Make an account, or a user of one."""
-        return users.create_user(**data, author=author_of(request))
+        author, is_enabled = author_of(request), data.pop("is_enabled")
+        user = users.create_user(**data, author=author)
+        return user if is_enabled else users.update_user(user, is_enabled=False, author=author)
 
     @operation(body=ChangeS3UserSerializer, answer=S3UserSerializer)
     def partial_update(self, request: Request, data: Data, user_id: str) -> object:

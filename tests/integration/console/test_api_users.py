@@ -76,6 +76,15 @@ def test_an_account_is_made_changed_disabled_and_deleted(api):
     assert api.get(path).status_code == 404
 
 
+def test_a_user_and_a_key_can_be_created_disabled(api):
+    def create(path, **fields):
+        return api.post(f"/api/{path}/", {"is_enabled": False, **fields}, "application/json").json()
+
+    assert not create("s3-users", user_id="carol")["is_enabled"]
+    key = create("access-keys", owner="carol", ends_at="2040-01-01T00:00:00Z")
+    assert not key["is_enabled"] and key["ends_at"].startswith("2040")
+
+
 def test_an_id_is_made_when_none_is_given(api):
     made = send(api, "post", "/api/s3-users/", {}).json()
 

@@ -173,6 +173,7 @@ def test_at_an_endpoint_an_account_gets_new_and_listed_buckets_only(alice, cloud
     assert put(alice, rule("cloud/unknown"))["Code"] == "ServiceUnavailable"
     services.grant(account="alice", region="cloud", buckets=["company-*"])
     assert put(alice, rule("cloud/company-backups")) is None
+    assert put(bob, rule("cloud/company-new"), bucket="files")["Code"] == DENIED
 
 
 def statement(action, resource, effect="Allow"):
