@@ -15,6 +15,8 @@ HOLD_SECONDS = 120
 HOLD_SECONDS_MAX = 3600
 COMPARE_SECONDS_MAX = 86_400
 DRILL_PREFIX = "rs3gw-drill-"
+# No account can have this name, so no application's bucket is ever taken for a drill's.
+DRILL_OWNER = "(drill)"
 
 
 class Phase(StrEnum):

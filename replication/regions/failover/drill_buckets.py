@@ -13,22 +13,20 @@ from replication.log import bodies, bucket_writes, consistency, object_writes
 from replication.log.errors import BucketStillFilling, ControlError, WriteRefused, WritesHeld
 from replication.models import CopyJob
 from replication.regions import region_writes
-from replication.regions.core.failover import DRILL_PREFIX
+from replication.regions.core.failover import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.failover import actions, decisions
 from rs3gw.storage import blobs, listing, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BucketNotEmpty
 from rs3gw.storage.models import Bucket
 
-# No account can have this name, so no application's bucket is ever taken for a drill's.
-OWNER = "(drill)"
 PATH = "/_cluster/failover/drill"
 
 
 def answer(region: str, name: str, action: str) -> dict[str, Any]:
     """Do one step of another region's drill, in the bucket that it has copied here."""
     bucket = selectors.find_bucket(name)
-    is_theirs = bucket is not None and (bucket.owner, bucket.region) == (OWNER, region)
+    is_theirs = bucket is not None and (bucket.owner, bucket.region) == (DRILL_OWNER, region)
     if bucket is None or not is_theirs or not name.startswith(DRILL_PREFIX):
         raise ControlError(f"{settings.RS3GW_REGION} has no bucket for this drill.")
     match action:
@@ -48,7 +46,7 @@ def answer(region: str, name: str, action: str) -> dict[str, Any]:
 
 def _get(name: str) -> Bucket:
     bucket = selectors.get_bucket(name)
-    if bucket.owner != OWNER:
+    if bucket.owner != DRILL_OWNER:
         raise ControlError(f"{name} belongs to an account, not to a drill. Run the drill again.")
     return bucket
 

@@ -18,7 +18,7 @@ from django.db import transaction
 from cluster.errors import PeerError
 from replication.log import progress
 from replication.regions.copying.worker import is_ours
-from replication.regions.core.failover import DRILL_PREFIX, Decision, Phase, advance
+from replication.regions.core.failover import DRILL_OWNER, DRILL_PREFIX, Decision, Phase, advance
 from replication.regions.failover import decisions, drill_buckets, drills, exchange, reports
 from replication.regions.failover.drill_run import INTERRUPTED, DrillRun
 from rs3gw.common import clock, identity, stopping
@@ -134,7 +134,7 @@ def run_drills(region: str) -> None:
 
 
 def _remove_drill_buckets() -> None:
-    for bucket in selectors.list_buckets(drill_buckets.OWNER):
+    for bucket in selectors.list_buckets(DRILL_OWNER):
         drill = drills.find(bucket.name)
         has_ended = drill is not None and drill.state != drills.RUNNING
         is_abandoned = clock.now() - bucket.created_at.timestamp() > ABANDONED_SECONDS

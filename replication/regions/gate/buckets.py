@@ -5,6 +5,9 @@ from dataclasses import dataclass
 from django.conf import settings
 
 from replication.log import bucket_state
+from replication.regions import pairing_keys
+from replication.regions.core.failover import DRILL_OWNER, DRILL_PREFIX
+from replication.regions.core.shared_settings import Share
 from replication.regions.gate import s3_rules
 from replication.regions.gate.core import admission as core
 from replication.regions.gate.core.admission import Holder, Refused, Source, Way
@@ -54,7 +57,7 @@ def admit(region: str, source: Source, first: Source | None = None) -> Admitted 
         is_same = bucket_state.base_name(known) == source.name and known.owner == source.account
         if is_known and not is_same:
             return Refused("the source bucket is known there by another name or owner")
-    has_same_accounts = database.fetch_one(_OTHER_ACCOUNTS, (region,)) is None
+    has_same_accounts = _has_same_account(region, source)
     holder, holder_incarnation = None, ""
     if bucket is not None:
         holder = _holder(bucket, region, source.account, has_same_accounts=has_same_accounts)
@@ -92,6 +95,14 @@ def takes_object_acl(bucket: Bucket, account: str = "") -> bool:
         return False
     is_own = bucket.region == settings.RS3GW_REGION
     return not (is_own and s3_rules.known().blocks_public_acls(bucket))
+
+
+def _has_same_account(region: str, source: Source) -> bool:
+    """Return whether the owner of a region's bucket is the account of that name here."""
+    if database.fetch_one(_OTHER_ACCOUNTS, (region,)) is None:
+        return True
+    is_drill = source.account == DRILL_OWNER and source.name.startswith(DRILL_PREFIX)
+    return is_drill and Share.FAILOVER in pairing_keys.agreed(region)
 
 
 def _holder(bucket: Bucket, region: str, account: str, *, has_same_accounts: bool) -> Holder:

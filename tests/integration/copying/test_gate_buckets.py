@@ -11,7 +11,7 @@ from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.transport import bucket_records
 from replication.models import Refusal, ReplicationRegion
-from replication.regions import region_writes
+from replication.regions import region_writes, share_agreements
 from replication.regions.gate import permission
 from replication.regions.openings import services as openings
 from rs3gw.s3.core.policies import acl
@@ -274,6 +274,16 @@ def test_a_region_with_other_accounts_reaches_only_its_copies_and_opened_buckets
     with regions.at(WEST):
         openings.open_bucket(bucket=get_bucket("own"), region=EAST, account="alice", author="olga")
     assert ask("films", "own").is_allowed
+
+
+def test_a_region_with_other_accounts_may_drill_once_both_share_failover(regions, west):
+    create("rs3gw-drill-1", "(drill)")
+    with regions.at(WEST):
+        region_writes.save_region(name=EAST, endpoints=["127.0.0.2:9"], has_same_accounts=False)
+        share_agreements.share_with_region(ReplicationRegion.objects.get(), ["failover"])
+    assert not ask("rs3gw-drill-1", "").is_allowed
+    share_agreements.share_with_region(west, ["failover"])
+    assert ask("rs3gw-drill-1", "").is_allowed
 
 
 def test_a_copy_that_another_member_accepted_does_not_displace_a_bucket(regions, alices):
