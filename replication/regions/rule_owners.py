@@ -44,8 +44,8 @@ def _last_with_binding(name: str, home: str, value: Value) -> Value | None:
     """Return the revision that a node of an earlier release has saved again without its binding."""
     scope, register = register_of(Share.RULES, name, home)
     revisions = RegisterRevision.objects.filter(register__scope=scope, register__name=register)
-    for earlier in revisions.order_by("-hlc").values_list("value", flat=True):
-        is_same = earlier and all(earlier.get(f) == value.get(f) for f in ("bucket", "created_ms"))
+    for earlier in filter(None, revisions.order_by("-hlc").values_list("value", flat=True)):
+        is_same = all(earlier.get(f) == value.get(f) for f in ("bucket", "created_ms"))
         if is_same and "owner_since_ms" in earlier:
             return dict(earlier)
     return None

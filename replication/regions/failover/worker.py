@@ -135,6 +135,9 @@ def run_drills(region: str) -> None:
 
 def _remove_drill_buckets() -> None:
     for bucket in selectors.list_buckets(DRILL_OWNER):
+        if not bucket.name.startswith(DRILL_PREFIX):
+            # Another region has made it. The rules and jobs of that name are not a drill's.
+            continue
         drill = drills.find(bucket.name)
         has_ended = drill is not None and drill.state != drills.RUNNING
         is_abandoned = clock.now() - bucket.created_at.timestamp() > ABANDONED_SECONDS
