@@ -19,6 +19,7 @@ from replication.models import (
     HoldState,
     LimitScope,
     QuarantinedVersion,
+    QuarantineOutcome,
     Register,
 )
 from rs3gw.common import hlc
@@ -128,7 +129,7 @@ def is_referred_to(name: str) -> bool:
             Q(bucket=name) | Q(options__to_bucket=name), finished_at=None
         ).exists()
         or DeleteHold.objects.filter(bucket=name, state=HoldState.HELD).exists()
-        or QuarantinedVersion.objects.filter(bucket=name, outcome="").exists()
+        or QuarantinedVersion.objects.filter(bucket=name, outcome=QuarantineOutcome.OPEN).exists()
         or BucketOpening.objects.filter(bucket=name).exists()
         or registers_of_name.exists()
     )
