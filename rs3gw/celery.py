@@ -81,7 +81,9 @@ def make_app(name: str) -> Celery:
     """
     # Celery's stubs know fixups by name only.
     fixups: Any = [_set_up_django]
-    application = Celery(name, set_as_current=name == MAIN, fixups=fixups, task_cls=NodeTask)
+    application: Celery = Celery(
+        name, set_as_current=name == MAIN, fixups=fixups, task_cls=NodeTask
+    )
     if name == MAIN:
         # For all threads, such as the one that rings the doorbell; `current` is for one only.
         application.set_default()

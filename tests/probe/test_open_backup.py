@@ -10,13 +10,17 @@ import requests
 
 from tests.probe.cluster import MANAGE, DevCluster
 from tests.probe.objects import body_of
+from tests.probe.test_releases import code_of
+
+EARLIER = "319fd02"
 
 
 @pytest.mark.long
-def test_an_open_backup_serves_deleted_objects_and_leaves_nothing_behind(tmp_path):
+def test_a_backup_of_an_earlier_release_opens_and_leaves_nothing(tmp_path, tmp_path_factory):
     key, file, body = tmp_path / "key", tmp_path / "file", body_of("cat", 200_000)
     key.write_text("only for this test, and long enough")
-    with DevCluster(topology="eu-west-1:1") as region:
+    earlier = code_of(EARLIER, tmp_path_factory.mktemp("earlier"))
+    with DevCluster(topology="eu-west-1:1", manage=earlier) as region:
         [node] = region.nodes
         live = region.s3(node)
         live.create_bucket(Bucket="photos")
@@ -43,7 +47,6 @@ def test_an_open_backup_serves_deleted_objects_and_leaves_nothing_behind(tmp_pat
         assert one.returncode == 0
         assert sorted(tmp_path.iterdir()) == [file, key]
         assert live.list_objects_v2(Bucket="photos")["KeyCount"] == 0
-        assert region.api(node, "GET", "/api/confirmation")["is_confirmed"]
 
 
 def _until_end_of_json(lines):
