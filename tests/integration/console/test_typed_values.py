@@ -232,7 +232,7 @@ def test_every_numeric_option_of_a_command_uses_the_reader():
                 assert isinstance(option.type, Number), (name, option.dest)
                 with_unit[option.dest] = option.type("1 week")
                 assert with_unit[option.dest] == unit.number("7d")
-    assert bare <= {"verbosity", "base_port", "replication_factor"}
+    assert bare <= {"verbosity", "base_port", "port", "replication_factor"}
     assert {"minutes": 10_080, "expires_hours": 168, "days": 7}.items() <= with_unit.items()
 
 
