@@ -4,36 +4,62 @@ The tables may be those of an earlier release.
 """
 
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from django.conf import settings
 from django.db import DatabaseError
 
 from replication.log.core.bucket_names import CONFLICT_SUFFIX_CHARS, conflict_name
 from replication.log.core.bucket_owners import BucketStatus
+from replication.models import BucketReplicationConfig
 from replication.regions import earlier_rules
+from replication.regions.core.grants import ROOT
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.earlier_rules import EarlierRule
 from rs3gw.storage.models import Bucket, BucketState
+from rs3gw.storage.selectors import SERVED_STATES
+
+
+class _Route(NamedTuple):
+    """Where a rule copies an account's bucket."""
+
+    account: str
+    region: str
+    rule: str
+    bucket: str
+    target_bucket: str
 
 
 def checks() -> list[Check]:
     try:
         rules = list(earlier_rules.find())
-        return [*_grants(rules), *_refused_rules(rules), *_name_conflicts()]
-    except DatabaseError:
-        found = "not checked: this release cannot read the older tables"
-        advice = "After the upgrade, look at the pages Grants and Rules in the admin."
-        return [
-            Check(name="rules", title="Rules", verdict=Verdict.WARNING, found=found, advice=advice)
+        granted = [
+            _Route(rule.owner, rule.region, rule.name, rule.bucket, rule.target_bucket)
+            for rule in rules
+            if rule.earns_grant
         ]
+    except DatabaseError:
+        # The tables of release 0.1 lack columns that the history of a bucket's name needs.
+        rules, granted = [], list(_routes_by_present_owner())
+    return [*_grants(granted), *_refused_rules(rules), *_name_conflicts()]
 
 
-def _grants(rules: Sequence[EarlierRule]) -> Iterator[Check]:
+def _routes_by_present_owner() -> Iterator[_Route]:
+    buckets = Bucket.objects.filter(state__in=SERVED_STATES).exclude(owner=ROOT)
+    owners = dict(buckets.values_list("name", "owner"))
+    rows = BucketReplicationConfig.objects.values_list(
+        "region__name", "name", "bucket", "destination_bucket"
+    )
+    for region, name, bucket, destination in rows:
+        if bucket in owners:
+            yield _Route(owners[bucket], region, name, bucket, destination or bucket)
+
+
+def _grants(granted: Sequence[_Route]) -> Iterator[Check]:
     by_grant: dict[tuple[str, str], list[str]] = {}
-    for rule in rules:
-        if rule.earns_grant:
-            route = f"{rule.name} ({rule.bucket} to {rule.target_bucket})"
-            by_grant.setdefault((rule.owner, rule.region), []).append(route)
+    for route in granted:
+        text = f"{route.rule} ({route.bucket} to {route.target_bucket})"
+        by_grant.setdefault((route.account, route.region), []).append(text)
     for (account, region), routes in sorted(by_grant.items()):
         yield Check(
             name="grant",

@@ -90,6 +90,8 @@ _CHANGES = tuple(
         (r"config/plan/?$", "storage.view_bucket"),
         # Each change in the file also needs the permission of its own path.
         (r"config/apply(/|$)", "storage.change_bucket"),
+        # A confirmed node acts for the region, as a member that joined with a token does.
+        (r"confirmation(/|$)", "cluster.change_jointoken"),
         (r"conflicts(/|$)", "storage.change_conflictrecord"),
         (r"deliveries(/|$)", "replication.change_delivery"),
         (r"evictions(/|$)", "replication.change_eviction"),

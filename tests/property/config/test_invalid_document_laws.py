@@ -36,6 +36,7 @@ SOUND = {
     "buckets": ("photos", {}),
     "regions": ("eu-west-1", {"endpoints": ["10.0.0.5:9001"]}),
     "rules": ("photos-to-eu", {"bucket": "photos", "region": "eu-west-1"}),
+    "openings": ("eu-west-1/photos", {"accounts": ["bob"]}),
     "grants": ("archive/alice", {"buckets": ["alice-*"]}),
     "bandwidth": ("node", {"bytes_per_second": 4096}),
     "alert_rules": ("late", {"title": "Late", "measure": "oldest_waiting"}),
