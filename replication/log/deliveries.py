@@ -146,8 +146,9 @@ def _save_failures(lane: Lane, by_position: Mapping[int, LogEntry], settlement: 
         return Delivery(lane=lane, event_id=by_position[position].row_id, created_at=now, **columns)
 
     def save(rows: list[Delivery], *columns: str) -> None:
+        # After a lane has gone back, a batch may have an event both as a retry and as a new one.
         Delivery.objects.bulk_create(
-            rows,
+            {one.event_id: one for one in rows}.values(),
             update_conflicts=True,
             unique_fields=["lane", "event"],
             update_fields=["state", "cause", "reason", *columns],

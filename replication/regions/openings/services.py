@@ -104,7 +104,7 @@ def _name(region: str, bucket: str, account: str) -> str:
 
 def _apply(name: str, value: Mapping[str, Any] | None) -> None:
     region, bucket, account = name.split("/", 2)
-    identity = {"region": region, "bucket": bucket, "account": account}
+    identity: dict[str, Any] = {"region": region, "bucket": bucket, "account": account}
     if value is None:
         BucketOpening.objects.filter(**identity).delete()
         return
