@@ -7,13 +7,13 @@ from django.shortcuts import redirect
 
 from rs3gw.backup import confirming
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.people.core.roles import ADMIN_ONLY
+from rs3gw.people.core.roles import CONFIRM_NODE
 
 
 @page("confirmation/", "confirmation")
 def confirmation(request: HttpRequest) -> HttpResponse:
     """Show what a confirmation would start; POST confirms."""
-    may_confirm = request.user.has_perm(ADMIN_ONLY)
+    may_confirm = request.user.has_perm(CONFIRM_NODE)
     if request.method == "POST":
         if not may_confirm:
             raise PermissionDenied

@@ -14,7 +14,7 @@ from rs3gw.common import confirmation, identity
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.web.pages import registered
 from rs3gw.console import navigation, overview
-from rs3gw.people.core.roles import ADMIN_ONLY
+from rs3gw.people.core.roles import CONFIRM_NODE
 from rs3gw.people.login import AdminLoginView, sign_on
 
 
@@ -30,7 +30,7 @@ def _unconfirmed(request: HttpRequest) -> dict[str, object] | None:
     mark = confirmation.current_mark()
     if mark is None:
         return None
-    is_confirmable = not confirmation.why_not_confirmable() and request.user.has_perm(ADMIN_ONLY)
+    is_confirmable = not confirmation.why_not_confirmable() and request.user.has_perm(CONFIRM_NODE)
     return {"text": f"{mark.reason} {confirmation.EFFECT}", "is_confirmable": is_confirmable}
 
 

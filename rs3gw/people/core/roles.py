@@ -59,6 +59,8 @@ def rights_of(role: Role, rights: Iterable[str]) -> frozenset[str]:
     return frozenset(right for right in rights if is_allowed(role, right))
 
 
+# Confirming a restored node decides who is a member, as a join token does.
+CONFIRM_NODE = "cluster.change_jointoken"
 # The permission that a change below /api/ needs; the first match counts. Other paths are for admins
 # only. Patterns that viewers may use end in `$`: a rule may be called `preview`, and a viewer must
 # not pause it.
@@ -87,6 +89,7 @@ _CHANGES = tuple(
         # The cluster secret decides who is a member, as a join token does.
         (r"cluster/secret(/|$)", "cluster.change_jointoken"),
         (r"comparisons(/|$)", "replication.change_comparison"),
+        (r"confirmation(/|$)", CONFIRM_NODE),
         (r"config/plan/?$", "storage.view_bucket"),
         # Each change in the file also needs the permission of its own path.
         (r"config/apply(/|$)", "storage.change_bucket"),
