@@ -1,4 +1,4 @@
-"""A region that is in use is upgraded from a former release, node by node."""
+"""Regions that are in use are upgraded from a former release, node by node."""
 
 import io
 import json
@@ -6,6 +6,7 @@ import subprocess
 import tarfile
 import threading
 from contextlib import ExitStack
+from dataclasses import dataclass
 
 import boto3
 import pytest
@@ -19,6 +20,8 @@ from tests.probe.objects import body_of, list_all, read, wait_for_bodies
 # Commits whose data and nodes this release takes over.
 RELEASED = "24eb8f0e9219435a225ed7c871f4217345bb757f"
 LATER = "c8af0df"
+BEFORE_GRANTS = "319fd02df2d0768f80c777ace35058abfed47761"
+US, EU = "us-east-1", "eu-west-1"
 BUCKET = "shop"
 PART_BYTES = 5 * 2**20
 PAUSE_SECONDS = 0.2
@@ -41,9 +44,9 @@ def code_of(commit, place):
 class Application:
     """Writes, reads, lists and deletes without pause, and remembers what was confirmed."""
 
-    def __init__(self, s3, name):
+    def __init__(self, s3, name, bucket=BUCKET, pause_seconds=PAUSE_SECONDS):
         self.bodies, self.deleted, self.failures, self.requests = {}, set(), [], 0
-        self._s3, self._name = s3, name
+        self._s3, self._name, self._bucket, self._pause_seconds = s3, name, bucket, pause_seconds
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._work, daemon=True)
 
@@ -62,7 +65,7 @@ class Application:
 
     def _work(self):
         number = 0
-        while not self._stopping.wait(PAUSE_SECONDS):
+        while not self._stopping.wait(self._pause_seconds):
             number += 1
             key = f"{self._name}/{number:05}"
             # Small ones are in the database, others in files.
@@ -81,7 +84,7 @@ class Application:
 
     def _ask(self, operation, **words):
         try:
-            answer = getattr(self._s3, operation)(Bucket=BUCKET, **words)
+            answer = getattr(self._s3, operation)(Bucket=self._bucket, **words)
             return answer["Body"].read() if "Body" in answer else answer
         except (ClientError, BotoCoreError) as error:
             self.failures.append(f"{operation} {words.get('Key')}: {error!r}")
@@ -203,6 +206,144 @@ def test_a_region_in_use_is_upgraded_without_a_failed_request(region):
         assert read(reader, BUCKET, "before/a") == b"new"
         body = {"configuration": configuration}
         assert region.api(node, "POST", "/api/config/plan/", body)["changes"] == []
+
+
+@dataclass(frozen=True)
+class Copy:
+    """A rule for an account's bucket, made through S3 unless `is_by_admin`."""
+
+    account: str
+    source: str
+    bucket: str
+    destination: str
+    is_by_admin: bool = False
+    was_there_before: bool = False
+    is_public: bool = False
+
+    @property
+    def target(self):
+        return EU if self.source == US else US
+
+
+COPIES = (
+    Copy("alice", US, "photos", "photos", is_public=True),
+    Copy("alice", US, "logs", "logs-copy"),
+    Copy("alice", EU, "scans", "scans-copy", is_by_admin=True),
+    Copy("bob", US, "chat", "chat"),
+    Copy("bob", EU, "chat", "chat"),
+    Copy("bob", US, "orders", "archive", is_by_admin=True, was_there_before=True),
+    Copy("carol", EU, "mail", "mail", was_there_before=True, is_public=True),
+)
+
+
+class Accounts:
+    """The accounts of `COPIES` in two regions, with their buckets and rules."""
+
+    def __init__(self, regions):
+        self._regions, self.s3 = regions, {}
+        for name in (US, EU):
+            node = regions.in_region(name)[0]
+            for account in sorted({copy.account for copy in COPIES}):
+                regions.api(node, "POST", "/api/s3-users/", {"user_id": account})
+                made = regions.api(node, "POST", "/api/access-keys/", {"owner": account})
+                keys = made["access_key_id"], made["secret_key"]
+                self.s3[account, name] = regions.client_with(node, *keys)
+
+    def set_up(self, copy):
+        s3 = self.s3[copy.account, copy.source]
+        if copy.was_there_before:
+            self._create(self.s3[copy.account, copy.target], copy.destination)
+        if any(
+            (one.target, one.destination) == (copy.source, copy.bucket)
+            for one in COPIES[: COPIES.index(copy)]
+        ):
+            wait_until(lambda: list_all(s3, copy.bucket), 60, f"the copy {copy.bucket} is made")
+        self._create(s3, copy.bucket)
+        if copy.is_public:
+            statement = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject"}
+            statement["Resource"] = f"arn:aws:s3:::{copy.bucket}/*"
+            policy = {"Version": "2012-10-17", "Statement": [statement]}
+            s3.put_bucket_policy(Bucket=copy.bucket, Policy=json.dumps(policy))
+        s3.put_object(Bucket=copy.bucket, Key=f"before/{copy.source}", Body=b"before")
+        if copy.is_by_admin:
+            rule = {"name": copy.bucket, "bucket": copy.bucket, "region": copy.target}
+            rule["destination_bucket"] = copy.destination
+            self._regions.api(self._regions.in_region(copy.source)[0], "POST", "/api/rules/", rule)
+        else:
+            self.put_replication(copy, "copy")
+
+    @staticmethod
+    def _create(s3, bucket):
+        if bucket not in [one["Name"] for one in s3.list_buckets()["Buckets"]]:
+            s3.create_bucket(Bucket=bucket)
+        s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+
+    def put_replication(self, copy, rule_id):
+        rule = {"ID": rule_id, "Priority": 1, "Status": "Enabled", "Filter": {"Prefix": ""}}
+        rule["DeleteMarkerReplication"] = {"Status": "Enabled"}
+        rule["Destination"] = {"Bucket": f"arn:aws:s3:{copy.target}::{copy.destination}"}
+        self.s3[copy.account, copy.source].put_bucket_replication(
+            Bucket=copy.bucket,
+            ReplicationConfiguration={"Role": "arn:aws:iam::1:role/copy", "Rules": [rule]},
+        )
+
+    def wait_for_copies(self, moment):
+        """Write to each bucket, and wait until its owner can read that in the other region."""
+        for copy in COPIES:
+            key = f"{moment}/{copy.source}"
+            self.s3[copy.account, copy.source].put_object(Bucket=copy.bucket, Key=key, Body=b"x")
+        for copy in COPIES:
+            there, bodies = self.s3[copy.account, copy.target], {f"{moment}/{copy.source}": b"x"}
+            wait_for_bodies(there, copy.destination, bodies, 60, copy.target)
+
+
+@pytest.mark.parametrize("nodes", [1, pytest.param(2, marks=pytest.mark.slow)])
+def test_paired_regions_keep_copying_for_all_accounts_during_an_upgrade(clusters, tmp_path, nodes):
+    clusters.end()
+    manage = code_of(BEFORE_GRANTS, tmp_path / "code")
+    topology = f"{US}:{nodes},{EU}:{nodes}"
+    with DevCluster(topology=topology, mode="async", manage=manage) as regions:
+        accounts = Accounts(regions)
+        for copy in COPIES:
+            accounts.set_up(copy)
+        regions.manage_file = MANAGE
+        shops = {
+            copy: Application(accounts.s3[copy.account, copy.source], copy.source, copy.bucket, 0.5)
+            for copy in COPIES
+        }
+        with ExitStack() as stack:
+            for shop in shops.values():
+                stack.enter_context(shop)
+            for name in (node["node_id"] for one in (US, EU) for node in regions.in_region(one)):
+                assert "can be upgraded now" in regions.manage(name, "check", "--upgrade")
+                regions.restart(name)
+                accounts.wait_for_copies(f"after-{name}")
+
+        for copy, shop in shops.items():
+            # Without a load balancer, a client gets no answer while its node starts again.
+            assert [failure for failure in shop.failures if "Connection" not in failure] == []
+            assert shop.bodies and shop.deleted
+            there = accounts.s3[copy.account, copy.target]
+            bodies = {f"before/{copy.source}": b"before", **shop.bodies}
+            wait_for_bodies(there, copy.destination, bodies, 60, copy.target)
+            wait_until(
+                lambda s3=there, name=copy.destination, gone=shop.deleted: (
+                    not gone & set(list_all(s3, name))
+                ),
+                30,
+                "deletes arrive",
+            )
+        for node in regions.nodes:
+            by_s3 = [one for one in COPIES if one.source == node["region"] and not one.is_by_admin]
+            grants = regions.api(node, "GET", "/api/grants/")["results"]
+            granted = {(grant["account"], grant["region"]) for grant in grants}
+            assert granted >= {(copy.account, copy.target) for copy in by_s3}
+            for copy in by_s3:
+                accounts.put_replication(copy, "copy")
+                accounts.put_replication(copy, "another-rule")
+        accounts.wait_for_copies("with-new-rules")
+        for node in regions.nodes:
+            assert regions.api(node, "GET", "/api/failures/")["failures"] == []
 
 
 @pytest.mark.slow
