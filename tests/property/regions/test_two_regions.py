@@ -1,0 +1,92 @@
+"""Whatever three accounts and two admins do, the invariants of `oracle` and `world` hold."""
+
+import os
+import random
+from collections import Counter
+
+import pytest
+
+from tests.property.regions.sequences import Chooser, shortened
+from tests.property.regions.sites import EU, US
+
+STEPS = 40
+SEEDS = range(6)
+APP, LOGS, APP_IN_EU, LOGS_IN_EU = (US, "app"), (US, "logs"), (EU, "app"), (EU, "logs")
+COPIED = [
+    ("create", APP, "alice"),
+    ("put", APP, "a/1"),
+    ("save_rule", APP, "app", "", "keep"),
+]
+# Short sequences that once broke an invariant.
+KNOWN = {
+    "a copy does not displace another account's bucket": [("create", APP_IN_EU, "bob"), *COPIED],
+    "a rule needs a grant": [("create", APP, "alice"), ("put_replication", APP, "app", "")],
+    "a key for one bucket cannot name another": [
+        ("grant", US, "alice"),
+        ("create", APP, "alice"),
+        ("put_replication", APP, "logs", "", "app"),
+    ],
+    "a rule does not serve the next owner of the name": [
+        *COPIED,
+        ("delete_bucket", APP),
+        ("create", APP, "bob"),
+        ("put", APP, "a/1"),
+    ],
+    "an import does not serve the next owner of the name": [
+        ("create", APP, "alice"),
+        ("start_import", APP),
+        ("delete_bucket", APP),
+        ("create", APP, "bob"),
+    ],
+    "a bucket that was there keeps its policy": [
+        ("create", APP_IN_EU, "alice"),
+        *COPIED,
+        ("set_policy", APP, "Public"),
+    ],
+    "a policy does not lock the owner out of a copy with another name": [
+        ("create", APP, "alice"),
+        ("save_rule", APP, "logs", "", "keep"),
+        ("set_policy", APP, "Public"),
+    ],
+    "a locked copy stays when the original is deleted": [
+        *COPIED,
+        ("lock", APP_IN_EU, 0, "retention"),
+        ("delete_version", APP, 0),
+    ],
+    "objects arrive in a rule's new destination": [*COPIED, ("save_rule", APP, "logs", "", "keep")],
+    "a restored node leaves the live copies alone": [*COPIED, ("try_backup", APP)],
+}
+
+
+@pytest.mark.parametrize("name", KNOWN)
+def test_a_known_sequence_keeps_the_invariants(new_world, name):
+    with new_world() as world:
+        for step in KNOWN[name]:
+            world.take(*step)
+
+
+def _seeds():
+    """Return `SEEDS`, or those that MODEL_SEEDS names, as in 7 or 100-199."""
+    first, _, last = os.environ.get("MODEL_SEEDS", "").partition("-")
+    return range(int(first), int(last or first) + 1) if first else SEEDS
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900 + 60 * len(_seeds()))
+def test_random_sequences_keep_the_invariants(new_world):
+    met = Counter()
+    for seed in _seeds():
+        steps, message = [], ""
+        with new_world() as world:
+            try:
+                for step in Chooser(world, random.Random(seed)).steps(STEPS):
+                    steps.append(step)
+                    world.take(*step)
+            except AssertionError as error:
+                message = str(error)
+            met += world.oracle.met
+        if message:
+            print(f"Seed {seed} fails: {message}")  # noqa: T201  (shortening takes minutes)
+            steps, message = shortened(new_world, steps, message)
+            pytest.fail("\n".join([f"Seed {seed}: {message}", *map(str, steps)]), pytrace=False)
+    print(dict(met))  # noqa: T201  (`-s` shows how often steps have collided)
