@@ -93,7 +93,7 @@ def check_rule(rule: Rule, others: Iterable[Rule]) -> None:
         raise ValueError("read-through cannot be combined with transforms that change the bytes")
     for other in others:
         if other.target_bucket != target:
-            # A dot identifies a change, so a region can store that change in only one bucket.
+            # A lane sends each change to a region once.
             raise ValueError(
                 f"the rule {other.name} already copies this bucket to {other.target_bucket} "
                 "there; all rules from one bucket to one region must have the same destination "
