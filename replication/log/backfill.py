@@ -249,7 +249,7 @@ def _apply_snapshot(snapshot: Mapping[str, Any]) -> None:
 def _join_register(record: Mapping[str, Any]) -> None:
     stamp = Stamp(record["actor"], record["seq"], record["hlc"])
     row = Register.objects.filter(scope=record["scope"], name=record["name"]).first()
-    if row is not None and (row.actor, row.seq) == (stamp.actor, stamp.seq):
+    if row is not None and Stamp(row.actor, row.seq, row.hlc) == stamp:
         return
     value = None if record["is_deleted"] else record["value"]
     registers.write(record["scope"], record["name"], value, stamp=stamp, author=record["author"])

@@ -126,8 +126,8 @@ def apply(
 
     Runs in the caller's transaction, which has locked the key.
     """
-    dot, is_too_late = _version_of(event), places.find(event) is None
-    place = bucket_state.known_place(event.bucket_incarnation)
+    dot, found = _version_of(event), places.find(event)
+    place, is_too_late = found or bucket_state.known_place(event.bucket_incarnation), found is None
     if dot is None or place is None or (is_too_late and not _may_return(event, place)):
         return event
     bucket, row = place.bucket, _rows_of([dot]).get(dot)

@@ -214,7 +214,9 @@ def settings_of(selection: Selection) -> list[Parcel]:
         payload = {"name": row.name, "author": row.author}
         if row.value is not None:
             payload["text"] = row.value["text"]
-        events.append(_bucket_event(selection, kind, Stamp(row.actor, row.seq, row.hlc), payload))
+        event = _bucket_event(selection, kind, Stamp(row.actor, row.seq, row.hlc), payload)
+        # An earlier release passes a change on to its members again only if a rule has placed it.
+        events.append(restoration(event, decided_hlc(selection.ranked)))
     parcels = [selection.parcel(event) for event in events if event.origin_region]
     return [parcel for parcel in parcels if parcel is not None]
 

@@ -85,6 +85,8 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
     job = turn.job
     selections = [one for one in _selections(job) if one.bucket.name >= job.cursor_bucket]
     if _waits_for_removal(job, selections):
+        # New objects go there already, so the bucket needs its settings now.
+        send(turn, sender, local_versions.settings_of(selections[0]))
         turn.finish("It starts again when the former copies have been removed.")
         return
     if not job.total_objects:

@@ -6,6 +6,7 @@ from dataclasses import asdict, replace
 from typing import Any
 
 from django.conf import settings
+from django.db.models import Q
 
 from cluster.errors import PeerError, PeerRefused
 from replication.log import bucket_owners, links, transport
@@ -160,7 +161,8 @@ def _reported_owner(region: str, decision: Decision) -> str:
 
 def _has_objects_of(region: str, bucket: str) -> bool:
     buckets = Bucket.objects.filter(name=bucket, delete_hlc=None)
-    return ObjectVersion.objects.filter(bucket__in=buckets, origin_region=region).exists()
+    written_there = Q(origin_region=region) | Q(headers__original__region=region)
+    return ObjectVersion.objects.filter(written_there, bucket__in=buckets).exists()
 
 
 def is_common(region: str, bucket: str) -> bool:
