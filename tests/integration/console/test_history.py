@@ -223,11 +223,14 @@ def test_another_region_cannot_destroy_history(s3, view, region):
     before = versions(s3)
     assert receive(from_europe("b", 2, is_tombstone=True)) == "superseded"
     assert receive(withdrawal(copy, copy.hlc + 1)) == "superseded"
-    assert receive(replace(restoration(copy, copy.hlc + 1), key="moved")) == "parked"
     assert receive(from_europe("same", 3)) == "parked"
     assert versions(s3) == before
     assert receive(from_europe("b", 4, version_id="marker", is_delete_marker=True)) == "applied"
     assert contents(s3, view) == THEN
+    # A rule that renames the key gets its copy there, and the former one stays.
+    assert receive(replace(restoration(copy, copy.hlc + 1), key="moved")) == "applied"
+    for key in ("b", "moved"):
+        assert s3.head_object(Bucket="photos", Key=key, VersionId="copy")["VersionId"] == "copy"
 
 
 def test_the_past_shows_the_winner_of_a_conflict(s3, region, wait):

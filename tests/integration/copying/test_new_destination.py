@@ -16,8 +16,9 @@ from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.transport import bucket_records
 from replication.models import AppliedActor, ReplicationEventRecord, ReplicationRegion
-from replication.regions import copy_policies, region_writes, replication_status, tracing
+from replication.regions import region_writes, replication_status, tracing
 from replication.regions.copying import copy_answers
+from replication.regions.insight import preview
 from rs3gw.common import identity
 from rs3gw.storage import clock_shards, conflicts, selectors
 from rs3gw.storage.core.attributes import RETENTION, TAGGING
@@ -348,7 +349,9 @@ def test_the_policy_of_a_copy_follows_the_rule(regions, photos, lead_to):
     saved = rule(
         destination_bucket="first", transforms=strips, filter=ReplicationFilter.prefix("a")
     )
-    assert "Statement 1 of the policy stays here" in copy_policies.notes(saved.to_rule())[0]
+    regions.is_down = True
+    assert "Statement 1 of the policy stays here" in preview.preview(saved.to_rule()).warnings[-1]
+    regions.is_down = False
     lead_to("first")
     assert policy_there(regions) == [allow("first/${aws:username}/*")]
 
