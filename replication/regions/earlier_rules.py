@@ -19,10 +19,9 @@ from replication.models import (
     ReplicationGrant,
     Unsent,
 )
-from replication.regions import destinations
+from replication.regions import destinations, grant_rows
 from replication.regions.core.grants import ROOT
 from replication.regions.core.shared_settings import Share, register_of
-from replication.regions import grant_rows
 from rs3gw.common import clock
 
 

@@ -20,6 +20,7 @@ from rs3gw.common import clock, identity
 from rs3gw.people import services as people
 from rs3gw.storage import blobs, clock_shards
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.models import Bucket
 
 PASSWORD = "open sesame 42"
 
@@ -78,6 +79,7 @@ def lane(node):
 def make_events(node):
     def make(count, *, key="a/{}", age_seconds=0, start=1000):
         now = clock.utcnow() - timedelta(seconds=age_seconds)
+        photos = Bucket.objects.filter(name="photos").first()
         events = ReplicationEventRecord.objects.bulk_create(
             ReplicationEventRecord(
                 shard=0,
@@ -90,6 +92,7 @@ def make_events(node):
                 origin_node="node-1",
                 origin_region="us-east-1",
                 bucket="photos",
+                bucket_incarnation=str(photos.incarnation) if photos else "",
                 key=key.format(index),
                 body_size_bytes=1024,
                 created_at=now,

@@ -73,7 +73,9 @@ def test_a_link_is_paused_and_the_message_undoes_it(console, lane):
     assert lane.state == "running"
 
 
-def test_a_limit_that_holds_a_link_back_is_lifted_from_the_verdict(console, region, make_events):
+def test_a_limit_that_holds_a_link_back_is_lifted_from_the_verdict(
+    console, region, bucket, make_events
+):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
     BucketReplicationConfig.objects.update(selects_since_ms=0)
@@ -94,7 +96,7 @@ def test_a_limit_that_holds_a_link_back_is_lifted_from_the_verdict(console, regi
     assert "There is no region" in console.get("/admin/").content.decode()
 
 
-def test_the_limit_of_the_only_rule_is_lifted_too(console, region, make_events):
+def test_the_limit_of_the_only_rule_is_lifted_too(console, region, bucket, make_events):
     region_writes.save_rule(
         name="out", bucket="photos", region=region, bandwidth_bytes_per_second=500_000
     )

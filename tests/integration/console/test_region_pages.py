@@ -101,9 +101,9 @@ def test_a_region_goes_with_the_rules_that_its_reader_saw(console, region, bucke
 
 def test_a_region_that_cannot_be_removed_keeps_its_rules(console, region, bucket):
     region_writes.save_rule(name="out", bucket="photos", region=region)
-    CopyJob.objects.update(kind="import", state="running", bucket="videos")
+    CopyJob.objects.update(kind="import", state="running")
     answer = console.post(
         f"/api/regions/{region.name}/remove/", {"rules": ["out"]}, content_type="application/json"
     )
-    assert "videos is being imported" in answer.content.decode()
+    assert "photos is being imported" in answer.content.decode()
     assert BucketReplicationConfig.objects.get().name == "out"

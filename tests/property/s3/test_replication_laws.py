@@ -17,7 +17,7 @@ from rs3gw.s3.replication_rules.core.documents import (
     replication_xml,
     to_json,
 )
-from rs3gw.s3.replication_rules.core.plan import plan_put
+from rs3gw.s3.replication_rules.core.plan import Destinations, plan_put
 
 # Where a bucket goes in each region: all of its rules lead to one bucket there.
 REGIONS = {"ap-south-1": "photos", "eu-west-1": "copies"}
@@ -102,7 +102,8 @@ def read(documents):
 
 
 def put(documents, rules=(), words=None):
-    return plan_put("photos", documents, rules=rules, stored=words or {}, regions=REGIONS)
+    known = Destinations(regions=REGIONS)
+    return plan_put("photos", documents, rules=rules, stored=words or {}, destinations=known)
 
 
 @given(DOCUMENTS)
