@@ -115,6 +115,21 @@ def incarnations_of(name: str, owner: str) -> list[str]:
     return [one for one in known if owner_of_incarnation(one) == owner]
 
 
+def incarnations_of_others(name: str, owner: str) -> list[str]:
+    """Return the incarnations of the buckets that other accounts had or have under a name."""
+    if not owner or name not in _names_of_deleted(""):
+        return []
+    known = map(str, _generations(name).values_list("incarnation", flat=True))
+    return [one for one in known if owner_of_incarnation(one) != owner]
+
+
+def incarnations_of_former_owners(names: Iterable[str]) -> list[str]:
+    """Return the incarnations of the deleted buckets whose names other accounts have now."""
+    reused = _names_of_deleted("").intersection(names)
+    owners = present_owners(reused) if reused else {}
+    return [one for name, owner in owners.items() for one in incarnations_of_others(name, owner)]
+
+
 def is_referred_to(name: str) -> bool:
     """Return whether anything is set up for a name; then its deleted buckets must stay known."""
     registers_of_name = Register.objects.filter(

@@ -6,7 +6,7 @@ from datetime import datetime
 
 from django.db.models import Min
 
-from replication.log import rule_backlog
+from replication.log import bucket_owners, rule_backlog
 from replication.log.rule_backlog import Unsent
 from replication.models import (
     BucketReplicationConfig,
@@ -50,7 +50,7 @@ def _oldest_failed(buckets: Collection[str]) -> dict[tuple[str, str], datetime]:
         state__in=(DeliveryState.RETRY, DeliveryState.PARKED),
         lane__destination_kind=DestinationKind.REGION,
         event__bucket__in=buckets,
-    )
+    ).exclude(event__bucket_incarnation__in=bucket_owners.incarnations_of_former_owners(buckets))
     groups = failed.values_list("lane__destination", "event__bucket")
     oldest = groups.annotate(Min("event__created_at"))
     dates = {(region, bucket): first for region, bucket, first in oldest}

@@ -101,7 +101,9 @@ def _may_select(rule: Rule) -> Q:
         ~Q(origin_region=rule.region) if rule.forwards else Q(origin_region=settings.RS3GW_REGION)
     )
     objects = Q(key__startswith=prefix, hlc__gte=rule.since_hlc)
-    return Q(bucket=rule.bucket) & origin & (Q(key="") | objects)
+    others = bucket_owners.incarnations_of_others(rule.bucket, rule.owner)
+    of_bucket = Q(bucket=rule.bucket) & ~Q(bucket_incarnation__in=others)
+    return of_bucket & origin & (Q(key="") | objects)
 
 
 def of_rules(bucket: str = "") -> dict[str, Unsent]:

@@ -15,7 +15,7 @@ from replication.core.failures import OF_ONE_BUCKET, Cause
 from replication.core.jobs import Order
 from replication.core.rules import Rule
 from replication.jobs import controls
-from replication.log import drain, operator_actions, progress, selectors
+from replication.log import bucket_owners, drain, operator_actions, progress, selectors
 from replication.models import CopyKind, Delivery, DeliveryState, DestinationKind, RefusedBucket
 from replication.regions.core.refusals import NO_LONGER_REFUSED, Resends, describe
 from replication.regions.gate import permission
@@ -90,6 +90,11 @@ def _review(region: str, bucket: str) -> None:
         operator_actions.skip_all(parked, reason=drain.NOT_MEANT)
         refused_buckets.end(region, bucket)
         return
+    if former := bucket_owners.incarnations_of_former_owners([bucket]):
+        # As for any deleted bucket: the region cannot be asked about it any more.
+        of_former = parked.filter(event__bucket_incarnation__in=former)
+        operator_actions.skip_all(of_former, reason=drain.NOT_MEANT)
+        refused_buckets.end_for_former_owner(region, bucket)
     reason = _ask(enabled[0])
     if reason == "":
         # A lane would drop the changes of a paused rule; they are sent when it is resumed.

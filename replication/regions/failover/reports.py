@@ -18,7 +18,14 @@ from replication.core.filters import ReplicationFilter
 from replication.core.jobs import Order
 from replication.core.rules import Rule
 from replication.jobs import controls
-from replication.log import bucket_writes, job_owners, rule_backlog, selectors, write_holds
+from replication.log import (
+    bucket_owners,
+    bucket_writes,
+    job_owners,
+    rule_backlog,
+    selectors,
+    write_holds,
+)
 from replication.log.rule_backlog import Unsent
 from replication.models import (
     OPEN_STATES,
@@ -65,9 +72,13 @@ def of_node(region: str) -> list[BucketReport]:
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
     is_running = lanes.filter(state=LaneState.RUNNING).count() >= clock_shards.shard_count()
     in_log, arriving = rule_backlog.of_rules(), _arriving(region)
-    deliveries = Delivery.objects.filter(
-        lane__in=lanes, state__in=[DeliveryState.RETRY, DeliveryState.PARKED]
-    ).values_list("event__bucket")
+    deliveries = (
+        Delivery.objects.filter(
+            lane__in=lanes, state__in=[DeliveryState.RETRY, DeliveryState.PARKED]
+        )
+        .exclude(event__bucket_incarnation__in=bucket_owners.incarnations_of_former_owners(pairs))
+        .values_list("event__bucket")
+    )
     sums = Count("pk"), Sum("event__body_size_bytes"), Min("event__created_at")
     # Those that the lane has not passed yet were counted in the log.
     passed = deliveries.filter(event__position__lte=F("lane__cursor"))
@@ -245,7 +256,8 @@ def _with_jobs(report: BucketReport, region: str) -> BucketReport:
     jobs = CopyJob.objects.filter(region=region, bucket__in=["", report.bucket])
     copies = jobs.filter(kind__in=[CopyKind.BACKFILL, CopyKind.RESYNC], is_dry_run=False)
     rules = [rule for rule in selectors.rules_of(report.bucket) if rule.region == region]
-    is_copying = copies.filter(state__in=OPEN_STATES).exists() or any(map(is_moving, rules))
+    has_job = not all(map(job_owners.is_of_former_owner, copies.filter(state__in=OPEN_STATES)))
+    is_copying = has_job or any(map(is_moving, rules))
     report = replace(report, is_copying=report.is_sending and is_copying)
     job = jobs.filter(kind=CopyKind.RESYNC, bucket=report.bucket).first()
     if job is None or job_owners.is_of_former_owner(job):

@@ -1,5 +1,6 @@
 """The status of rules: what waits for each, for how long, and what went wrong last."""
 
+from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -41,6 +42,19 @@ class RuleState:
     bucket_status: BucketStatus = BucketStatus.PRESENT
 
 
+@dataclass(frozen=True, slots=True)
+class _Failed:
+    """The retried or the parked changes of one incarnation, with the last error among them."""
+
+    incarnation: str
+    is_parked: bool
+    count: int
+    oldest: datetime
+    cause: str
+    reason: str
+    noted_at: datetime | None
+
+
 def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
     """Return the status of each rule, by its id; `region` must be loaded."""
     rules = list(rules)
@@ -51,8 +65,10 @@ def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
     now = clock.utcnow()
     by_id = {}
     for rule in rules:
-        state, oldest = deliveries.get((rule.region.name, rule.bucket), (RuleState(), None))
-        if refused := refused_buckets.get((rule.region.name, rule.bucket)):
+        route = rule.region.name, rule.bucket
+        status = status_of(rule.owner, owners.get(rule.bucket))
+        state, oldest = _sum_for(rule, deliveries.get(route, []))
+        if status is not BucketStatus.OTHER_OWNER and (refused := refused_buckets.get(route)):
             state = replace(state, problem=refused.reason, refusal=refused.reason)
             oldest = min(oldest or refused.since, refused.since)
         if not state.problem:
@@ -61,39 +77,54 @@ def states(rules: Iterable[BucketReplicationConfig]) -> dict[int, RuleState]:
         since = min(filter(None, (in_log[rule.name].since, oldest)), default=now)
         by_id[rule.pk] = replace(
             state,
-            bucket_status=status_of(rule.owner, owners.get(rule.bucket)),
+            bucket_status=status,
             waiting=state.waiting + in_log[rule.name].changes,
             lag_seconds=max(0.0, (now - since).total_seconds()),
         )
     return by_id
 
 
-def _open_deliveries() -> dict[tuple[str, str], tuple[RuleState, datetime]]:
-    """Sum up retried and parked changes by region and bucket, with the date of the oldest."""
+def _open_deliveries() -> dict[tuple[str, str], list[_Failed]]:
+    """Return retried and parked changes by region and bucket."""
     deliveries = Delivery.objects.filter(
         state__in=[DeliveryState.RETRY, DeliveryState.PARKED],
         lane__destination_kind=DestinationKind.REGION,
     )
-    grouped = deliveries.values_list("lane__destination", "event__bucket", "state")
+    grouped = deliveries.values_list(
+        "lane__destination", "event__bucket", "event__bucket_incarnation", "state"
+    )
     groups = list(grouped.annotate(Count("pk"), Min("event__created_at"), Max("pk")))
     newest = Delivery.objects.filter(pk__in=[last_id for *_, last_id in groups])
     reasons = {row.pk: (row.cause, row.reason, row.created_at) for row in newest}
     # The problem of a parked change matters more than that of a retried one.
-    groups.sort(key=lambda group: group[2] != DeliveryState.PARKED)
-    sums: dict[tuple[str, str], tuple[RuleState, datetime]] = {}
-    for region, bucket, delivery_state, count, created_at, last_id in groups:
-        state, oldest = sums.get((region, bucket), (RuleState(), created_at))
-        cause, reason, noted_at = reasons.get(last_id, ("", "", None))
-        if delivery_state == DeliveryState.PARKED:
-            refusal = describe(cause, reason, region=region) if cause in OF_ONE_BUCKET else ""
-            state = replace(state, parked=count, refusal=refusal)
-        else:
-            state = replace(state, waiting=count)
-        state = replace(
-            state, problem=state.problem or reason, problem_at=state.problem_at or noted_at
+    groups.sort(key=lambda group: (group[3] != DeliveryState.PARKED, -group[-1]))
+    failed = defaultdict(list)
+    for region, bucket, incarnation, state, count, oldest, last_id in groups:
+        error = reasons.get(last_id, ("", "", None))
+        failed[region, bucket].append(
+            _Failed(incarnation, state == DeliveryState.PARKED, count, oldest, *error)
         )
-        sums[region, bucket] = state, min(oldest, created_at)
-    return sums
+    return failed
+
+
+def _sum_for(
+    rule: BucketReplicationConfig, failed: list[_Failed]
+) -> tuple[RuleState, datetime | None]:
+    """Sum up the failed changes of a rule's owner, with the date of the oldest."""
+    others = bucket_owners.incarnations_of_others(rule.bucket, rule.owner) if failed else []
+    own = [one for one in failed if one.incarnation not in others]
+    if not own:
+        return RuleState(), None
+    first = own[0]
+    is_refused = first.is_parked and first.cause in OF_ONE_BUCKET
+    state = RuleState(
+        waiting=sum(one.count for one in own if not one.is_parked),
+        parked=sum(one.count for one in own if one.is_parked),
+        problem=first.reason or own[-1].reason,
+        problem_at=first.noted_at or own[-1].noted_at,
+        refusal=describe(first.cause, first.reason, region=rule.region.name) if is_refused else "",
+    )
+    return state, min(one.oldest for one in own)
 
 
 def _failing_lanes() -> dict[str, tuple[str, datetime | None]]:

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from replication.core.rules import Rule
-from replication.log import registers
+from replication.log import bucket_owners, registers
 from replication.models import RefusedBucket
 from replication.regions.refusals import storing
 from rs3gw.common import cache, clock
@@ -47,6 +47,16 @@ def end(region: str, bucket: str) -> None:
     """Note that a region no longer refuses a bucket."""
     if RefusedBucket.objects.filter(region=region, bucket=bucket).exists():
         storing.store(SCOPE, f"{region}/{bucket}", None, _apply)
+
+
+def end_for_former_owner(region: str, bucket: str) -> None:
+    """End a refusal that was noted before the bucket's name passed to another account."""
+    name = f"{region}/{bucket}"
+    # During an upgrade there is no register, and the region's next answer decides.
+    if registers.read(SCOPE, name) and bucket_owners.is_register_of_former_owner(
+        SCOPE, name, bucket
+    ):
+        end(region, bucket)
 
 
 @cache.cached

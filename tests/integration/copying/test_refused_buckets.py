@@ -18,10 +18,18 @@ from replication.log import (
     operator_actions,
     progress,
     rpo_targets,
+    rule_backlog,
     selectors,
 )
 from replication.log.transport import WANTED_PATH
-from replication.models import BucketReplicationConfig, CopyJob, Delivery, Lane, RefusedBucket
+from replication.models import (
+    BucketReplicationConfig,
+    CopyJob,
+    Delivery,
+    Lane,
+    RefusedBucket,
+    ReplicationEventRecord,
+)
 from replication.regions import region_writes, replication_status, resending
 from replication.regions.failover import reports
 from replication.regions.gate import permission
@@ -312,3 +320,49 @@ def test_the_preview_and_the_connection_test_warn_before_anything_is_sent(region
 
     assert "keeps its own policy" in warnings("archive")
     assert [check.verdict for check in destination_checks.of_region(WEST)] == ["ok"]
+
+
+def pass_archive_to_carol(bucket, west):
+    object_writes.delete_object(bucket=bucket, key="a")
+    bucket_writes.delete_bucket(bucket=bucket)
+    taken = bucket_writes.create_bucket(name="archive", owner="carol")
+    options = {"destination_bucket": "of-carol", "rpo_seconds": 60}
+    region_writes.save_rule(name="of-carol", bucket="archive", region=west, **options)
+    return taken
+
+
+@pytest.mark.parametrize("cause", ["not_allowed", "locked"])
+def test_parked_changes_of_a_former_owner_do_not_count_for_the_next(regions, west, archive, cause):
+    put(archive, "a")
+    send()
+    Delivery.objects.update(cause=cause)
+    parked = state_of("archive").parked
+    ReplicationEventRecord.objects.update(created_at=clock.utcnow() - timedelta(minutes=5))
+    resending.watch()
+    pass_archive_to_carol(archive, west)
+    assert (state_of("archive").parked, state_of("of-carol").parked) == (parked, 0)
+
+    regions.is_down = True
+    resending.watch()
+    assert (state_of("of-carol").parked, state_of("of-carol").problem) == (0, "")
+    assert rpo_targets.missed() == []
+    assert [one.blocker for one in reports.of_node(WEST)] == [""]
+
+
+def test_a_long_backlog_is_counted_for_the_rule_of_each_owner(west, archive, monkeypatch):
+    monkeypatch.setattr(rule_backlog, "JUDGED_MAX", 1)
+    lanes.ensure_lanes()
+    put(archive, "a")
+    taken = pass_archive_to_carol(archive, west)
+    before = rule_backlog.of_rules()
+    put(taken, "b")
+    after = rule_backlog.of_rules()
+    assert [after[n].changes - before[n].changes for n in ("archive", "of-carol")] == [0, 1]
+
+
+def test_a_paused_copy_job_of_a_former_owner_holds_up_no_fail_over(west, archive):
+    put(archive, "a")
+    controls.pause(CopyJob.objects.get(), author="")
+    pass_archive_to_carol(archive, west)
+    turns.work_on(CopyJob.objects.get(state="running"))
+    assert not reports.of_region(WEST)["archive"].is_copying

@@ -10,7 +10,7 @@ from cluster import transport
 from cluster.core.node import Lifecycle
 from cluster.models import Node, NodeTransition
 from cluster.services.member_table import REMOVED_WHILE_AWAY
-from replication.log import lanes, operator_actions, progress
+from replication.log import bucket_writes, lanes, operator_actions, progress
 from replication.log.errors import ControlError
 from replication.models import (
     CopyJob,
@@ -315,6 +315,23 @@ def test_a_quarantined_object_is_written_again(three, bucket, member):
     assert not KeptBody.objects.exists()
     with pytest.raises(ControlError, match="already decided"):
         eviction.accept_quarantined(row, author="olga")
+
+
+def test_a_quarantined_object_returns_only_to_a_bucket_of_its_owner(three, bucket, member):
+    three.put(bucket, "k")
+    reviewed(three)
+    row = QuarantinedVersion.objects.get()
+    Node.objects.filter(is_self=True).update(state="active", is_member=True)
+    cluster_selectors.forget()
+    bucket_writes.delete_bucket(bucket=bucket)
+    taken = bucket_writes.create_bucket(name=bucket.name, owner="bob")
+    with pytest.raises(ControlError, match="another account has its name"):
+        eviction.accept_quarantined(row, author="olga")
+    assert shown(taken) == []
+    bucket_writes.delete_bucket(bucket=taken)
+    again = bucket_writes.create_bucket(name=bucket.name, owner=bucket.owner)
+    eviction.accept_quarantined(row, author="olga")
+    assert shown(again) == ["k"]
 
 
 def test_a_quarantined_object_replaces_nothing(three, bucket, member):
