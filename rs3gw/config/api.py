@@ -76,6 +76,15 @@ class PlanSerializer(Serializer):
     unnamed = serializers.ListField(
         child=serializers.CharField(), help_text="Objects that are not listed, and are kept."
     )
+    warnings = serializers.ListField(
+        child=serializers.CharField(),
+        required=False,
+        help_text="Listed objects that will have no effect. Left out if there are none.",
+    )
+
+    def to_representation(self, instance: Plan) -> dict[str, Any]:
+        shown = super().to_representation(instance)
+        return {name: value for name, value in shown.items() if value or name != "warnings"}
 
 
 class ConfigView(APIView):

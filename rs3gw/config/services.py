@@ -4,7 +4,7 @@ Changes are applied one by one, through the same services as the admin and REST 
 the earlier ones stay, and the next run continues from there.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -15,12 +15,13 @@ from replication.log.errors import ControlError
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config.core.document import (
     BadConfiguration,
+    Document,
     Fields,
     Problem,
     read_document,
     write_document,
 )
-from rs3gw.config.core.plan import Action, Change, Plan, make_plan
+from rs3gw.config.core.plan import Action, Change, Plan, make_plan, with_changes
 from rs3gw.config.sections import SECTIONS
 from rs3gw.config.sections.section import SECRET
 from rs3gw.config.yaml_text import read_yaml, with_positions
@@ -69,13 +70,30 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
             raise BadConfiguration([Problem(problem, (REGION,))])
     wanted = read_document(given, KINDS)
     homes = {name: section.homes() for name, section in _SECTIONS.items()}
-    result = make_plan(_current(), wanted, KINDS, is_pruning=is_pruning, homes=homes)
+    current = _current()
+    result = make_plan(current, wanted, KINDS, is_pruning=is_pruning, homes=homes)
     if incomplete := [change for change in result.changes if _lacks_secret_name(change)]:
         raise BadConfiguration(
             change.problem(f"it is new and needs {SECRET}, the name of a variable with its secret.")
             for change in incomplete
         )
-    return result
+    return replace(result, warnings=tuple(_without_effect(current, wanted, result)))
+
+
+def _without_effect(current: Document, wanted: Document, planned: Plan) -> Iterator[str]:
+    """Name the objects of a file whose bucket's name belongs to another account after the plan."""
+    buckets = with_changes(current, planned.changes)["buckets"]
+    changes = {(change.kind.section, change.name): change for change in planned.changes}
+    for kind, objects in wanted.items():
+        section = _SECTIONS[kind]
+        for name in sorted(objects.keys() & current[kind].keys()):
+            bucket, owner = section.made_for(changes.get((kind, name)), name) or ("", "")
+            if owner and bucket in buckets and buckets[bucket]["owner"] != owner:
+                yield (
+                    f"The {section.kind.noun} {name} has no effect: it was made for the bucket "
+                    f"{bucket} of {owner}, and {buckets[bucket]['owner']} has that name now. "
+                    "To use it for the new bucket, delete it and apply the file again."
+                )
 
 
 def plan_file(text: str, *, is_pruning: bool = False) -> Plan:

@@ -59,6 +59,7 @@ def plan(answer: Mapping[str, Any]) -> Iterator[str]:
         yield "Nothing to change: everything is as the configuration says."
     if answer["unnamed"]:
         yield f"Not in the file, and kept without --prune: {cell(answer['unnamed'])}"
+    yield from (f"Warning: {cell(warning)}" for warning in answer.get("warnings", ()))
 
 
 def cell(value: Any) -> str:

@@ -39,6 +39,12 @@ def is_of_former_owner(opening: BucketOpening) -> bool:
     return bucket_owners.is_register_of_former_owner(SCOPE, name, opening.bucket)
 
 
+def owner_of(opening: BucketOpening) -> str:
+    """Return the owner of the bucket that was opened."""
+    name = _name(opening.region, opening.bucket, opening.account)
+    return bucket_owners.owner_of_register(SCOPE, name, opening.bucket)
+
+
 def open_bucket(*, bucket: Bucket, region: str, account: str, author: str) -> BucketOpening:
     """Let an account of a paired region write, replace and delete objects in a bucket here.
 

@@ -64,10 +64,12 @@ class Plan:
 
     Attributes:
         unnamed: Objects that the document omits and that stay, such as `rule old`.
+        warnings: Objects of the document that will have no effect, each with what to do.
     """
 
     changes: tuple[Change, ...] = ()
     unnamed: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 def make_plan(

@@ -21,6 +21,7 @@ def lines_of(plan: Plan) -> Iterable[str]:
         more = len(plan.unnamed) - UNNAMED_MAX
         rest = f" and {more} more" if more > 0 else ""
         yield f"Not in the file, and kept without --prune: {shown}{rest}."
+    yield from (f"Warning: {warning}" for warning in plan.warnings)
 
 
 def _summary(plan: Plan) -> str:

@@ -8,7 +8,7 @@ from django.forms import model_to_dict
 from replication.core.schedule import check_rate, parse_schedule
 from replication.log import bandwidth
 from replication.log.api.bandwidth import NewLimitSerializer
-from replication.log.bucket_owners import is_limit_of_former_owner
+from replication.log.bucket_owners import is_limit_of_former_owner, owner_of_register
 from replication.models import BandwidthLimit, LimitScope
 from rs3gw.config.core.document import Fields, Kind
 from rs3gw.config.core.plan import Change
@@ -46,6 +46,13 @@ def _lost() -> set[str]:
     }
 
 
+def _made_for(change: Change | None, name: str) -> tuple[str, str] | None:
+    scope, _, bucket = name.partition("/")
+    if change or scope != LimitScope.BUCKET:
+        return None
+    return bucket, owner_of_register(bandwidth.BANDWIDTH_SCOPE, name, bucket)
+
+
 def _save(change: Change, author: str) -> None:
     scope, _, limited = change.name.partition("/")
     bandwidth.save_limit(scope=scope, name=limited, **change.after, author=author)
@@ -64,4 +71,5 @@ BANDWIDTH = Section(
     save=_save,
     remove=_remove,
     lost=_lost,
+    made_for=_made_for,
 )

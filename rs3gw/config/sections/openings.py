@@ -6,7 +6,7 @@ from rs3gw.config.core.document import BadField, Fields, Kind
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, sorted_names
 from rs3gw.storage.core.names import check_bucket_name
-from rs3gw.storage.selectors import get_bucket
+from rs3gw.storage.selectors import find_bucket, get_bucket
 
 
 def _check(name: str, fields: Fields) -> Fields:
@@ -27,6 +27,21 @@ def _read() -> dict[str, Fields]:
     for row in BucketOpening.objects.all():
         accounts.setdefault(f"{row.region}/{row.bucket}", []).append(row.account)
     return {name: {"accounts": sorted(names)} for name, names in accounts.items()}
+
+
+def _lost() -> set[str]:
+    rows = BucketOpening.objects.all()
+    applying = [
+        row for row in rows if find_bucket(row.bucket) and not services.is_of_former_owner(row)
+    ]
+    return _read().keys() - {f"{row.region}/{row.bucket}" for row in applying}
+
+
+def _made_for(change: Change | None, name: str) -> tuple[str, str] | None:
+    region, _, bucket = name.partition("/")
+    rows = BucketOpening.objects.filter(region=region, bucket=bucket).order_by("opened_at")
+    oldest = (rows.filter(account__in=change.after["accounts"]) if change else rows).first()
+    return None if oldest is None else (bucket, services.owner_of(oldest))
 
 
 def _save(change: Change, author: str) -> None:
@@ -50,4 +65,6 @@ OPENINGS = Section(
     read=_read,
     save=_save,
     remove=_remove,
+    lost=_lost,
+    made_for=_made_for,
 )

@@ -69,6 +69,12 @@ def _save(change: Change, author: str) -> None:
     )
 
 
+def _made_for(change: Change | None, name: str) -> tuple[str, str] | None:
+    if change and "bucket" in change.new_values():
+        return None
+    return _ROWS.filter(name=name).values_list("bucket", "owner").first()
+
+
 RULES = Section(
     kind=Kind(
         section="rules",
@@ -82,5 +88,6 @@ RULES = Section(
     save=_save,
     remove=lambda name, author: region_writes.delete_rule(rule=_ROWS.get(name=name), author=author),
     lost=lambda: {row.name for row in _ROWS.all() if region_writes.bucket_status(row).is_lost},
+    made_for=_made_for,
     homes=lambda: dict(_ROWS.exclude(home="").values_list("name", "home")),
 )

@@ -30,6 +30,8 @@ class Section:
         homes: Returns the objects that a paired region owns, each with the name of that region.
         lost: Returns the names of objects whose bucket was deleted. An export leaves them out:
             elsewhere they would apply to any bucket of that name.
+        made_for: Takes a planned change, or None, with the name of an existing object. Returns the
+            bucket and the owner that the object is still tied to afterwards, if there is one.
         needs_secret: Returns whether a new object must name a secret, if its kind has one.
     """
 
@@ -40,6 +42,7 @@ class Section:
     remove: Callable[[str, str], object]
     homes: Callable[[], Mapping[str, str]] = dict
     lost: Callable[[], Collection[str]] = tuple
+    made_for: Callable[[Change | None, str], tuple[str, str] | None] = lambda change, name: None
     needs_secret: Callable[[Fields], bool] = lambda fields: True
 
 

@@ -21,6 +21,7 @@ from rs3gw.common import clock
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
 from rs3gw.people import services as people
+from rs3gw.s3.accounts import users
 
 WEST = "eu-west-1"
 OPENING = f"/api/openings/{WEST}/photos/bob/"
@@ -62,12 +63,29 @@ def test_an_opening_applies_only_while_the_bucket_has_the_same_owner(bucket, reg
     again = bucket_writes.create_bucket(name="photos", owner="root")
     assert openings.is_open(WEST, "bob", again)
 
+    file = {"openings": config.export()["openings"]}
     bucket_writes.delete_bucket(bucket=again)
     other = bucket_writes.create_bucket(name="photos", owner="alice")
-    apply({"openings": config.export()["openings"]})
+    apply(file)
 
+    assert "has no effect" in config.plan(file).warnings[0]
+    assert not config.export().get("openings")
     assert not openings.is_open(WEST, "bob", other)
     assert "now belongs to alice" in selectors.openings()[0].why_not
+
+
+def test_an_opening_ends_with_the_account_of_its_bucket(bucket, region):
+    account = users.create_user(user_id="alice")
+    first = bucket_writes.create_bucket(name="files", owner="alice")
+    open_to_bob(first)
+    bucket_writes.delete_bucket(bucket=first)
+    users.delete_user(account)
+    users.create_user(user_id="alice")
+    second = bucket_writes.create_bucket(name="files", owner="alice")
+    assert not openings.is_open(WEST, "bob", second)
+    assert selectors.openings()[0].why_not
+    open_to_bob(second)
+    assert openings.is_open(WEST, "bob", second)
 
 
 def test_a_removed_region_loses_its_openings_and_refusals(bucket, region):

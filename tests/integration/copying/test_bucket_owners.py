@@ -240,3 +240,24 @@ def test_a_rule_without_its_bucket_is_shown_as_such_and_stops_nothing(
     assert not config.plan({"rules": {"first": {"bucket": NAME, "region": WEST}}}).changes
     region_writes.delete_region(region=rule.region)
     assert not BucketReplicationConfig.objects.exists()
+
+
+def test_a_plan_warns_of_what_the_file_sets_up_for_a_former_owner(rule, admin_client):
+    for account in ("alice", "bob"):
+        users.ensure_account(account)
+    bandwidth.save_limit(scope="bucket", name=NAME, bytes_per_second=2048)
+    file = {section: config.export()[section] for section in ("buckets", "rules", "bandwidth")}
+    delete()
+    assert config.plan(file).warnings == ()
+    file["buckets"][NAME]["owner"] = "bob"
+    planned = config.plan(file)
+    assert [" has no effect" in line for line in planned.warnings] == [True, True]
+    config.apply(planned, secret_of=str, author="ann")
+    answer = admin_client.post("/api/config/plan/", {"configuration": file}, "application/json")
+    assert answer.json()["warnings"] == list(planned.warnings)
+
+    region_writes.delete_rule(rule=rule)
+    file["bandwidth"][f"bucket/{NAME}"]["bytes_per_second"] = 4096
+    planned = config.plan(file)
+    config.apply(planned, secret_of=str, author="ann")
+    assert (planned.warnings, config.plan(file).warnings, in_effect()) == ((), (), ["first"])
