@@ -107,13 +107,16 @@ def _holds_original(former: Location, now: Location) -> bool:
     """Return whether the former path still leads to this node, in another directory."""
     there = Path(former.path)
     try:
-        node_id = json.loads((there / identity.FILE_NAME).read_text(encoding="utf-8"))["node_id"]
+        found = identity.Identity(**json.loads((there / identity.FILE_NAME).read_text("utf-8")))
     except PermissionError:
         # The original belongs to another user.
         return os.access(there, os.F_OK) and not now.has_files_of(former)
-    except (OSError, ValueError, KeyError, TypeError):
+    except (OSError, ValueError, TypeError):
         return False
-    if node_id != identity.load().node_id or _is_own_directory(there):
+    if found.node_id != identity.load().node_id or _is_own_directory(there):
+        return False
+    if found.actor != identity.load().actor and _location_of(there).changed_ns != former.changed_ns:
+        # A start before the setting was changed has made a new node of this name there.
         return False
     # If this directory was moved and a copy was left in its place, that one is the copy.
     return _location_of(there).has_files_of(former) or not now.has_files_of(former)

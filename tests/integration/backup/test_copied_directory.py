@@ -80,3 +80,19 @@ def test_a_moved_directory_is_confirmed_although_a_copy_took_its_place(home, is_
     moved = home.rename(home.with_name("moved"))
     shutil.copytree(moved, home)
     assert not is_flagged(moved)
+
+
+def test_a_moved_directory_is_confirmed_although_a_new_node_took_its_place(
+    home, is_flagged, settings
+):
+    settings.RS3GW_CLUSTER_NODE_ID = identity.load().node_id
+    moved = move_to_other_disk(home, home.with_name("moved"))
+    home.mkdir()
+    assert not is_flagged(home)
+    assert not is_flagged(moved)
+
+
+def test_a_copy_is_unconfirmed_although_the_original_has_a_new_writer_id(home, is_flagged):
+    copy = shutil.copytree(home, home.with_name("copy"))
+    identity.write(identity.Identity(node_id=identity.load().node_id, actor=256))
+    assert is_flagged(copy)
