@@ -6,6 +6,7 @@ from typing import Any
 
 from cluster import selectors as cluster
 from replication.log import register_writes, registers
+from replication.models import Register
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
@@ -85,6 +86,16 @@ def withdraw_from(account: str, *, author: str) -> None:
         if account in accounts:
             rest = {**value, "accounts": [other for other in accounts if other != account]}
             register_writes.put_register(scope=SCOPE, name=name, value=rest, author=author)
+
+
+def withdraw_from_deleted() -> None:
+    """Take the accounts off all targets that a paired region with shared users has deleted."""
+    lists = NotificationTarget.objects.values_list("accounts", flat=True)
+    accounts = {account for accounts in lists for account in accounts}
+    if accounts and not cluster.closed_because():
+        deleted = Register.objects.filter(scope="s3_user", name__in=accounts, is_deleted=True)
+        for account, author in list(deleted.values_list("name", "author")):
+            withdraw_from(account, author=author)
 
 
 def apply(name: str, value: registers.Value) -> None:

@@ -3,11 +3,14 @@
 An endpoint sees one key for all accounts of this region, so it cannot tell them apart itself.
 """
 
-from collections.abc import Iterable
+import math
+from collections.abc import Iterable, Sequence
+
+from django.conf import settings
 
 from cluster.errors import PeerError
 from replication.core.rules import Rule
-from replication.log import job_owners
+from replication.log import job_owners, registers
 from replication.log.errors import EventRefused
 from replication.models import (
     BucketReplicationConfig,
@@ -19,9 +22,17 @@ from replication.models import (
     Unsent,
 )
 from replication.regions import grant_rows
-from replication.regions.core.grants import ROOT, Usage, Verdict, reserves, verdict_for
+from replication.regions.core.grants import (
+    ROOT,
+    Usage,
+    Verdict,
+    is_made_through_s3,
+    reserves,
+    verdict_for,
+)
 from replication.regions.core.imports import Options
 from replication.regions.destinations import names_of_endpoint
+from rs3gw.common import shared_state
 from rs3gw.common.errors import Rs3gwError
 
 ASK_SECONDS = 5.0
@@ -45,11 +56,51 @@ def check(account: str, region: ReplicationRegion, bucket: str) -> bool:
     """
     verdict = _verdict(account, region, bucket)
     if verdict is Verdict.TAKEN or (verdict is Verdict.IF_NEW and _exists(region, bucket)):
-        raise BucketNotGranted(
-            f"The bucket {bucket} at {region} is in use, and not granted to the account {account}. "
-            "Name a bucket that does not exist yet, or ask an administrator to add it to the grant."
-        )
+        raise _in_use(account, region, bucket)
     return verdict is not Verdict.GRANTED
+
+
+def _in_use(account: str, region: ReplicationRegion, bucket: str) -> BucketNotGranted:
+    return BucketNotGranted(
+        f"The bucket {bucket} at {region} is in use, and not granted to the account {account}. "
+        "Name a bucket that does not exist yet, or ask an administrator to add it to the grant."
+    )
+
+
+def claim_checked(account: str, rules: Sequence[Rule], *, author: str) -> None:
+    """Claim the buckets that `check` has found free.
+
+    Raises:
+        BucketNotGranted: Another account has claimed one of them on this node since.
+    """
+    if not rules:
+        return
+    with shared_state.locked(settings.RS3GW_DATA_DIR / "claims.lock"):
+        for rule in rules:
+            region = ReplicationRegion.objects.get(name=rule.region)
+            if _verdict(account, region, rule.target_bucket) is Verdict.TAKEN:
+                raise _in_use(account, region, rule.target_bucket)
+        claim(account, rules, author=author)
+
+
+def first_claim(region: str, bucket: str) -> ClaimedBucket | None:
+    """Return the claim that counts; two nodes may have accepted one each at the same moment."""
+    claims = grant_rows.claims().filter(region__in=names_of_endpoint(region), bucket=bucket)
+    return min(claims, key=lambda one: (claimed_hlc(one) or math.inf, one.account), default=None)
+
+
+def claimed_hlc(claimed: ClaimedBucket) -> int:
+    """Return when a claim was made; 0 if the other nodes have not been told yet."""
+    return 0 if claimed.unsent else registers.hlc_of(grant_rows.CLAIM_SCOPE, str(claimed))
+
+
+def is_taken(claimed: ClaimedBucket) -> bool:
+    """Return whether a claim came too late, and the account's grant does not list its bucket."""
+    first = first_claim(claimed.region, claimed.bucket)
+    region = ReplicationRegion.objects.filter(name=claimed.region).first()
+    if first is None or region is None or first.account == claimed.account:
+        return False
+    return _verdict(claimed.account, region, claimed.bucket) is Verdict.TAKEN
 
 
 def claim(account: str, rules: Iterable[Rule], *, author: str) -> None:
@@ -80,7 +131,20 @@ def _verdict(account: str, region: ReplicationRegion, bucket: str) -> Verdict:
     if account == ROOT:
         return Verdict.GRANTED
     grant = grant_rows.grants().filter(account=account, region=region.name).first()
-    return verdict_for(account, bucket, grant.buckets if grant else (), _usage(region, bucket))
+    patterns = grant.buckets if grant else ()
+    if _is_body_store(region, bucket) and bucket not in patterns:
+        return Verdict.TAKEN
+    return verdict_for(account, bucket, patterns, _usage(region, bucket))
+
+
+def _is_body_store(region: ReplicationRegion, bucket: str) -> bool:
+    """Return whether this node keeps the bodies of all accounts in a bucket."""
+    store = settings.RS3GW_BODY_ENDPOINT
+    if store is None or store.bucket != bucket:
+        return False
+    # A store without a URL is at Amazon, where a name means one bucket in all regions.
+    ending = store.url.lower().rstrip("/") or ".amazonaws.com"
+    return any(url.lower().endswith(ending) for url in region.endpoints)
 
 
 def _usage(region: ReplicationRegion, bucket: str) -> Usage:
@@ -89,11 +153,13 @@ def _usage(region: ReplicationRegion, bucket: str) -> Usage:
     rules = [row.to_rule() for row in rows if (row.destination_bucket or row.bucket) == bucket]
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, region__in=names)
     imports = [job for job in jobs if Options.from_json(job.options).source == bucket]
-    claims = grant_rows.claims().filter(region__in=names, bucket=bucket)
+    if claimed := first_claim(region.name, bucket):
+        # The rule of an account whose claim came too late takes nothing from the first.
+        rules = [r for r in rules if r.is_enabled or not is_made_through_s3(r.name)]
     grants = grant_rows.grants().filter(region__in=names)
     return Usage(
         reserving={grant.account for grant in grants if reserves(grant.buckets, bucket)},
-        claimants=set(claims.values_list("account", flat=True)),
+        claimants={claimed.account} if claimed else set(),
         writers={rule.owner for rule in rules if not rule.renames},
         users={*(rule.owner for rule in rules), *map(job_owners.owner_of, imports)},
     )

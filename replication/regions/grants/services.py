@@ -128,18 +128,27 @@ def revoke(*, account: str, region: str, keeps_rules: bool = False, author: str 
     _require_upgraded()
     delete_register(scope=grant_rows.GRANT_SCOPE, name=str(revoked), author=author)
     rows = [] if keeps_rules else dependent_rules(revoked)
+    turn_off(rows, author=author)
+    return [row.name for row in rows]
+
+
+def turn_off(rows: Iterable[BucketReplicationConfig], *, author: str) -> None:
     for row in rows:
         options = row.to_rule().options() | {"is_enabled": False}
         region_writes.save_rule(
             name=row.name, bucket=row.bucket, region=row.region, author=author, **options
         )
-    return [row.name for row in rows]
 
 
 def dependent_rules(granted: ReplicationGrant) -> list[BucketReplicationConfig]:
     """Return the enabled rules that a grant's account has made through S3 for its region."""
+    return enabled_rules(account=granted.account, region=granted.region)
+
+
+def enabled_rules(*, account: str, region: str) -> list[BucketReplicationConfig]:
+    """Return the enabled rules that an account has made through S3 for a region."""
     rows = BucketReplicationConfig.objects.select_related("region").filter(
-        region__name=granted.region, owner=granted.account, is_enabled=True, home=""
+        region__name=region, owner=account, is_enabled=True, home=""
     )
     return [row for row in rows if is_made_through_s3(row.name)]
 

@@ -18,6 +18,7 @@ from replication.regions import grant_rows, rule_owners
 from rs3gw.common import cache, clock, ids, shared_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import targets
+from rs3gw.s3.accounts import former_access
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import AccessKey, S3Group, S3Policy, S3User
 from rs3gw.storage.core.quotas import Quota
@@ -146,7 +147,8 @@ def create_user(
 
     Raises:
         UserError: A value cannot be used.
-        UserConflict: The id or the e-mail address is taken.
+        UserConflict: The id or the e-mail address is taken, or a bucket still gives access to a
+            deleted account with this id.
         NoSuchUser: There is no such account.
     """
     wanted = ids.new_canonical_id() if user_id is None else user_id
@@ -157,6 +159,8 @@ def create_user(
             raise UserConflict(f"The user {wanted} already exists.")
         if account != wanted:
             _check_account(wanted, account)
+        else:
+            _check_inherits_nothing(wanted)
         value = {
             "account_id": account,
             "display_name": _display_name(display_name or wanted),
@@ -327,6 +331,16 @@ def _check_account(user_id: str, account_id: str) -> None:
         raise UserError(f"{account_id} is a user of {account.account_id} and cannot have users.")
     if Bucket.objects.filter(owner=user_id).exclude(state=BucketState.DELETED).exists():
         raise UserConflict(f"{user_id} owns buckets already, so it can only be an account.")
+
+
+def _check_inherits_nothing(account: str) -> None:
+    deleted_hlc = registers.hlc_of(USER_SCOPE, account)
+    if deleted_hlc and (found := former_access.settings_naming(account, deleted_hlc=deleted_hlc)):
+        raise UserConflict(
+            f"The deleted {account} is still named in {first_names(found)}, and a new account "
+            f"would inherit that access. Remove {account} there, or choose another ID. If a policy "
+            "is meant for the new account, save it again first."
+        )
 
 
 def _display_name(name: str) -> str:

@@ -103,7 +103,8 @@ def put_replication(request: S3Request) -> HttpResponse:
     for rule in plan.saves:
         region_writes.ask_region(rule, regions[rule.region])
     author = request.caller.access_key_id
-    claiming = [*consent.claiming, *endpoint_buckets.unclaimed(bucket.owner, rules)]
+    endpoint_buckets.claim_checked(bucket.owner, consent.claiming, author=author)
+    claiming = endpoint_buckets.unclaimed(bucket.owner, rules)
     endpoint_buckets.claim(bucket.owner, claiming, author=author)
     _apply(plan, regions, author=author)
     text = json.dumps({"role": role, "rules": to_json(plan.documents)})

@@ -14,7 +14,7 @@ from replication.regions.gate import permission
 from replication.regions.grants import endpoint_buckets, services
 from rs3gw.s3 import authorization
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.key_ranges import KeyRange, allows_all, denies_any
+from rs3gw.s3.core.policies.key_ranges import KeyRange, allows_all, denies_any, with_denials_of
 from rs3gw.s3.replication_rules.core.plan import Destinations
 from rs3gw.s3.replication_rules.core.rights import READS, needed_actions, written_keys
 from rs3gw.s3.request import S3Request
@@ -54,9 +54,10 @@ def check_caller(request: S3Request, rules: Sequence[Rule]) -> None:
     if rights is None:
         return
     context = authorization.context_of(request) | {"aws:resourceaccount": (request.bucket.owner,)}
+    at_source = with_denials_of(rights, request.settings.policy)
     for rule in rules:
         read, written = KeyRange(rule.bucket, rule.filter.fixed_prefix()), written_keys(rule)
-        if denies_any(rights, READS, read, context):
+        if denies_any(at_source, READS, read, context):
             message = f"A policy denies this key to read objects in {read}, so it cannot copy them."
             raise S3Error("AccessDenied", message)
         for actions in needed_actions(rule):

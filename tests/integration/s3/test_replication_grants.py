@@ -23,6 +23,7 @@ from replication.regions import earlier_rules, grant_rows, region_writes
 from replication.regions.grants import services
 from replication.regions.s3_endpoints import endpoint
 from rs3gw.common import clock, identity
+from rs3gw.console.tasks import share_people
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.tiers import classes
 from rs3gw.server import upgrade_rules
@@ -176,6 +177,41 @@ def test_at_an_endpoint_an_account_gets_new_and_listed_buckets_only(alice, cloud
     assert put(bob, rule("cloud/company-new"), bucket="files")["Code"] == DENIED
 
 
+def test_of_two_requests_for_one_new_bucket_the_later_is_refused(alice, monkeypatch):
+    bob = account("bob", "files")
+    for name in ("alice", "bob"):
+        services.grant(account=name, region="cloud")
+    waiting = [bob]
+
+    def head_bucket(**_):
+        if waiting:
+            assert put(waiting.pop(), rule("cloud/fresh"), bucket="files") is None
+        raise ClientError({"Error": {"Code": "404"}}, "HeadBucket")
+
+    monkeypatch.setattr(endpoint, "open_client", lambda _: SimpleNamespace(head_bucket=head_bucket))
+    assert put(alice, rule("cloud/fresh"))["Code"] == DENIED
+    assert stored_rules() == {"files:copy": ("cloud", "fresh", True)}
+
+
+def test_a_bucket_that_two_nodes_gave_away_stays_with_the_first_account(alice):
+    bob = account("bob", "files")
+    for name in ("alice", "bob"):
+        services.grant(account=name, region="cloud")
+    put(bob, rule("cloud/fresh"), bucket="files")
+    # What another node has accepted meanwhile.
+    put_register(scope=grant_rows.CLAIM_SCOPE, name="cloud/alice/fresh", value={})
+    admins_rule("cloud", name="app:copy", destination_bucket="fresh")
+    share_people()
+    assert {name: state[2] for name, state in stored_rules().items()} == {
+        "files:copy": True,
+        "app:copy": False,
+    }
+    assert [claim.account for claim in grant_rows.claims()] == ["bob"]
+    assert put(alice, rule("cloud/fresh", "copy"))["Code"] == DENIED
+    bob.delete_bucket_replication(Bucket="files")
+    assert put(bob, rule("cloud/fresh"), bucket="files") is None
+
+
 def statement(action, resource, effect="Allow"):
     return {"Effect": effect, "Action": action, "Resource": f"arn:aws:s3:::{resource}"}
 
@@ -204,6 +240,33 @@ def test_a_users_key_needs_rights_on_the_destination(alice):
             user, "one", policy(statement("s3:*", "*"), statement(*denied, "Deny"))
         )
         assert put(client, rule("eu/payroll"))["Code"] == DENIED
+
+
+@pytest.mark.parametrize(
+    ("denied", "is_refused"),
+    [
+        ({"Principal": {"AWS": "arn:aws:iam::alice:user/ci"}}, True),
+        ({"Condition": {"StringNotEquals": {"aws:username": "hr"}}}, True),
+        ({"Condition": {"StringNotEquals": {"aws:username": "ci"}}}, False),
+        ({"Condition": {"StringNotLike": {"aws:Referer": "https://example.com/*"}}}, False),
+    ],
+)
+def test_a_user_cannot_copy_what_the_buckets_policy_hides_from_it(alice, denied, is_refused):
+    services.grant(account="alice", region="eu")
+    user = users.create_user(user_id="ci", account_id="alice")
+    users.put_user_policy(user, "one", policy(statement("s3:*", "mine/*")))
+    hidden = statement("s3:GetObject", "app/secret/*", "Deny") | {"Principal": "*"} | denied
+    alice.put_bucket_policy(Bucket="app", Policy=json.dumps({"Statement": [hidden]}))
+    client = client_of("ci")
+    assert (put(client, rule("eu/mine")) is not None) == is_refused
+    assert put(client, rule("eu/mine", Filter={"Prefix": "public/"})) is None
+
+
+def test_a_pattern_does_not_grant_the_bucket_of_the_body_store(alice, settings):
+    services.grant(account="alice", region="cloud", buckets=["*"])
+    settings.RS3GW_BODY_ENDPOINT = SimpleNamespace(url="http://127.0.0.1:9", bucket="bodies")
+    assert put(alice, rule("cloud/bodies"))["Code"] == DENIED
+    assert put(alice, rule("cloud/company-backups")) is None
 
 
 def test_another_account_cannot_use_the_owners_grant(alice):

@@ -46,6 +46,16 @@ def denies_any(
     return any(not one.allows and _touches(one, ask) for one in statements for ask in asks)
 
 
+def with_denials_of(rights: Rights, bucket_policy: Policy | None) -> Rights:
+    """Return a user's rights with what a bucket policy denies it in every request."""
+    if bucket_policy is None:
+        return rights
+    denials = (
+        one for one in bucket_policy.statements if not (one.allows or one.depends_on_request)
+    )
+    return replace(rights, policies=(*rights.policies, Policy(tuple(denials))))
+
+
 def _statements(policies: Iterable[Policy]) -> Iterable[Statement]:
     return chain.from_iterable(policy.statements for policy in policies)
 

@@ -190,6 +190,16 @@ class Statement:
         return matches is not self.not_principals
 
     @property
+    def depends_on_request(self) -> bool:
+        """Whether a condition asks for more than who the caller is."""
+        return any(condition.key not in _IDENTITY_KEYS for condition in self.conditions)
+
+    def names(self, account: str) -> bool:
+        """Return whether an account, or one of its users, is among the principals."""
+        refs = (ref for ref in self.principals or () if ref.kind in ("account", "user"))
+        return any((ref.account or ref.name) == account for ref in refs)
+
+    @property
     def is_public(self) -> bool:
         if not self.allows or self.principals is None:
             return False

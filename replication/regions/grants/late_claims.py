@@ -1,0 +1,43 @@
+"""Leaves a bucket at an S3 endpoint to one account, if two nodes gave it to two at the same moment.
+
+Every node orders the claims alike, so all of them come to the same result.
+"""
+
+import logging
+
+from django.db.models import Exists, OuterRef
+
+from cluster import selectors as cluster
+from replication.models import ClaimedBucket, Unsent
+from replication.regions import grant_rows
+from replication.regions.grants import endpoint_buckets, services
+from rs3gw.common import clock, hlc
+
+logger = logging.getLogger(__name__)
+AUTHOR = "another account claimed the destination first"
+# A rule is saved after its claim, and may reach this node later.
+RULE_WAIT_MS = 600_000
+
+
+def settle() -> None:
+    """Turn off the rules of each account whose claim came too late, and end that claim."""
+    claims = grant_rows.claims()
+    rivals = claims.filter(bucket=OuterRef("bucket")).exclude(account=OuterRef("account"))
+    for claimed in claims.filter(Exists(rivals), unsent=Unsent.NOTHING):
+        if endpoint_buckets.is_taken(claimed) and not cluster.closed_because():
+            _withdraw(claimed)
+
+
+def _withdraw(late: ClaimedBucket) -> None:
+    made = services.enabled_rules(account=late.account, region=late.region)
+    rules = [row for row in made if row.to_rule().target_bucket == late.bucket]
+    services.turn_off(rules, author=AUTHOR)
+    for row in rules:
+        logger.warning(
+            "the rule %s is turned off: another account claimed %s at %s first",
+            row.name,
+            late.bucket,
+            late.region,
+        )
+    if rules or clock.now_ms() - hlc.physical_ms(endpoint_buckets.claimed_hlc(late)) > RULE_WAIT_MS:
+        ClaimedBucket.objects.filter(pk=late.pk).update(unsent=Unsent.DELETE)

@@ -1,0 +1,46 @@
+"""Finds the buckets that still give access to an account that was deleted.
+
+Policies and access lists name an account by its ID, so a new account with that ID would inherit
+the access. One that was put after the deletion is meant for the new account.
+"""
+
+import json
+from collections.abc import Iterator
+
+from replication.log.bucket_writes import setting_scope
+from replication.models import Register
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.core.policies import acl
+from rs3gw.s3.core.policies.documents import parse_bucket_policy
+from rs3gw.storage.models import Bucket, BucketState
+
+
+def settings_naming(account: str, *, deleted_hlc: int) -> list[str]:
+    """Return those policies and access lists, each as `the policy of photos`."""
+    return sorted(set(_settings_naming(account, deleted_hlc)))
+
+
+def _settings_naming(account: str, deleted_hlc: int) -> Iterator[str]:
+    buckets = Bucket.objects.exclude(state=BucketState.DELETED).exclude(owner=account)
+    names = {setting_scope(bucket): bucket.name for bucket in buckets}
+    settings = Register.objects.filter(
+        name__in=("policy", "acl"), hlc__lt=deleted_hlc, is_deleted=False
+    )
+    for scope, setting, value in settings.values_list("scope", "name", "value").iterator():
+        if scope not in names or value is None:
+            continue
+        if setting == "policy" and _policy_allows(value["text"], names[scope], account):
+            yield f"the policy of {names[scope]}"
+        elif setting == "acl":
+            grants = acl.from_json(json.loads(value["text"])).grants
+            if any(grant.grantee == account for grant in grants):
+                yield f"the access list of {names[scope]}"
+
+
+def _policy_allows(text: str, bucket: str, account: str) -> bool:
+    try:
+        policy = parse_bucket_policy(text, bucket=bucket)
+    except S3Error:
+        # An unreadable policy denies everything.
+        return False
+    return any(statement.allows and statement.names(account) for statement in policy.statements)

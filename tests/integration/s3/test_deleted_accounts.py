@@ -1,0 +1,60 @@
+"""A new account inherits no access from a deleted account with the same ID."""
+
+import json
+
+import pytest
+
+from replication.log import bucket_writes
+from replication.log.doorbell import Doorbell
+from replication.log.register_writes import delete_register
+from rs3gw.common import identity
+from rs3gw.console.tasks import share_people
+from rs3gw.notifications import targets
+from rs3gw.s3.accounts import users
+from rs3gw.storage import clock_shards
+
+
+@pytest.fixture
+def alice(db, monkeypatch):
+    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    identity.ensure()
+    clock_shards.init_clock()
+    return users.create_user(user_id="alice")
+
+
+def policy(principal, effect="Allow"):
+    statement = {"Effect": effect, "Action": "s3:GetObject", "Resource": "arn:aws:s3:::payroll/*"}
+    return "policy", json.dumps({"Statement": [statement | {"Principal": principal}]})
+
+
+@pytest.mark.parametrize(
+    ("setting", "is_refused"),
+    [
+        (policy({"AWS": "arn:aws:iam::alice:root"}), True),
+        (policy({"AWS": "arn:aws:iam::alice:user/ci"}), True),
+        (policy({"CanonicalUser": "alice"}), True),
+        (("acl", json.dumps({"owner": "root", "grants": [["alice", "READ"]]})), True),
+        (policy({"AWS": "arn:aws:iam::alice:root"}, "Deny"), False),
+        (policy({"AWS": "arn:aws:iam::bob:user/alice"}), False),
+        (policy("*"), False),
+    ],
+)
+def test_an_id_is_not_reused_while_a_bucket_allows_the_deleted_account(alice, setting, is_refused):
+    bucket, (name, text) = bucket_writes.create_bucket(name="payroll"), setting
+    bucket_writes.put_bucket_setting(bucket=bucket, name=name, value=text)
+    users.delete_user(alice)
+    if is_refused:
+        with pytest.raises(users.UserConflict, match="of payroll, and a new account would inherit"):
+            users.create_user(user_id="alice")
+        bucket_writes.put_bucket_setting(bucket=bucket, name=name, value=text)
+    assert users.create_user(user_id="alice").is_account()
+
+
+def test_an_account_that_a_paired_region_deletes_loses_its_notification_targets(alice):
+    targets.save("hook", {"endpoint": "http://127.0.0.1:9/", "accounts": ["alice"]}, author="")
+    share_people()
+    assert targets.of_account("alice")
+    delete_register(scope=users.USER_SCOPE, name="alice")
+    share_people()
+    users.create_user(user_id="alice")
+    assert not targets.of_account("alice")
