@@ -62,6 +62,8 @@ _TEXTS = (
 # Keys of payloads: the event was made from the index, and what rules decided about the copy.
 COPIED = "copied"
 PLACED = "placed"
+# Key of a payload: a copy job sends the version although the copy's bucket was deleted with it.
+REFILLS = "refills"
 # Keys of payloads that stay inside a region: the change that a stand-in's event repeats, and the
 # dot of the version that a stand-in with a changed attribute stands for.
 ORIGINAL = "original"

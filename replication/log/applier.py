@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from django.conf import settings
 from django.db import OperationalError, connection, transaction
 
-from replication.core.events import PLACED, REGISTER_KINDS, EventKind, ReplicationEvent
+from replication.core.events import PLACED, REFILLS, REGISTER_KINDS, EventKind, ReplicationEvent
 from replication.core.failures import Cause, reason_text
 from replication.core.own_region import why_it_stays
 from replication.log import (
@@ -233,8 +233,10 @@ def _is_obsolete(event: ReplicationEvent) -> bool:
         return False
     stamp = Stamp(event.actor, event.seq, event.hlc)
     change = Sibling(stamp, event.context, version_id=event.version_id)
+    if place.is_too_late(event):
+        return not stand_ins.may_return(event, place)
     with suppress(EntryDamaged):
-        return place.is_too_late(event) or versions.is_replaced(place.bucket, event.key, change)
+        return versions.is_replaced(place.bucket, event.key, change)
     return False
 
 
@@ -371,9 +373,10 @@ def _apply(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None
     code = _HANDLERS[event.kind](event, state)
     if NOTIFY in event.payload and state.is_member:
         notification_hooks.receive(event)
-    elif NOTIFY in event.payload:
-        # Each region has its own targets and rules.
-        event = replace(event, payload={k: v for k, v in event.payload.items() if k != NOTIFY})
+    elif NOTIFY in event.payload or REFILLS in event.payload:
+        # Each region has its own targets and rules, and its own jobs.
+        payload = {k: v for k, v in event.payload.items() if k not in (NOTIFY, REFILLS)}
+        event = replace(event, payload=payload)
     if state.is_member or (entries.is_copy(event) and code != "applied"):
         return code, None
     is_new_copy = entries.is_copy(event) and event.kind != EventKind.CREATE_BUCKET
@@ -402,6 +405,8 @@ def _apply_object(event: ReplicationEvent, state: _BatchState) -> str:
         if inline is not None:
             rows.upsert_inline(sha256, inline)
     entry = entries.event_entry(event, place.bucket)
+    if entry.is_stand_in:
+        place.drop_deleted_values()
     merged = versions.merge_copy(entry, may_be_elsewhere=state.has_savepoints)
     if "changes" in event.payload:
         for attribute in entries.event_changes(event):
@@ -445,7 +450,10 @@ def _apply_delete_bucket(event: ReplicationEvent, state: _BatchState) -> str:
 
 
 def _apply_setting(event: ReplicationEvent, state: _BatchState) -> str:
-    if state.places.find(event) is None:
+    # A job sends the settings that its source has now, however old they are.
+    if state.places.find(event) is None and not (
+        entries.is_copy(event) and bucket_state.known_place(event.bucket_incarnation)
+    ):
         return "stale_bucket"
     name, field = SETTING_NAMES[event.kind]
     name = name or str(event.payload["name"])

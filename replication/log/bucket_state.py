@@ -68,6 +68,11 @@ class Place:
         """Return whether an object that comes or goes may change whether the bucket is served."""
         return self.bucket.state in _STATES_DEPENDING_ON_OBJECTS
 
+    def drop_deleted_values(self) -> None:
+        """Remove the tombstones of a deleted bucket, which would hide the versions that return."""
+        if self.bucket.state == BucketState.DELETED:
+            buckets.purge_versions(self.bucket, self.seen)
+
 
 def apply_create(*, name: str, incarnation: str, owner: str, region: str, stamp: Stamp) -> Bucket:
     """Apply the creation of a bucket on any node; return its home row."""

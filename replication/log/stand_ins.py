@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
-from replication.core.events import COPIED, OF_ORIGINAL, ORIGINAL, PLACED, ReplicationEvent
+from replication.core.events import COPIED, OF_ORIGINAL, ORIGINAL, PLACED, REFILLS, ReplicationEvent
 from replication.core.failures import Cause, reason_text
 from replication.log import bucket_state, entries, event_log, notification_hooks
 from replication.log.bucket_state import Place, Places
@@ -127,8 +127,8 @@ def apply(
     Runs in the caller's transaction, which has locked the key.
     """
     dot, found = _version_of(event), places.find(event)
-    place, is_too_late = found or bucket_state.known_place(event.bucket_incarnation), found is None
-    if dot is None or place is None or (is_too_late and not _may_return(event, place)):
+    place, is_too_late = found or _place_of_return(event), found is None
+    if dot is None or place is None:
         return event
     bucket, row = place.bucket, _rows_of([dot]).get(dot)
     if row is not None and row.is_at(bucket, event.key):
@@ -181,9 +181,22 @@ def keep_former_copy(event: ReplicationEvent, places: Places) -> int | None:
     return shard
 
 
-def _may_return(event: ReplicationEvent, place: Place) -> bool:
-    """Return whether a job sends a version to a bucket that was deleted and then made again."""
-    return entries.is_copy(event) and place.bucket.state == BucketState.LIVE
+def _place_of_return(event: ReplicationEvent) -> Place | None:
+    """Make room for a version that was deleted with its bucket; None if it stays deleted."""
+    place = bucket_state.known_place(event.bucket_incarnation)
+    if place is None or not may_return(event, place):
+        return None
+    place.drop_deleted_values()
+    return place
+
+
+def may_return(event: ReplicationEvent, place: Place) -> bool:
+    """Return whether a version that was deleted with its bucket is stored again.
+
+    Any job fills a bucket that was made again. Only a job that refills brings a deleted one back.
+    """
+    is_wanted = place.bucket.state == BucketState.LIVE or REFILLS in event.payload
+    return entries.is_copy(event) and is_wanted
 
 
 def _write_version(
@@ -292,7 +305,7 @@ def _log(
 ) -> Handled:
     """Log this node's event for the members, with the notifications of the one that arrived."""
     # Members count it among this node's changes, which they do not for copies.
-    payload = {name: value for name, value in own.payload.items() if name != COPIED}
+    payload = {name: value for name, value in own.payload.items() if name not in (COPIED, REFILLS)}
     if bucket.notification:
         attached = notification_hooks.attach(replace(arrived, payload=payload), bucket)
         payload = dict(attached.payload)

@@ -72,6 +72,7 @@ def answer(region: str, question: Mapping[str, Any]) -> dict[str, object]:
         has_same_keys=question["has_same_keys"] is True,
         # A node of an earlier release does not send it.
         since_hlc=int(question.get("since", 0)),
+        refills=question.get("refills") is True,
     )
     total, count = int(str(question["sum"]), 16), int(question["count"])
     items = [item_from_json(values) for values in question.get("items", [])]
@@ -90,7 +91,9 @@ def answer(region: str, question: Mapping[str, Any]) -> dict[str, object]:
     if "items" not in question:
         return {"is_equal": not page.until and sum_of(their_writes) == (total, count)}
     covered = [item for item in items if not page.until or item.key <= page.until]
-    deleted = _deleted_with_bucket(name, incarnation)
+    # Versions return as stand-ins, which older members rule out.
+    refills = span.refills and not cluster_selectors.nodes_without(stand_ins.FEATURE)
+    deleted = NOTHING_SEEN if refills else _deleted_with_bucket(name, incarnation)
     missed = [item for item in covered if not deleted.covers(item.actor, item.seq)]
     lacking = set(missed) if bucket is None else _lacking(bucket, missed, asker)
     others = [
@@ -143,7 +146,7 @@ def _page(bucket: Bucket, span: Span, asker: _Asker, items: Sequence[Item]) -> P
 
 
 def _deleted_with_bucket(name: str, incarnation: str) -> VectorClock:
-    """Return what was deleted with a copy; it is not missed until the bucket is made again."""
+    """Return what was deleted with a copy; comparisons miss it once the bucket is made again."""
     present = selectors.find_bucket(name)
     place = bucket_state.known_place(incarnation) if incarnation else None
     if place is None or present not in (None, place.bucket):

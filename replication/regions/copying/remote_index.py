@@ -80,6 +80,7 @@ def _compare_with_region(
         "through": span.through_hlc,
         "has_same_keys": span.has_same_keys,
         "since": span.since_hlc,
+        "refills": span.refills,
         "sum": f"{total:x}",
         "count": count,
     }

@@ -12,13 +12,15 @@ from django.conf import settings
 from django.db.models import Count, Sum
 
 from cluster import selectors as cluster_selectors
+from replication.core import failures
 from replication.core.digest import Cause, Difference
+from replication.core.events import REFILLS
 from replication.core.rules import by_rank
 from replication.jobs.turns import Turn
 from replication.log import bucket_state
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.selectors import frontiers
-from replication.log.senders import Original, Sender
+from replication.log.senders import Original, Parcel, Sender
 from replication.models import (
     BucketReplicationConfig,
     CopyJob,
@@ -153,7 +155,10 @@ def _compare_next(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> 
         again = _compare_page(job, sender, selection)
         lasting = [one for one in again.differences if one in result.differences]
         result = replace(again, differences=lasting)
-    repaired = 0 if job.is_dry_run else _repair(turn, sender, selection, result)
+    repaired, failed = (0, {}) if job.is_dry_run else _repair(turn, sender, selection, result)
+    if _is_for_failover(job):
+        lasting = [one for one in result.differences if not _is_kept_by_lock(one, failed)]
+        result = replace(result, differences=lasting)
     for difference in result.differences:
         job.note_difference(difference.cause, selection.bucket.name, difference.key)
         if advice := ADVICE.get(difference.cause):
@@ -165,6 +170,22 @@ def _compare_next(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> 
     job.done_objects += len(done)
     job.done_bytes += sum(entry.size_bytes for entry in done)
     return result.until
+
+
+def _is_for_failover(job: CopyJob) -> bool:
+    return "failover" in job.options
+
+
+def _refills(job: CopyJob) -> bool:
+    """Return whether a job brings a deleted copy back; comparisons leave it deleted."""
+    return job.kind == CopyKind.BACKFILL or _is_for_failover(job)
+
+
+def _is_kept_by_lock(difference: Difference, failed: Mapping[str, str]) -> bool:
+    """Return whether a key differs only since the copy refuses to end a lock or lose a version."""
+    cause, _ = failures.read(failed.get(difference.key, ""))
+    lacks_bytes = any(item.kind == "live" for item in difference.only_here)
+    return cause is failures.Cause.LOCKED and not lacks_bytes
 
 
 def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageComparison:
@@ -181,6 +202,7 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
         through_hlc=through,
         has_same_keys=selection.has_same_keys,
         since_hlc=bucket_state.served_since_hlc(selection.bucket),
+        refills=_refills(job),
     )
     passage = route_of(selection.ranked[0], settings.RS3GW_REGION)
     destination = remote_index.Destination(
@@ -214,11 +236,16 @@ def _knows_change(written: Mapping[int, int]) -> Callable[[int, int], bool]:
 
 def _repair(
     turn: Turn[CopyJob], sender: Sender, selection: Selection, page: _PageComparison
-) -> int:
-    """Send missing versions and repeat missed deletes; return how many keys were repaired."""
+) -> tuple[int, Mapping[str, str]]:
+    """Send missing versions and repeat missed deletes.
+
+    Return how many keys were repaired, and the results of the refused ones.
+    """
     deleted = [d for d in page.differences if d.cause == Cause.DELETED_HERE]
     lacking = {item for d in page.differences for item in d.only_here}
     parcels = [original.parcel for original in page.expected if original.item in lacking]
+    if _refills(turn.job) and not _is_s3(turn.job):
+        parcels = list(map(_refilling, parcels))
     failed = send(turn, sender, parcels)
     repaired = sum(bool(d.only_here) for d in page.differences) - len(failed)
     items = [item for difference in deleted for item in difference.only_there]
@@ -229,5 +256,10 @@ def _repair(
     if items and not live.exists():
         name, region = selection.bucket.name, turn.job.region
         turn.set_error(NOTHING_LEFT.format(bucket=name, count=len(items), region=region))
-        return repaired
-    return repaired + removal.delete_again(selection, items)
+        return repaired, failed
+    return repaired + removal.delete_again(selection, items), failed
+
+
+def _refilling(parcel: Parcel) -> Parcel:
+    event = replace(parcel.event, payload={**parcel.event.payload, REFILLS: True})
+    return replace(parcel, entry=replace(parcel.entry, event=event))

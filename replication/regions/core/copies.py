@@ -28,6 +28,7 @@ class Span:
         has_same_keys: False if a rule renames keys; the copy then answers only about named items.
         since_hlc: When the bucket was created. Older objects are copies from an earlier bucket of
             that name, and stay.
+        refills: Whether the objects that were deleted with the copy's bucket count as missing.
     """
 
     after: str = ""
@@ -35,6 +36,7 @@ class Span:
     through_hlc: int
     has_same_keys: bool = True
     since_hlc: int = 0
+    refills: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

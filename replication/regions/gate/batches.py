@@ -105,8 +105,8 @@ class Gate:
         is_delete = event.kind in entries.TOMBSTONE_KINDS
         if is_delete and bucket and bucket.history and not isinstance(checked, Refusal):
             # `protect` checks this again, but the delete guard is not to count such deletes.
-            refusal = protection.refused_replacement(checked, bucket)
-            if refusal is not None and refusal.code == "superseded":
+            refusal = protection.check_replacement(checked, bucket)
+            if isinstance(refusal, Refusal) and refusal.code == "superseded":
                 return refusal
         return checked
 

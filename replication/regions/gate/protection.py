@@ -53,32 +53,53 @@ def check(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal
     """
     if event.kind in entries.ATTRIBUTE_NAMES:
         return _check_attribute(event, bucket)
-    refusal = refused_replacement(event, bucket)
-    if refusal is None and "changes" in event.payload:
-        return _without_weaker_locks(event, bucket)
-    return refusal or event
+    checked = check_replacement(event, bucket)
+    if not isinstance(checked, Refusal) and "changes" in checked.payload:
+        return _without_weaker_locks(checked, bucket)
+    return checked
 
 
-def refused_replacement(event: ReplicationEvent, bucket: Bucket) -> Refusal | None:
-    """Refuse a write or delete that would take the place of a protected version."""
+def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
+    """Refuse a write or delete that would take the place of a protected version.
+
+    The same version may arrive again, and then keeps its lock: a rule may confirm its copy, and a
+    region that rejects a delete writes the version again under a new dot.
+    """
     if not bucket.history and not _has_lock(bucket, event):
-        return None
+        return event
     change = entries.event_entry(event, bucket)
     siblings = rows.read_siblings(bucket.pk, event.key)
     for old in rows.read_entries([one.row_id for one in _replaced(siblings, change)]):
         protection = why_protected(bucket, old)
         if not protection or (old.is_delete_marker and change.is_delete_marker):
             continue
-        if event.kind == EventKind.PUT_OBJECT and _has_same_bytes(old, change):
-            written = old.as_written()
-            is_same_write = (written.actor, written.seq) == (change.actor, change.seq)
-            # A rule may confirm its copy. The same version under a new dot would lose its lock.
-            if is_same_write or (protection == _HISTORY and old.version_id != NULL_VERSION):
-                continue
-            if old.version_id != NULL_VERSION:
-                return Refusal("superseded")
-        return _refusal(old, change, protection)
-    return None
+        written = old.as_written()
+        is_same_write = (written.actor, written.seq) == (change.actor, change.seq)
+        has_same_bytes = event.kind == EventKind.PUT_OBJECT and _has_same_bytes(old, change)
+        if not has_same_bytes or (old.version_id == NULL_VERSION and not is_same_write):
+            return _refusal(old, change, protection)
+        if protection == _HISTORY:
+            continue
+        if not is_same_write and not _may_pass_lock_on(old, change):
+            return Refusal("superseded")
+        event = _with_lock_of(old, event)
+    return event
+
+
+def _may_pass_lock_on(old: Entry, new: Entry) -> bool:
+    """Return whether a lock is as safe under a new dot. A hold there cannot name its region."""
+    hold = next(_attributes(old, LEGAL_HOLD), None)
+    is_held_here = locks.is_held(old.headers.lock) and _is_kept_here(old, LEGAL_HOLD, hold)
+    return not is_held_here and not attributes.read(VersionDot(new.actor, new.seq))
+
+
+def _with_lock_of(old: Entry, event: ReplicationEvent) -> ReplicationEvent:
+    headers, now = event.payload.get("headers", {}), _now()
+    lock = locks.strictest(old.headers.lock, headers.get("lock", {}), now)
+    retention = next(_attributes(old, RETENTION), None)
+    if locks.is_retained(old.headers.lock, now) and _is_kept_here(old, RETENTION, retention):
+        lock[locks.KEPT_BY] = settings.RS3GW_REGION
+    return replace(event, payload={**event.payload, "headers": {**headers, "lock": lock}})
 
 
 def _has_lock(bucket: Bucket, event: ReplicationEvent) -> bool:

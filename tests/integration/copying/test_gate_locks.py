@@ -5,14 +5,16 @@ from dataclasses import replace
 import pytest
 
 from replication.core.filters import ReplicationFilter
+from replication.core.jobs import Order
 from replication.core.rules import Left
+from replication.jobs import controls
 from replication.log import bucket_writes, entries, object_writes
 from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
-from replication.models import CopyJob, Refusal
-from replication.regions import region_writes
+from replication.models import CopyJob, DeleteHold, Refusal, ReplicationRegion
+from replication.regions import held_deletes, region_writes
 from rs3gw.storage import blobs
-from rs3gw.storage.core.attributes import LEGAL_HOLD, RETENTION, retention_value
+from rs3gw.storage.core.attributes import LEGAL_HOLD, RETENTION, TAGGING, retention_value
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.selectors import find_entry, get_bucket
 from tests.integration.copying.regions import EAST, WEST, deliver, put, texts
@@ -204,3 +206,56 @@ def test_history_keeps_a_version_that_arrives_together_with_its_delete(regions, 
     assert deliver(WEST)[-2:] == ["applied", "superseded"]
     with regions.at(WEST):
         assert texts("vault") == KEPT
+
+
+def test_a_version_that_is_sent_again_keeps_the_retention_that_it_was_given(regions, west, vault):
+    with regions.at(WEST):
+        configure("vault", DEFAULT)
+    save_rule(
+        west, filter=ReplicationFilter(none_of=(ReplicationFilter(required_tags=(("a", "b"),)),))
+    )
+    put(get_bucket("photos"), "a", "evidence")
+    deliver(WEST)
+    with regions.at(WEST):
+        given = lock_in("vault")
+        configure("vault")
+    change("photos", TAGGING, lambda _: {"seen": "yes"})
+    deliver(WEST)
+    with regions.at(WEST):
+        assert find_entry(get_bucket("vault"), "a").headers.tags == {"seen": "yes"}
+        assert lock_in("vault") == given
+
+
+def test_a_rejected_delete_marker_brings_a_locked_original_back(regions, west, settings, finish):
+    settings.RS3GW_DELETE_GUARD_COUNT, settings.RS3GW_DELETE_GUARD_PERCENT = 1, 0
+    bucket_writes.create_bucket(name="photos")
+    configure("photos")
+    for key in "ab":
+        put(get_bucket("photos"), key, "evidence")
+    retain("photos", "GOVERNANCE")
+    region_writes.save_rule(name="dr", bucket="photos", region=west)
+    deliver(WEST)
+    for key in "ab":
+        object_writes.delete_object(bucket=get_bucket("photos"), key=key)
+    deliver(WEST)
+    with regions.at(WEST):
+        region_writes.save_rule(
+            name="back", bucket="photos", region=ReplicationRegion.objects.get()
+        )
+        held_deletes.reject_deletes(DeleteHold.objects.get(), author="olga")
+        retain("photos", "", "")
+        assert deliver(EAST)[-3:] == ["applied", "applied", "parked"]
+    assert texts("photos") == {"a": "evidence", "b": "evidence"}
+    assert lock_in("photos")["until"] == LATER
+
+
+def test_locks_that_the_new_site_keeps_do_not_stop_a_fail_over(regions, version, finish):
+    with regions.at(WEST):
+        hold("vault")
+    hold("photos", "OFF")
+    deliver(WEST)
+    for kind, options, left in (("verify", {}, 1), ("resync", {"failover": 1}, 0)):
+        order = Order(kind=kind, region=WEST, bucket="photos", options=options)
+        job = finish(controls.start(order, "asked for").name)
+        assert job.left == left
+        assert "may not end or shorten its legal hold" in job.last_error

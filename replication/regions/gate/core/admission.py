@@ -130,6 +130,7 @@ def _admit_new(source: Source, *, has_same_accounts: bool, is_known: bool) -> Wa
 def _is_same_bucket(source: Source, holder: Holder) -> bool:
     """Return whether the holder is the source, or the copy of an earlier bucket of its name."""
     if source.incarnation in holder.incarnations:
-        return True
+        # A copy that was deleted and made again here is a bucket of this region.
+        return source.home_region in holder.home_regions
     is_related = source.same_as is None or not source.same_as.isdisjoint(holder.incarnations)
     return is_related and holder.home_regions == {source.home_region}

@@ -8,7 +8,7 @@ extension is marked with the region that keeps the lock.
 from collections.abc import Mapping
 from typing import Any
 
-from rs3gw.storage.core.attributes import COMPLIANCE, LEGAL_HOLD
+from rs3gw.storage.core.attributes import COMPLIANCE, LEGAL_HOLD, RETENTION
 
 KEPT_BY = "kept_by"
 Lock = Mapping[str, Any]
@@ -46,3 +46,10 @@ def weakens(name: str, lock: Lock, value: Lock) -> bool:
         return not is_held(value)
     is_as_strict = value.get("mode") in (COMPLIANCE, lock["mode"])
     return not is_as_strict or str(value.get("until", "")) < str(lock["until"])
+
+
+def strictest(stored: Lock, arriving: Lock, now: str) -> dict[str, Any]:
+    """Return the lock of a version that arrives again: it protects no less than the stored one."""
+    is_weaker = is_retained(stored, now) and weakens(RETENTION, stored, arriving)
+    lock = dict(stored if is_weaker else arriving)
+    return lock | ({"hold": "ON"} if is_held(stored) or is_held(arriving) else {})
