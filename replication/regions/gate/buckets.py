@@ -4,7 +4,8 @@ from dataclasses import dataclass
 
 from django.conf import settings
 
-from replication.log import bucket_state
+from replication.log import bucket_state, bucket_writes
+from replication.models import AppliedActor, Register
 from replication.regions import pairing_keys
 from replication.regions.core.failover import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.core.shared_settings import Share
@@ -12,7 +13,7 @@ from replication.regions.gate import s3_rules
 from replication.regions.gate.core import admission as core
 from replication.regions.gate.core.admission import Holder, Refused, Source, Way
 from replication.regions.openings import services as openings
-from rs3gw.common import database
+from rs3gw.common import clock, database
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
@@ -29,6 +30,7 @@ class Admitted:
         bucket: None if the name is free, so that the batch makes a copy.
         incarnation: What the changes name here.
         is_copy: Whether that bucket is a copy of the source. Any other bucket was here before.
+        gives_retention: Whether versions without a retention get the bucket's default.
     """
 
     source: Source
@@ -36,6 +38,7 @@ class Admitted:
     bucket: Bucket | None
     incarnation: str
     is_copy: bool
+    gives_retention: bool
 
     @property
     def is_of_other_account(self) -> bool:
@@ -72,7 +75,8 @@ def admit(region: str, source: Source, first: Source | None = None) -> Admitted 
     homes = {source.home_region} if holder is None else holder.home_regions
     is_copy = way is Way.SAME_BUCKET and settings.RS3GW_REGION not in homes
     incarnation = source.incarnation if way is Way.SAME_BUCKET else holder_incarnation
-    return Admitted(source, way, bucket, incarnation, is_copy)
+    gives_retention = way is not Way.SAME_BUCKET or (is_copy and _has_own_default(bucket))
+    return Admitted(source, way, bucket, incarnation, is_copy, gives_retention)
 
 
 def destination(region: str, name: str, incarnation: str, account: str = "") -> Bucket | None:
@@ -95,6 +99,20 @@ def takes_object_acl(bucket: Bucket, account: str = "") -> bool:
         return False
     is_own = bucket.region == settings.RS3GW_REGION
     return not (is_own and s3_rules.known().blocks_public_acls(bucket))
+
+
+def _has_own_default(copy: Bucket | None) -> bool:
+    """Return whether a copy has a default retention that was set here, not by its source."""
+    if copy is None or not copy.versioning:
+        return False
+    if not s3_rules.known().default_retention(copy, clock.utcnow()):
+        return False
+    scopes = map(bucket_writes.setting_scope, bucket_state.undeleted_generations(copy))
+    found = Register.objects.filter(scope__in=list(scopes), name="object_lock")
+    actor = found.order_by("hlc", "actor", "seq").values_list("actor", flat=True).last()
+    return (
+        actor is not None and not AppliedActor.objects.filter(actor=actor, is_remote=True).exists()
+    )
 
 
 def _has_same_account(region: str, source: Source) -> bool:

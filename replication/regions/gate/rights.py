@@ -44,7 +44,7 @@ _IGNORED = Refusal("superseded")
 def check(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:
     """Return an event as it is applied here, or why it is not."""
     if admitted.is_copy:
-        return copy_policies.with_name_of_copy(event)
+        return _with_default_retention(copy_policies.with_name_of_copy(event), admitted)
     event = replace(event, bucket_incarnation=admitted.incarnation)
     if event.kind not in entries.KEY_KINDS:
         return _check_bucket_change(event, admitted)
@@ -80,7 +80,7 @@ def _check_key_change(
         reason = f"the owner of {bucket.name} must turn on {missing} for this change"
         return Refusal("parked", Cause.NOT_ALLOWED, reason)
     if event.kind in entries.OBJECT_KINDS:
-        return _with_bucket_rules(event, admitted, bucket)
+        return _with_default_retention(_with_bucket_rules(event, admitted, bucket), admitted)
     is_acl = event.kind == EventKind.PUT_OBJECT_ACL
     if is_acl and not _takes_acl(event.payload.get("value"), admitted, bucket):
         return _IGNORED
@@ -126,7 +126,7 @@ def _takes_acl(acl: object, admitted: Admitted, bucket: Bucket) -> bool:
 def _with_bucket_rules(
     event: ReplicationEvent, admitted: Admitted, bucket: Bucket
 ) -> ReplicationEvent:
-    """Return an object with the owner, access list and retention that its bucket here gives it."""
+    """Return an object with the owner and access list that its bucket here gives it."""
     payload: dict[str, Any] = dict(event.payload)
     headers = dict(payload.get("headers", {}))
     if admitted.is_of_other_account:
@@ -139,11 +139,18 @@ def _with_bucket_rules(
             for change in payload["changes"]
             if change[0] != ACL or _takes_acl(change[1], admitted, bucket)
         ]
-    lock = headers.get("lock", {})
-    is_other_bucket = admitted.way is not Way.SAME_BUCKET
-    if is_other_bucket and event.kind == EventKind.PUT_OBJECT and not lock.get("mode"):
-        # Counted from the write, so that every node that receives it stores the same date.
-        written_at = clock.from_ms(hlc.physical_ms(event.hlc))
-        if retention := s3_rules.known().default_retention(bucket, written_at):
-            headers["lock"] = {**lock, **retention, KEPT_BY: settings.RS3GW_REGION}
     return replace(event, payload={**payload, "headers": headers})
+
+
+def _with_default_retention(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent:
+    if event.kind != EventKind.PUT_OBJECT or not admitted.gives_retention or not admitted.bucket:
+        return event
+    headers = event.payload.get("headers", {})
+    lock = headers.get("lock", {})
+    # Counted from the write, so that every node that receives it stores the same date.
+    written_at = clock.from_ms(hlc.physical_ms(event.hlc))
+    retention = s3_rules.known().default_retention(admitted.bucket, written_at)
+    if lock.get("mode") or not retention:
+        return event
+    lock = {**lock, **retention, KEPT_BY: settings.RS3GW_REGION}
+    return replace(event, payload={**event.payload, "headers": {**headers, "lock": lock}})

@@ -259,3 +259,21 @@ def test_locks_that_the_new_site_keeps_do_not_stop_a_fail_over(regions, version,
         job = finish(controls.start(order, "asked for").name)
         assert job.left == left
         assert "may not end or shorten its legal hold" in job.last_error
+
+
+def test_a_copy_gives_a_default_retention_only_if_it_was_set_there(regions, west):
+    bucket_writes.create_bucket(name="photos")
+    configure("photos")
+    put(get_bucket("photos"), "a")
+    configure("photos", DEFAULT)
+    save_rule(west)
+    deliver(WEST)
+    put(get_bucket("photos"), "a")
+    deliver(WEST)
+    with regions.at(WEST):
+        assert lock_in("vault") == {}
+        configure("vault", DEFAULT)
+    put(get_bucket("photos"), "a")
+    deliver(WEST)
+    with regions.at(WEST):
+        assert lock_in("vault")["mode"] == "GOVERNANCE"
