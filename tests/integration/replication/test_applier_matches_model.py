@@ -67,6 +67,8 @@ def apply(event, nodes):
     payload = dict(event.payload)
     if event.kind == EventKind.PUT_OBJECT:
         payload = {"etag": "e", "size": event.body_size_bytes}
+    elif event.kind == EventKind.CREATE_BUCKET:
+        payload["region"] = settings.RS3GW_REGION
     inline = {event.body_sha256: sender.disk.bodies[event.body_sha256]} if event.body_sha256 else {}
     batch = Batch(
         sender_node=event.origin_node,
