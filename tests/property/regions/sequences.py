@@ -1,8 +1,10 @@
 """Chooses steps at random, with a bias to those that collide, and shortens failing sequences."""
 
 from tests.property.regions.sites import ACCOUNTS, NAMES, OTHER
+from tests.property.regions.world import KEYS
 
-KEYS = ("a/1", "b/1")
+VERSIONING = ("versioned", "versioned", "versioned", "unversioned")
+RULE_OPTIONS = ("", "", "renames", "reads through")
 PLACES = [(region, name) for region in OTHER for name in NAMES]
 POLICIES = ("", "Public", "Public", *(f"Replicate{account}" for account in ACCOUNTS))
 # For each step: its weight, and how often it is taken at a rule's destination and not its source.
@@ -12,6 +14,7 @@ STEPS = {
     "put": (12, 0.2),
     "delete": (2, 0.2),
     "delete_version": (3, 0.2),
+    "turn_versioning_on": (1, 0.7),
     "intrude": (1, 0.8),
     "set_policy": (5, 0.4),
     "lock": (7, 0.7),
@@ -19,6 +22,7 @@ STEPS = {
     "put_replication": (6, 0.2),
     "delete_replication": (1, 0.1),
     "save_rule": (8, 0.2),
+    "compare": (2, 0.1),
     "grant": (1, 0),
     "revoke": (1, 0),
     "open": (2, 0.9),
@@ -59,7 +63,7 @@ class Chooser:
         for region in OTHER:
             yield from (("grant", region, one) for one in ACCOUNTS if rng.random() < 0.7)
         for place in rng.sample(PLACES, rng.randint(1, 4)):
-            yield "create", place, rng.choice(ACCOUNTS)
+            yield "create", place, rng.choice(ACCOUNTS), rng.choice(VERSIONING)
         # Each sequence stresses other steps.
         weights = [weight * rng.choice((0.3, 1, 1, 2)) for weight, _ in STEPS.values()]
         for _ in range(count):
@@ -108,10 +112,11 @@ class Chooser:
         if place == self._target and rng.random() < 0.6:
             name = self._source[1]
         prefix = rng.choice(("", "", "a/", "b/"))
+        left = rng.choice(("keep", "remove", "remove"))
         is_limited = place[1] == NAMES[0] and rng.random() < 0.4
         is_up = self._world.link == "up"
         return {
-            "create": (place, rng.choice((anybody, anybody, sender))),
+            "create": (place, rng.choice((anybody, anybody, sender)), rng.choice(VERSIONING)),
             "put": (place, rng.choice(KEYS)),
             "delete": (place, rng.choice(KEYS)),
             "delete_version": (place, rng.randrange(4)),
@@ -120,7 +125,7 @@ class Chooser:
             "lock": (place, rng.randrange(4), rng.choice(("retention", "hold", "hold", "release"))),
             "keep_history": (place, rng.choice((0, 7, 7, 7))),
             "put_replication": (place, name, prefix, NAMES[0] if is_limited else ""),
-            "save_rule": (place, name, prefix, rng.choice(("keep", "remove", "remove"))),
+            "save_rule": (place, name, prefix, left, rng.choice(RULE_OPTIONS)),
             "grant": (place[0], anybody),
             "revoke": (place[0], sender),
             "open": (place, rng.choice((anybody, sender, sender, sender))),

@@ -26,7 +26,7 @@ from django.urls import Resolver404, resolve
 from cluster.errors import PeerUnreachable
 from replication import tasks
 from replication.log import lanes, operator_actions
-from replication.models import Delivery, Lane, PeerLink
+from replication.models import CopyJob, Delivery, Lane, PeerLink
 from replication.regions import region_writes
 from replication.regions.importing.source import Source
 from rs3gw.backup import services as backups
@@ -183,9 +183,15 @@ class Site:
             tasks.work_on_jobs()
             tasks.sweep()
 
-    def has_changes_to_send(self):
+    def has_work(self):
+        """Return whether another round would help; an import stays open until it is finished."""
         with self.entered():
-            return bool(lanes.due_lane_ids())
+            jobs = CopyJob.objects.filter(state="running", last_error="").exclude(kind="import")
+            return bool(lanes.due_lane_ids()) or jobs.exists()
+
+    def has_open_job(self, kind):
+        with self.entered():
+            return CopyJob.objects.filter(kind=kind, state="running").exists()
 
     def expire_objects(self):
         with self.entered():

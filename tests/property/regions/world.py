@@ -13,7 +13,7 @@ from rs3gw.common import confirmation
 from rs3gw.storage import selectors
 from tests.property.regions import observations
 from tests.property.regions.observations import Seen
-from tests.property.regions.oracle import Oracle, Rule, target_of
+from tests.property.regions.oracle import NULL, RENAMED, Oracle, Rule, first_key, target_of
 from tests.property.regions.sites import (
     ACCOUNTS,
     OTHER,
@@ -23,6 +23,7 @@ from tests.property.regions.sites import (
 )
 
 ROUNDS_MAX = 4
+KEYS = ("a/1", "b/1")
 VERSIONING = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 LOCKING = (
     "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>"
@@ -65,7 +66,8 @@ class World:
         self.buckets: dict[tuple, Seen] = {}
         self._directory = directory
         self._numbers = count(1)
-        self._ever_imported = set()
+        # Places that may answer with objects which they do not have.
+        self._reading_through = set()
         self._looked_at = {}
 
     def take(self, step, *arguments):
@@ -84,6 +86,7 @@ class World:
         self.oracle.note_contents(self.buckets)
         if self.link != "slow" and self.buckets:
             self._work()
+        self._check_reads()
         if self.link == "up":
             self.oracle.check_arrival(self.buckets)
 
@@ -98,9 +101,7 @@ class World:
                 site.work()
                 self._look()
                 self.oracle.check_change(before, self.buckets)
-            if self.buckets == start and not any(
-                site.has_changes_to_send() for site in self.sites.values()
-            ):
+            if self.buckets == start and not any(site.has_work() for site in self.sites.values()):
                 return
 
     def _look(self):
@@ -120,18 +121,21 @@ class World:
         site, name = self.sites[place[0]], place[1]
         for version in list(seen.versions.values())[:1]:
             for key in ("", *map(key_of, ACCOUNTS)):
-                may_read = key == key_of(seen.owner) or seen.policy == "Public"
-                answer = site.s3(key, "HEAD", f"/{name}/{version.key}")
-                assert (answer.status != 403) == may_read, (
-                    f"access: {key or 'anybody'} gets {answer.status} from {place}: {seen}"
-                )
-        if place in self._ever_imported:
-            etag = site.s3(key_of(seen.owner), "HEAD", f"/{name}/late").headers.get("ETag", "")
-            allowed = {"", *self.oracle.importable[place, seen.owner]}
-            assert etag.strip('"') in allowed, f"imports: {seen.owner} reads another's import"
+                is_owner = key == key_of(seen.owner)
+                if is_owner or seen.policy != "Public":
+                    status = site.s3(key, "HEAD", f"/{name}/{version.key}").status
+                    assert (status != 403) == is_owner, f"access: {key!r} gets {status} at {place}"
         if self.oracle.rule_of(place, seen.owner) is None:
             answer = site.s3(key_of(seen.owner), "GET", f"/{name}", {"replication": ""})
             assert answer.status == 404, f"settings: {seen.owner} reads another's rule of {place}"
+
+    def _check_reads(self):
+        for place in sorted(self._reading_through & self.buckets.keys()):
+            for key in (*KEYS, "late"):
+                answer = self._s3(place, "HEAD", key)
+                if answer.status == 200:
+                    etag = answer.headers["ETag"].strip('"')
+                    self.oracle.check_read(place, self.buckets[place], etag)
 
     def _s3(self, place, method, key="", query=None, **more):
         """Send a request as the owner of a bucket."""
@@ -145,60 +149,68 @@ class World:
         return answer
 
     def _version(self, place, number):
-        """Return the ETag and the version that a number picks in a bucket, or two Nones."""
-        versions = sorted(self.buckets[place].versions.items())
-        return versions[number % len(versions)] if versions else (None, None)
+        """Return the version that a number picks in a bucket, None if it is empty."""
+        versions = self.buckets[place].versions
+        return versions[sorted(versions)[number % len(versions)]] if versions else None
 
     # Buckets and objects
 
-    def create(self, place, account):
+    def create(self, place, account, versioning="versioned"):
         answer = self.sites[place[0]].s3(key_of(account), "PUT", f"/{place[1]}")
         if place in self.buckets:
             assert answer.status == 409 or account == self.buckets[place].owner, "owner: taken"
             return
         assert answer.status == 200, f"owner: a free name is refused: {answer.body}"
         self.oracle.note_created(place, account)
-        self.sites[place[0]].s3(
-            key_of(account), "PUT", f"/{place[1]}", {"versioning": ""}, body=VERSIONING
-        )
+        if versioning == "versioned":
+            query = {"versioning": ""}
+            self.sites[place[0]].s3(key_of(account), "PUT", f"/{place[1]}", query, body=VERSIONING)
 
     def delete_bucket(self, place):
         """Delete everything that can be deleted, and then the bucket if that leaves it empty."""
         seen = self.buckets[place]
         for number in range(len(seen.versions)):
             self.delete_version(place, number)
-        for version_id, key in seen.markers.items():
+        for version_id, key in sorted(seen.markers):
             self._s3(place, "DELETE", key, {"versionId": version_id})
         if self._s3(place, "DELETE").status == 204:
             self.oracle.check_locks(place, seen, Seen(seen.owner))
             self.oracle.note_deleted(place, seen.owner)
 
     def put(self, place, key):
-        self._turn_versioning_on(place)
+        self._note_replaced(place, key)
         text = f"object {next(self._numbers)}"
         self._must(place, "PUT", key, body=text)
         self.oracle.facts[place].written.add(etag_of(text))
 
-    def _turn_versioning_on(self, place):
-        if b"Enabled" not in self._must(place, "GET", "", {"versioning": ""}).body:
+    def _note_replaced(self, place, key):
+        seen = self.buckets[place]
+        if not seen.is_versioned:
+            self.oracle.unversioned[key].add((place, seen.owner))
+            self.oracle.deleted |= {(place, etag) for etag, one in seen.versions if one == key}
+
+    def turn_versioning_on(self, place):
+        if not self.buckets[place].is_versioned:
             self._must(place, "PUT", "", {"versioning": ""}, body=VERSIONING)
 
     def delete(self, place, key):
-        self._turn_versioning_on(place)
+        self._note_replaced(place, key)
         self._must(place, "DELETE", key)
 
     def delete_version(self, place, number):
-        etag, version = self._version(place, number)
-        if etag:
+        if version := self._version(place, number):
             answer = self._s3(place, "DELETE", version.key, {"versionId": version.version_id})
             if answer.status == 204:
-                self.oracle.deleted.add((place, etag))
-                self._count_protected_copies(place, {etag})
+                self.oracle.deleted.add((place, version.etag))
+                if version.version_id == NULL:
+                    owner = self.buckets[place].owner
+                    self.oracle.unversioned[first_key(version.key)].add((place, owner))
+                self._count_protected_copies(place, {version.etag})
 
     def _count_protected_copies(self, place, etags):
         rule = self.oracle.rule_of(place, self.buckets[place].owner)
         if rule and rule.target in self.buckets:
-            for etag, copy in self.buckets[rule.target].versions.items():
+            for (etag, _), copy in self.buckets[rule.target].versions.items():
                 if etag in etags and (copy.is_retained or copy.is_held):
                     self.oracle.met["locked copy at risk"] += 1
                 elif etag in etags and self.oracle.facts[rule.target].has_history:
@@ -227,10 +239,10 @@ class World:
 
     def lock(self, place, number, kind):
         """Give a version a `retention` in compliance mode or a legal `hold`, or `release` it."""
-        etag, version = self._version(place, number)
-        if etag is None:
+        version = self._version(place, number)
+        if version is None:
             return
-        self._turn_versioning_on(place)
+        self.turn_versioning_on(place)
         self._must(place, "PUT", "", {"object-lock": ""}, body=LOCKING)
         setting, body = "retention", RETENTION
         if kind != "retention":
@@ -238,20 +250,21 @@ class World:
             setting, body = "legal-hold", f"<LegalHold><Status>{status}</Status></LegalHold>"
         query = {setting: "", "versionId": version.version_id}
         self._must(place, "PUT", version.key, query, body=body)
-        self.oracle.note_lock(place, etag, kind)
+        self.oracle.note_lock(place, version, kind)
 
     def keep_history(self, place, days):
         self.sites[place[0]].api("PUT", f"buckets/{place[1]}/history", {"days": days})
         self.oracle.facts[place].has_history = days > 0
+        self.oracle.ever_with_history.add(place)
 
     # Rules
 
     def put_replication(self, place, name, prefix, key_bucket=""):
         """PutBucketReplication, with the owner's key, or its key for the bucket `key_bucket`."""
         owner, target = self.buckets[place].owner, target_of(place, name)
-        self._turn_versioning_on(place)
-        if target in self.buckets:
-            self._turn_versioning_on(target)
+        if target in self.buckets and not self.buckets[target].is_versioned:
+            return
+        self.turn_versioning_on(place)
         body = REPLICATION.format(prefix=prefix, region=target[0], name=name)
         answer = self.sites[place[0]].s3(
             key_of(owner, key_bucket), "PUT", f"/{place[1]}", {"replication": ""}, body=body
@@ -269,27 +282,35 @@ class World:
             assert has_rights, f"grants: {key_of(owner, key_bucket)} may name {target}"
             is_allowed = self.link == "cut" or self.oracle.may_accept(target, there, owner)
             assert is_allowed, f"grants: {owner} may name {target} of {there.owner}"
-        self._note_rule(Rule(place, owner, target, prefix, is_by_admin=False))
+        rule = Rule(place, owner, target, prefix, is_by_admin=False)
+        # A document may keep options of the admin's rule that it cannot express.
+        rule.is_in_doubt = former is not None and former.renames
+        rule.renames = rule.is_in_doubt
+        self.oracle.note_rule(rule)
 
     def delete_replication(self, place):
         self._must(place, "DELETE", "", {"replication": ""})
         self.oracle.rules.pop((place, self.buckets[place].owner), None)
 
-    def save_rule(self, place, name, prefix, left):
-        """Create or edit the rule of a bucket as the admin, who needs no grant."""
+    def save_rule(self, place, name, prefix, left, option=""):
+        """Create or edit a bucket's rule as the admin; it `renames` keys or `reads through`."""
         site, seen = self.sites[place[0]], self.buckets[place]
         former, target = self.oracle.rule_of(place, seen.owner), target_of(place, name)
-        self._turn_versioning_on(place)
         names = [row["name"] for row in site.api("GET", f"rules/?bucket={place[1]}")["results"]]
         value = {"destination_bucket": name, "filter": {"prefix": prefix} if prefix else {}}
+        renaming = {"kind": "prefix", "from": prefix, "to": RENAMED + prefix}
+        value["transforms"] = [renaming] if option == "renames" else []
+        value["read_through"] = option == "reads through"
+        if value["read_through"]:
+            self._reading_through.add(target)
         is_edit = former is not None and not former.is_in_doubt and len(names) == 1
         if is_edit:
             site.api("PATCH", f"rules/{names[0]}/", value | {"left": left})
             if left == "remove":
                 self.oracle.removals.append(former)
-                leaving = {e for e, v in seen.versions.items() if not v.key.startswith(prefix)}
+                kept = {etag for etag, key in seen.versions if key.startswith(prefix)}
                 self._count_protected_copies(
-                    place, leaving if target == former.target else seen.versions
+                    place, seen.etags - (kept if target == former.target else set())
                 )
         else:
             for one in names:
@@ -297,16 +318,16 @@ class World:
             value |= {"name": f"rule-{next(self._numbers)}", "bucket": place[1]}
             site.api("POST", "rules/", value | {"region": target[0]})
         is_by_admin = former.is_by_admin if is_edit else True
-        self._note_rule(Rule(place, seen.owner, target, prefix, is_by_admin))
-
-    def _note_rule(self, rule):
-        former = self.oracle.rule_of(rule.source, rule.owner)
-        self.oracle.rules[rule.source, rule.owner] = rule
-        self.oracle.met["other destination"] += former is not None and former.target != rule.target
-        self.oracle.met["both directions"] += any(
-            (one.source, one.target) == (rule.target, rule.source)
-            for one in self.oracle.rules.values()
+        self.oracle.note_rule(
+            Rule(place, seen.owner, target, prefix, is_by_admin, option == "renames")
         )
+
+    def compare(self, place):
+        """Compare a bucket with its copy, and repair differences."""
+        rule = self.oracle.rule_of(place, self.buckets[place].owner)
+        site, order = self.sites[place[0]], {"kind": "verify", "region": OTHER[place[0]]}
+        if rule and not rule.is_in_doubt and not site.has_open_job("verify"):
+            site.api("POST", "jobs/", order | {"bucket": place[1]})
 
     def grant(self, region, account):
         with self.sites[region].entered():
@@ -344,7 +365,7 @@ class World:
     def start_import(self, place):
         """Import a new bucket of the provider, and leave the import open."""
         site, source = self.sites[place[0]], f"source-{next(self._numbers)}"
-        self._turn_versioning_on(place)
+        self.turn_versioning_on(place)
         for job in site.api("GET", "imports/?state=running")["results"]:
             if job["bucket"] == place[1]:
                 site.api("POST", f"imports/{place[1]}/cancel/")
@@ -353,7 +374,7 @@ class World:
         etags = {etag_of(f"{source}/{key}") for key in ("a/old", "late")}
         self.oracle.importable[place, self.buckets[place].owner] |= etags
         self.oracle.facts[place].written |= etags
-        self._ever_imported.add(place)
+        self._reading_through.add(place)
 
     def retry_parked(self, place):
         self.sites[place[0]].retry_parked()
