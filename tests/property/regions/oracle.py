@@ -90,6 +90,8 @@ class Oracle:
         former = self.rule_of(rule.source, rule.owner)
         self.rules[rule.source, rule.owner] = rule
         self.ever_sent_to[rule.target].add(rule.source)
+        if former is None or former.target != rule.target or former.prefix not in ("", rule.prefix):
+            self.older_than_deletion[rule.target] -= self.contents[rule.source, rule.owner]
         self.met["other destination"] += former is not None and former.target != rule.target
         self.met["both directions"] += any(
             (one.source, one.target) == (rule.target, rule.source) for one in self.rules.values()
@@ -235,7 +237,7 @@ class Oracle:
         # A copy that was deleted there does not return by itself.
         if (rule.target, version.etag) in self.deleted:
             return False
-        # A deleted copy begins anew, unless a person has created it again.
+        # A deleted copy begins anew, until a person creates it or a rule selects more.
         is_anew = target is None or self.facts[rule.target].is_revived
         if is_anew and version.etag in self.older_than_deletion[rule.target]:
             return False

@@ -11,11 +11,20 @@ from tests.property.regions.sites import EU, US
 
 STEPS = 40
 SEEDS = range(6)
-APP, LOGS, APP_IN_EU, LOGS_IN_EU = (US, "app"), (US, "logs"), (EU, "app"), (EU, "logs")
+APP, LOGS, APP_IN_EU = (US, "app"), (US, "logs"), (EU, "app")
 COPIED = [
     ("create", APP, "alice"),
     ("put", APP, "a/1"),
     ("save_rule", APP, "app", "", "keep"),
+]
+# The deletion in the other region comes after a write to `app` that was never there.
+AFTER_DELETED_COPY = [
+    ("create", APP, "alice"),
+    ("put", APP, "a/1"),
+    ("create", LOGS, "alice"),
+    ("put", LOGS, "b/1"),
+    ("save_rule", LOGS, "app", "", "keep"),
+    ("delete_bucket", APP_IN_EU),
 ]
 # Short sequences that once broke an invariant.
 KNOWN = {
@@ -54,6 +63,11 @@ KNOWN = {
         ("delete_version", APP, 0),
     ],
     "objects arrive in a rule's new destination": [*COPIED, ("save_rule", APP, "logs", "", "keep")],
+    "objects arrive in a deleted copy that another bucket's write has brought back": [
+        *AFTER_DELETED_COPY,
+        ("put", LOGS, "b/1"),
+        ("save_rule", APP, "app", "", "keep"),
+    ],
     "a restored node leaves the live copies alone": [*COPIED, ("try_backup", APP)],
 }
 
@@ -63,6 +77,13 @@ def test_a_known_sequence_keeps_the_invariants(new_world, name):
     with new_world() as world:
         for step in KNOWN[name]:
             world.take(*step)
+
+
+def test_a_new_copy_gets_its_settings_although_its_name_was_deleted(new_world):
+    with new_world() as world:
+        for step in (*AFTER_DELETED_COPY, ("save_rule", APP, "app", "", "keep")):
+            world.take(*step)
+        assert world.buckets[APP_IN_EU].is_versioned
 
 
 def _seeds():
