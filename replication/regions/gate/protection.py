@@ -70,7 +70,7 @@ def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEve
     change = entries.event_entry(event, bucket)
     siblings = rows.read_siblings(bucket.pk, event.key)
     for old in rows.read_entries([one.row_id for one in _replaced(siblings, change)]):
-        protection = why_protected(bucket, old)
+        protection = why_protected(bucket, _after_bypass(old, change))
         if not protection or (old.is_delete_marker and change.is_delete_marker):
             continue
         written = old.as_written()
@@ -84,6 +84,20 @@ def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEve
             return Refusal("superseded")
         event = _with_lock_of(old, event)
     return event
+
+
+def _after_bypass(old: Entry, change: Entry) -> Entry:
+    """Return a version without its governance retention, if a delete has bypassed that.
+
+    The source deletes such a version only for a caller who may end its retention.
+    """
+    lock = old.headers.lock
+    is_delete = change.is_tombstone and not is_away(change.placing)
+    if not is_delete or not locks.is_retained(lock, _now()) or locks.is_final(lock, _now()):
+        return old
+    if _is_kept_here(old, RETENTION, next(_attributes(old, RETENTION), None)):
+        return old
+    return replace(old, headers=replace(old.headers, lock={"hold": lock.get("hold", "")}))
 
 
 def _may_pass_lock_on(old: Entry, new: Entry) -> bool:

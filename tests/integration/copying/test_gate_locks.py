@@ -13,6 +13,7 @@ from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.models import CopyJob, DeleteHold, Refusal, ReplicationRegion
 from replication.regions import held_deletes, region_writes
+from replication.regions.copying import sending
 from rs3gw.storage import blobs
 from rs3gw.storage.core.attributes import LEGAL_HOLD, RETENTION, TAGGING, retention_value
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -102,12 +103,23 @@ def test_a_copy_whose_retention_has_ended_is_deleted(regions, version):
     assert deliver(WEST) == ["applied"]
 
 
-def test_a_narrowed_rule_does_not_remove_a_locked_copy(regions, west, version, finish):
-    retain("photos")
+def test_a_delete_that_bypasses_the_sources_governance_retention_deletes_the_copy(regions, version):
+    retain("photos", "GOVERNANCE")
+    deliver(WEST)
+    delete(version)
+    assert deliver(WEST) == ["applied"]
+
+
+@pytest.mark.parametrize("mode", ["COMPLIANCE", "GOVERNANCE"])
+def test_a_narrowed_rule_does_not_remove_a_locked_copy(
+    regions, west, version, finish, monkeypatch, mode
+):
+    monkeypatch.setattr(sending, "RETRY_SECONDS", 0)
+    retain("photos", mode)
     deliver(WEST)
     save_rule(west, filter=ReplicationFilter.prefix("z/"), left=Left.REMOVE)
     job = finish(CopyJob.objects.get(kind="leave").name)
-    assert "compliance retention" in job.last_error
+    assert f"{mode.lower()} retention" in job.last_error
     with regions.at(WEST):
         assert texts("vault") == KEPT
 
