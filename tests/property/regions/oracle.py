@@ -157,6 +157,9 @@ class Oracle:
         if new.policy != old.policy:
             facts = self.facts[place]
             sources = [*(facts.copy_of or ()), *([place] if facts.is_revived else [])]
+            # A copy of this copy is in the region that made this one, which decides its policy.
+            if facts.copy_of:
+                sources += [one for one, its in self.facts.items() if place in (its.copy_of or ())]
             is_copied = any(new.policy in self.policies[one, new.owner] for one in sources)
             assert is_copied, f"settings: the policy of {place} became {new.policy!r}"
             self.met["policy copied"] += 1

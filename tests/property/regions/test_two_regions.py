@@ -10,7 +10,8 @@ from tests.property.regions.sequences import Chooser, shortened
 from tests.property.regions.sites import EU, US
 
 STEPS = 40
-SEEDS = range(6)
+# Together they meet each kind of collision that the oracle counts.
+SEEDS = (0, 6, 7, 8, 28)
 APP, LOGS, APP_IN_EU = (US, "app"), (US, "logs"), (EU, "app")
 COPIED = [
     ("create", APP, "alice"),
@@ -26,7 +27,7 @@ AFTER_DELETED_COPY = [
     ("save_rule", LOGS, "app", "", "keep"),
     ("delete_bucket", APP_IN_EU),
 ]
-# Short sequences that once broke an invariant.
+# A short sequence for each invariant, and those that have broken one.
 KNOWN = {
     "a copy does not displace another account's bucket": [("create", APP_IN_EU, "bob"), *COPIED],
     "a rule needs a grant": [("create", APP, "alice"), ("put_replication", APP, "app", "")],
@@ -61,6 +62,20 @@ KNOWN = {
         *COPIED,
         ("lock", APP_IN_EU, 0, "retention"),
         ("delete_version", APP, 0),
+    ],
+    "history keeps a copy that a rule removes": [
+        *COPIED,
+        ("keep_history", APP_IN_EU, 7),
+        ("save_rule", APP, "app", "b/", "remove"),
+    ],
+    "objects arrive in another account's bucket only while it is open": [
+        ("create", APP_IN_EU, "bob"),
+        *COPIED,
+        ("open", APP_IN_EU, "alice"),
+        ("close", APP_IN_EU, "alice"),
+        ("put", APP, "b/1"),
+        ("delete_version", APP, 0),
+        ("set_policy", APP_IN_EU, "Replicatealice"),
     ],
     "objects arrive in a rule's new destination": [*COPIED, ("save_rule", APP, "logs", "", "keep")],
     "objects arrive in a deleted copy that another bucket's write has brought back": [
