@@ -72,6 +72,8 @@ def admit(region: str, source: Source, first: Source | None = None) -> Admitted 
     )
     if isinstance(way, Refused):
         return way
+    if holder is None and not is_known and _may_lose_name(source):
+        return Refused(f"{source.account} must create the bucket {source.name} there first")
     homes = {source.home_region} if holder is None else holder.home_regions
     is_copy = way is Way.SAME_BUCKET and settings.RS3GW_REGION not in homes
     incarnation = source.incarnation if way is Way.SAME_BUCKET else holder_incarnation
@@ -113,6 +115,17 @@ def _has_own_default(copy: Bucket | None) -> bool:
     return (
         actor is not None and not AppliedActor.objects.filter(actor=actor, is_remote=True).exists()
     )
+
+
+def _may_lose_name(source: Source) -> bool:
+    """Return whether a new bucket could be hidden, although its name is free.
+
+    A copy that returns has the creation time of its original here. If another account had the name
+    at that time, the two count as created at once, and the later one is renamed.
+    """
+    own = settings.RS3GW_REGION
+    deleted = Bucket.objects.filter(name=source.name, region=own).exclude(owner=source.account)
+    return source.home_region == own and deleted.exists()
 
 
 def _has_same_account(region: str, source: Source) -> bool:

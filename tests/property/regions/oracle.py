@@ -114,6 +114,13 @@ class Oracle:
             return True
         return account in self.openings[place, seen.owner]
 
+    def must_copy(self, source, place, seen, account):
+        """Like `must_accept`. But a returning copy gets no name that another account has had."""
+        former_owners = {owner for one, owner in self.ever_deleted if one == place}
+        if seen is None and self.facts[source].copy_of and former_owners - {account}:
+            return False
+        return self.must_accept(place, seen, account)
+
     def may_accept(self, place, seen, account):
         return (
             self.must_accept(place, seen, account)
@@ -223,7 +230,7 @@ class Oracle:
             source, target = buckets.get(rule.source), buckets.get(rule.target)
             if rule.is_in_doubt or source is None or source.owner != rule.owner:
                 continue
-            if not self.must_accept(rule.target, target, rule.owner):
+            if not self.must_copy(rule.source, rule.target, target, rule.owner):
                 self.met["refused"] += 1
                 continue
             for version in source.versions.values():

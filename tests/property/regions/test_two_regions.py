@@ -101,6 +101,22 @@ def test_a_new_copy_gets_its_settings_although_its_name_was_deleted(new_world):
         assert world.buckets[APP_IN_EU].is_versioned
 
 
+def test_a_copy_that_returns_under_a_name_of_another_account_is_not_hidden(new_world):
+    with new_world() as world:
+        for step in (
+            ("create", LOGS, "bob"),
+            *COPIED,
+            ("delete_bucket", LOGS),
+            ("put", APP_IN_EU, "b/1"),
+            ("save_rule", APP_IN_EU, "logs", "", "keep"),
+        ):
+            world.take(*step)
+        [rule] = world.sites[EU].api("GET", "rules/")["results"]
+        assert "alice must create the bucket logs" in str(rule["refusal"])
+        world.take("create", LOGS, "alice")
+        assert [key for _, key in world.buckets[LOGS].versions] == ["b/1"]
+
+
 def _seeds():
     """Return `SEEDS`, or those that MODEL_SEEDS names, as in 7 or 100-199."""
     first, _, last = os.environ.get("MODEL_SEEDS", "").partition("-")

@@ -273,7 +273,7 @@ class World:
         has_rights &= not key_bucket or key_bucket == name == place[1]
         former, there = self.oracle.rule_of(place, owner), self.buckets.get(target)
         if answer.status != 200:
-            is_allowed = has_rights and self.oracle.must_accept(target, there, owner)
+            is_allowed = has_rights and self.oracle.must_copy(place, target, there, owner)
             # The document may not fit the renaming that an admin has added to the rule.
             is_allowed &= former is None or not former.renames
             assert not is_allowed, f"grants: an allowed rule is refused: {answer.body}"
