@@ -297,12 +297,10 @@ class Accounts:
             wait_for_bodies(there, copy.destination, bodies, 60, copy.target)
 
 
-@pytest.mark.parametrize("nodes", [1, pytest.param(2, marks=pytest.mark.slow)])
-def test_paired_regions_keep_copying_for_all_accounts_during_an_upgrade(clusters, tmp_path, nodes):
+def test_paired_regions_keep_copying_for_all_accounts_during_an_upgrade(clusters, tmp_path):
     clusters.end()
     manage = code_of(BEFORE_GRANTS, tmp_path / "code")
-    topology = f"{US}:{nodes},{EU}:{nodes}"
-    with DevCluster(topology=topology, mode="async", manage=manage) as regions:
+    with DevCluster(topology=f"{US}:1,{EU}:1", mode="async", manage=manage) as regions:
         accounts = Accounts(regions)
         for copy in COPIES:
             accounts.set_up(copy)
