@@ -160,20 +160,27 @@ def get_bucket_settings(bucket: Bucket) -> dict[str, str]:
 
 
 def _ended_access(generations: Sequence[Bucket]) -> set[str]:
-    """Return the settings of a copy that gave access to a source bucket which was deleted since.
+    """Return the settings of a copy that gave access to a bucket which was deleted since.
 
-    A deletion stays in its region, so the copy of a bucket that was created again has several
-    generations. The policy of the earlier bucket must not open the objects of the later one.
+    A deletion stays in its region. So the copy of a bucket that was created again has several
+    generations, and a copy that was deleted here returns with the next object. The policy of the
+    deleted bucket must not open the objects that arrive later.
     """
     homes = {generation.region for generation in generations}
-    if len(generations) == 1 or len(homes) > 1 or settings.RS3GW_REGION in homes:
+    deleted_here_hlc = generations[0].delete_hlc or 0
+    is_copy = len(homes) == 1 and settings.RS3GW_REGION not in homes
+    if not is_copy or (len(generations) == 1 and not deleted_here_hlc):
         return set()
     created_hlc = max(generation.create_hlc for generation in generations)
     scopes = list(map(setting_scope, generations))
     found = Register.objects.filter(scope__in=scopes, name__in=_ACCESS)
     newest = {row.name: row for row in found.order_by("hlc", "actor", "seq")}
-    writers = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
-    return {name for name, row in newest.items() if row.hlc < created_hlc and row.actor in writers}
+    remote = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
+    return {
+        name
+        for name, row in newest.items()
+        if row.hlc < (created_hlc if row.actor in remote else deleted_here_hlc)
+    }
 
 
 def put_bucket_setting(*, bucket: Bucket, name: str, value: str, author: str = "") -> None:

@@ -200,6 +200,19 @@ def test_the_copy_of_a_bucket_that_was_created_again_has_the_new_buckets_policy(
         assert settings_of("photos")["policy"] == PUBLIC
 
 
+def test_a_deleted_copy_returns_without_the_policy_that_was_set_on_it(regions):
+    source = create("photos", "alice")
+    copy_to(WEST, "photos", "photos")
+    deliver(WEST)
+    with regions.at(WEST):
+        bucket_writes.put_bucket_setting(bucket=get_bucket("photos"), name="policy", value=PUBLIC)
+        bucket_writes.delete_bucket(bucket=get_bucket("photos"))
+    put(source, "private")
+    deliver(WEST)
+    with regions.at(WEST):
+        assert (texts("photos"), settings_of("photos")) == ({"private": "x"}, {})
+
+
 def test_an_opened_bucket_owns_what_arrives_and_takes_no_setting(regions, alices):
     with regions.at(WEST):
         inbox = create("inbox", "bob")
