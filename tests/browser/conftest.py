@@ -112,8 +112,7 @@ def busy_node(node, settings):
             last_seen=now - timedelta(seconds=age),
             state_changed_at=now,
         )
-    for name in ("photos", "backups"):
-        bucket_writes.create_bucket(name=name, owner="root")
+    photos, _ = (bucket_writes.create_bucket(name=name) for name in ("photos", "backups"))
     region = region_writes.save_region(
         name="eu-west-1", label="Dublin", endpoints=["127.0.0.5:9"], pairing_key="p" * 40
     )
@@ -149,6 +148,7 @@ def busy_node(node, settings):
             origin_node="node-1",
             origin_region="us-east-1",
             bucket="photos",
+            bucket_incarnation=str(photos.incarnation),
             key=f"2026/11/very/long/path/with/many/parts/picture-{index:06}.jpg",
             body_size_bytes=3_000_000,
             created_at=now - timedelta(seconds=40 - index),

@@ -211,6 +211,9 @@ def test_replication_is_paused_and_goes_on_by_itself(me, visit, world, smtp):
     me.fill({"Until": "in 5 s"})
     me.press("Pause")
     wait_until(lambda: read(world.s3(west), "eu/1"), SECONDS, "the pause ends")
+    # Each node ends the pause by its own clock.
+    path = "/api/regions/eu-west-1/"
+    wait_until(lambda: world.api(first, "GET", path)["is_enabled"], SECONDS, "it ends everywhere")
 
 
 def test_a_conflict_is_settled_and_that_is_undone(me, world):

@@ -138,12 +138,6 @@ class RegionSerializer(ModelSerializer):
         ]
         read_only_fields = ["home"]
 
-    def get_fields(self) -> dict[str, Any]:
-        """Keep `has_same_accounts` as it is if form data leaves it out."""
-        fields = super().get_fields()
-        fields["has_same_accounts"].default_empty_html = serializers.empty
-        return fields
-
     def get_has_pairing_key(self, region: ReplicationRegion) -> bool:
         """Return whether a pairing key is stored."""
         return bool(region.sealed_pairing_key)
