@@ -55,6 +55,7 @@ def watch() -> bool:
             _review(*key)
         except Rs3gwError as error:
             logger.warning("could not check whether %s still refuses %s: %s", *key, error.message)
+    _give_up_changes_without_rule()
     _give_up_old_changes()
     return True
 
@@ -143,6 +144,15 @@ def _send_again(rules: list[Rule], parked: QuerySet[Delivery]) -> None:
         refused_buckets.end(region, bucket)
     if was_refused or number:
         operator_actions.retry_all(parked)
+
+
+def _give_up_changes_without_rule() -> None:
+    """Skip what a lock has refused if no rule would send it any more."""
+    locked = _parked(Cause.LOCKED)
+    for region, bucket in list(locked.values_list("lane__destination", "event__bucket").distinct()):
+        if not any(rule.region == region for rule in selectors.rules_of(bucket)):
+            rows = locked.filter(lane__destination=region, event__bucket=bucket)
+            operator_actions.skip_all(rows, reason=drain.NOT_MEANT)
 
 
 def _give_up_old_changes() -> None:

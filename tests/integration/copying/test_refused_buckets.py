@@ -366,3 +366,25 @@ def test_a_paused_copy_job_of_a_former_owner_holds_up_no_fail_over(west, archive
     pass_archive_to_carol(archive, west)
     turns.work_on(CopyJob.objects.get(state="running"))
     assert not reports.of_region(WEST)["archive"].is_copying
+
+
+def test_a_delete_that_a_lock_refused_is_given_up_with_its_rule(regions, photos):
+    bucket_writes.put_bucket_setting(bucket=photos, name="versioning", value="Enabled")
+    version_id = put(find_bucket("photos"), "a").version_id
+    send()
+    with regions.at(WEST):
+        lock = {"mode": "COMPLIANCE", "until": "2200-01-01T00:00:00.000Z"}
+        object_writes.set_attribute(
+            bucket=find_bucket("photos"),
+            key="a",
+            version_id=None,
+            name="retention",
+            value=lambda _: lock,
+        )
+    object_writes.delete_object(bucket=find_bucket("photos"), key="a", version_id=version_id)
+    send()
+    resending.watch()
+    assert Delivery.objects.get().state == "parked"
+    region_writes.delete_rule(rule=BucketReplicationConfig.objects.get())
+    resending.watch()
+    assert Delivery.objects.get().state == "skipped"
