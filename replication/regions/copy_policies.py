@@ -3,10 +3,13 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
+from django.db.models import Q
+
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.rules import Rule
 from replication.log import bucket_writes, selectors
 from replication.log.applier import SETTING_NAMES
+from replication.models import BucketReplicationConfig
 from replication.regions.core.policy_fitting import Renaming, fit, fit_from_unknown_source
 from rs3gw.common import hlc
 from rs3gw.storage import selectors as storage
@@ -17,32 +20,59 @@ _DELETE_KINDS = {
 }
 
 
-def is_of_policy(event: ReplicationEvent) -> bool:
-    """Return whether an event changes a policy; copy jobs send it as a setting of that name."""
-    name, _ = SETTING_NAMES.get(event.kind, (None, ""))
-    return name is not None and (name or event.payload.get("name")) == "policy"
-
-
 def for_copy(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
-    """Return a change of a policy as a rule sends it; None if it stays in this region."""
+    """Return a change as a rule sends it, if it is of a policy or a bucket's access list.
+
+    Other events are returned as they are. None means that it stays in this region.
+    """
+    setting = _setting_of(event)
+    if setting not in ("policy", "acl"):
+        return event
     rules = _with_others(rule)
-    renaming = Renaming.of(rules)
+    renaming = _renaming(rules)
+    if setting == "acl" and not renaming.other_source:
+        return event
     if _leads_to_original(rule) and not renaming.changes_only_name:
         return None
-    event = replace(event, hlc=_time_of(event, rules))
+    event = replace(event, hlc=_time_of(event, [*rules, *rules_to_same_keys(rule)]))
     if event.kind not in _DELETE_KINDS:
         return event
     payload, field = dict(event.payload), SETTING_NAMES[event.kind][1]
-    text = fit(str(payload.pop(field)), renaming).text
+    original = str(payload.pop(field))
+    text = fit(original, renaming).text if setting == "policy" else None
     if text is None:
-        # A policy that was copied earlier may allow more.
+        # What was copied earlier may allow more.
         return replace(event, kind=_DELETE_KINDS[event.kind], payload=payload)
     return replace(event, payload={**payload, field: text})
 
 
+def rules_to_same_keys(rule: Rule) -> list[Rule]:
+    """Return the rules of other buckets that may copy to the same keys of the same bucket."""
+    rows = BucketReplicationConfig.objects.filter(
+        Q(destination_bucket=rule.target_bucket)
+        | Q(destination_bucket="", bucket=rule.target_bucket),
+        region__name=rule.region,
+    )
+    others = (row.to_rule() for row in rows.exclude(bucket=rule.bucket).select_related("region"))
+    own = _new_prefix(rule)
+    return [
+        other
+        for other in others
+        if own.startswith(_new_prefix(other)) or _new_prefix(other).startswith(own)
+    ]
+
+
+def may_have_opened(rule: Rule) -> bool:
+    """Return whether a rule may have sent a policy or an access list under another name."""
+    bucket = storage.find_bucket(rule.bucket)
+    if bucket is None or bucket.owner != rule.owner or rule.target_bucket == rule.bucket:
+        return False
+    return not {"policy", "acl"}.isdisjoint(bucket_writes.get_bucket_settings(bucket))
+
+
 def with_name_of_copy(event: ReplicationEvent) -> ReplicationEvent:
     """Put the copy's name into an arriving policy; an earlier release sends the source's."""
-    if event.kind not in _DELETE_KINDS or not is_of_policy(event):
+    if event.kind not in _DELETE_KINDS or _setting_of(event) != "policy":
         return event
     field = SETTING_NAMES[event.kind][1]
     text = fit_from_unknown_source(str(event.payload[field]), event.bucket)
@@ -57,7 +87,36 @@ def notes(rule: Rule) -> tuple[str, ...]:
         return ()
     if _leads_to_original(rule):
         return (f"The policy stays here: the bucket in {rule.region} is the original.",)
-    return fit(text, Renaming.of(_with_others(rule))).notes
+    return fit(text, _renaming(_with_others(rule))).notes
+
+
+def _setting_of(event: ReplicationEvent) -> str:
+    """Return the bucket setting that an event changes; copy jobs send a policy by that name."""
+    if event.kind not in SETTING_NAMES:
+        return ""
+    return SETTING_NAMES[event.kind][0] or str(event.payload.get("name", ""))
+
+
+def _renaming(rules: Sequence[Rule]) -> Renaming:
+    others = (_other_source(rule) for rule in rules)
+    return replace(Renaming.of(rules), other_source=next(filter(None, others), ""))
+
+
+def _other_source(rule: Rule) -> str:
+    """Return a bucket whose copies a rule's policy must not open; "" if there is none.
+
+    Whoever may set the policy of one bucket would otherwise decide about the objects of another.
+    """
+    if rule.target_bucket == rule.bucket:
+        return ""
+    namesake = storage.find_bucket(rule.target_bucket)
+    if namesake is not None and namesake.owner == rule.owner and not _new_prefix(rule):
+        return rule.target_bucket
+    return next((other.bucket for other in rules_to_same_keys(rule)), "")
+
+
+def _new_prefix(rule: Rule) -> str:
+    return next((str(step.get("to", "")) for step in rule.renames), "")
 
 
 def _with_others(rule: Rule) -> list[Rule]:

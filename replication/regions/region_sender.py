@@ -89,7 +89,7 @@ class RegionSender(PeerSender):
         event = (
             rewriting.removal_of_copy(original, rule) if rule and parcel.is_leaving else original
         )
-        if event is not None and rule and copy_policies.is_of_policy(event):
+        if event is not None and rule:
             event = copy_policies.for_copy(event, rule)
         if event is None:
             return "superseded", ""

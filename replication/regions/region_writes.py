@@ -27,6 +27,7 @@ from replication.models import (
     StorageClass,
 )
 from replication.regions import (
+    copy_policies,
     destinations,
     grant_rows,
     pauses,
@@ -278,6 +279,8 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
         controls.start(removal, "the rule selects fewer objects", author=author, is_anew=True)
     if is_in_effect:
         _start_backfill(former, wanted, author)
+        if region.kind == RegionKind.RS3GW and matches_more(former, wanted):
+            _refit_other_policies(wanted, author)
     return BucketReplicationConfig.objects.select_related("region").get(name=name)
 
 
@@ -290,6 +293,17 @@ def _start_backfill(former: Rule | None, wanted: Rule, author: str) -> None:
         )
         reason = "the rule was resumed" if is_resumed else "the rule selects more objects"
         controls.start(order, reason if former else "new rule", author=author, is_anew=True)
+
+
+def _refit_other_policies(rule: Rule, author: str) -> None:
+    """Start the jobs of other buckets whose copied policy would open a rule's copies too."""
+    for other in copy_policies.rules_to_same_keys(rule):
+        if other.is_enabled and copy_policies.may_have_opened(other):
+            order = Order(
+                kind=CopyKind.BACKFILL, region=other.region, bucket=other.bucket, rule=other.name
+            )
+            reason = f"{rule.bucket} is copied to the same keys"
+            controls.start(order, reason, author=author, is_anew=True)
 
 
 def _removes_copies(former: Rule, wanted: Rule, left: Left | None) -> bool:

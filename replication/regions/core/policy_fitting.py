@@ -34,12 +34,14 @@ class Renaming:
     Attributes:
         prefixes: Each rule's old and new prefix of keys; ("", "") for a rule that keeps keys.
         changed_tags: Patterns for the names of tags that rules set or remove.
+        other_source: A bucket whose objects may be under the same keys there; "" for none.
     """
 
     source: str
     target: str
     prefixes: frozenset[tuple[str, str]] = frozenset({("", "")})
     changed_tags: tuple[str, ...] = ()
+    other_source: str = ""
 
     @classmethod
     def of(cls, rules: Sequence[Rule]) -> "Renaming":
@@ -230,6 +232,8 @@ class _Fitter:
         if fitted is None and not self._problems:
             # It is only about keys that are not copied.
             return None
+        if not denies and (other := self._renaming.other_source):
+            self._problems.append(f"it would also open the copies of the bucket {other}")
         conditions = self._conditions(statement.get("Condition", {}), denies=denies)
         if conditions is None:
             return None

@@ -15,7 +15,7 @@ from replication.log import backfill, bucket_writes, event_log, object_writes
 from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import Batch
 from replication.log.transport import bucket_records
-from replication.models import AppliedActor, ReplicationEventRecord, ReplicationRegion
+from replication.models import AppliedActor, CopyJob, ReplicationEventRecord, ReplicationRegion
 from replication.regions import region_writes, replication_status, tracing
 from replication.regions.copying import copy_answers
 from replication.regions.insight import preview
@@ -354,6 +354,34 @@ def test_the_policy_of_a_copy_follows_the_rule(regions, photos, lead_to):
     regions.is_down = False
     lead_to("first")
     assert policy_there(regions) == [allow("first/${aws:username}/*")]
+
+
+@pytest.mark.parametrize(("prefix", "is_kept"), [("", False), ("other/", True)])
+def test_a_policy_does_not_open_another_buckets_copies(
+    regions, photos, lead_to, finish, prefix, is_kept
+):
+    lead_to("first", transforms=[{"kind": "prefix", "from": "", "to": "new/"}])
+    bucket_writes.put_bucket_setting(
+        bucket=bucket(), name="policy", value=policy(allow("photos/*"))
+    )
+    deliver(WEST)
+    bucket_writes.create_bucket(name="payroll")
+    steps = [{"kind": "prefix", "from": "", "to": prefix}]
+    rule(source="payroll", destination_bucket="first", transforms=steps)
+    for job in CopyJob.objects.filter(state="running"):
+        finish(job.name)
+    assert policy_there(regions) == ([allow("first/new/*")] if is_kept else None)
+
+
+def test_a_copy_named_like_another_own_bucket_gets_no_allow_or_access_list(regions, photos):
+    bucket_writes.create_bucket(name="first")
+    denies = allow("photos/*") | {"Effect": "Deny"}
+    for name, text in (("policy", policy(allow("photos/*"), denies)), ("acl", "{}")):
+        bucket_writes.put_bucket_setting(bucket=bucket(), name=name, value=text)
+    deliver(WEST)
+    assert policy_there(regions) == [allow("first/*") | {"Effect": "Deny"}]
+    with regions.at(WEST):
+        assert bucket_writes.get_bucket_setting(bucket("first"), "acl") is None
 
 
 def test_a_policy_from_an_earlier_release_is_corrected(regions, photos, compare):
