@@ -13,6 +13,7 @@ from cluster import selectors as cluster_selectors
 from replication.log import (
     bucket_state,
     drain,
+    early_changes,
     lanes,
     large_transfers,
     link_history,
@@ -71,8 +72,9 @@ def sweep(**_: object) -> bool:
     lanes.ensure_lanes()
     links.ensure_rows()
     has_notifications = notification_hooks.wake()
+    has_early_changes = early_changes.release_due()
     if not lanes.is_anything_waiting():
-        return not has_notifications
+        return not (has_notifications or has_early_changes)
     for lane_id in lanes.due_lane_ids():
         drain_lane.apply_async(
             kwargs={"lane_id": lane_id}, expires=settings.RS3GW_SWEEP_INTERVAL_SECONDS * 5

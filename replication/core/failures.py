@@ -107,8 +107,8 @@ CATALOGUE: dict[Cause, Advice] = {
     ),
     Cause.CLOCK_SKEW: Advice(
         "the writer's clock is further ahead than {it} accepts",
-        "Correct the clock of the node that wrote the change, then try again. A change dated in "
-        "the future would win every conflict until that time.",
+        "Correct the clock of the node that wrote the change. The change is sent automatically "
+        "when its time has come; until then it would win every conflict.",
         shows_message=True,
     ),
     Cause.NEEDS_UPGRADE: Advice(

@@ -28,6 +28,7 @@ from replication.log import (
     stand_ins,
 )
 from replication.log.bucket_state import Places
+from replication.log.core import clock_skew
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.envelope import Batch, ItemResult
 from replication.log.core.lanes import DELIVERED_CODES
@@ -194,7 +195,7 @@ def _refused_clock(event: ReplicationEvent) -> ItemResult | None:
     ahead_ms = hlc.drift_ms(newest, clock.now_ms())
     if ahead_ms <= settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000:
         return None
-    message = f"its clock is {ahead_ms / 1000:.0f} s ahead"
+    message = clock_skew.refusal_message(ahead_ms)
     return _result(event, "parked", reason_text(Cause.CLOCK_SKEW, message))
 
 

@@ -8,6 +8,7 @@ import logging
 import random
 import threading
 from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
 from typing import Any
 
 from django.conf import settings
@@ -16,8 +17,8 @@ from cluster import transport as cluster_transport
 from replication.core import failures
 from replication.core.events import ReplicationEvent
 from replication.log import lane_counters, lanes, links
+from replication.log.core import clock_skew, pacing
 from replication.log.core import lanes as core
-from replication.log.core import pacing
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.core.envelope import ItemResult, names_of
 from replication.log.core.lanes import UNFINISHED_CODE, Settlement
@@ -165,11 +166,26 @@ def _save_failures(lane: Lane, by_position: Mapping[int, LogEntry], settlement: 
         for plan in settlement.retry
     ]
     parked = [
-        row(plan.position, plan.reason, state=DeliveryState.PARKED, settled_at=now)
+        row(
+            plan.position,
+            plan.reason,
+            state=DeliveryState.PARKED,
+            settled_at=now,
+            next_attempt_at=_parked_until(plan.reason, now),
+        )
         for plan in settlement.parked
     ]
     save(retried, "attempts", "next_attempt_at")
-    save(parked, "settled_at")
+    save(parked, "settled_at", "next_attempt_at")
+
+
+def _parked_until(answer: str, now: datetime) -> datetime | None:
+    """Return when `early_changes` sends a parked event again; None if it waits for a person."""
+    cause, message = failures.read(answer)
+    if cause is not failures.Cause.CLOCK_SKEW:
+        return None
+    limit = settings.RS3GW_CLOCK_SKEW_MAX_SECONDS
+    return now + timedelta(seconds=clock_skew.wait_seconds(message, skew_max_seconds=limit))
 
 
 def log_sent(
