@@ -55,6 +55,11 @@ def check_moment(bucket: Bucket, moment: datetime) -> None:
         )
 
 
+def needed_ids(bucket: Bucket, key: str) -> set[str]:
+    """Return the ids of a key's versions that `check_delete` protects."""
+    return needed_versions(rows.read_siblings(bucket.pk, key), last_hlc(oldest_kept(bucket)))
+
+
 def check_delete(bucket: Bucket, key: str, version_id: str) -> None:
     """Refuse to delete a version that the bucket's history needs."""
     siblings = rows.read_siblings(bucket.pk, key)

@@ -44,8 +44,13 @@ LifecyclePreviewSerializer = serializer_of(
     Preview,
     "LifecyclePreview",
     older_versions="Includes delete markers.",
+    protected_versions="Expired, but kept by history or Object Lock; not among the deleted ones.",
+    moved_versions="Their data would move to a storage class at an endpoint.",
+    relabelled_versions="They would show another storage class, while their data stays.",
+    aborted_uploads="Among the first 1,000 unfinished uploads.",
+    is_postponed="Whether deletes wait, because the bucket refuses writes or is being imported.",
     keys="The first keys that are affected.",
-    is_complete="Whether all versions were examined.",
+    is_complete="Whether all versions and uploads were examined.",
 )
 
 
@@ -83,7 +88,7 @@ class LifecyclePreviewView(APIView):
         answer=LifecyclePreviewSerializer,
     )
     def post(self, request: Request, data: Data, name: str) -> Preview:
-        """Return what a LifecycleConfiguration would delete now. Nothing is changed."""
+        """Return what a LifecycleConfiguration would do now. Nothing is changed."""
         bucket, body = selectors.get_bucket(name), data["document"].encode()
         rules = parse_lifecycle(body, new_id=secrets.token_hex, classes=known_classes(bucket))
         return preview(bucket, rules)

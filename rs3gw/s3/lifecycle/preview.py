@@ -1,13 +1,26 @@
-"""What lifecycle rules would delete if they ran now."""
+"""What lifecycle rules would delete, move and abort if they ran now."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field, replace
 
 from django.conf import settings
 
+from replication.log import multipart_uploads
+from replication.log.bodies import is_inline
+from replication.models import StorageClass
+from replication.regions.importing.imports import is_exact_import_open
 from rs3gw.common import clock
-from rs3gw.s3.lifecycle.core.rules import DeletionKind, LifecycleRule
-from rs3gw.s3.lifecycle.versions import versions_for
+from rs3gw.s3.lifecycle.core.rules import DeletionKind, LifecycleRule, decide_upload, moving_to
+from rs3gw.s3.lifecycle.versions import (
+    PAGE_ROWS,
+    VersionGroup,
+    classes_of,
+    has_endpoint,
+    may_move,
+    rules_of,
+    versions_for,
+)
+from rs3gw.storage import history
 from rs3gw.storage.models import Bucket
 
 VERSIONS_MAX = 25_000
@@ -16,32 +29,121 @@ KEYS_NAMED_MAX = 10
 
 @dataclass(slots=True)
 class Preview:
-    """What lifecycle rules would delete now."""
+    """What lifecycle rules would do now."""
 
     objects: int = 0
     older_versions: int = 0
     size_bytes: int = 0
+    protected_versions: int = 0
+    moved_versions: int = 0
+    moved_bytes: int = 0
+    relabelled_versions: int = 0
+    aborted_uploads: int = 0
     keys: list[str] = field(default_factory=list)
     examined: int = 0
     is_complete: bool = True
+    is_postponed: bool = False
 
 
 def preview(bucket: Bucket, rules: Sequence[LifecycleRule]) -> Preview:
-    due, now = Preview(), clock.utcnow()
     rules = [rule for rule in rules if rule.is_enabled]
-    if not rules:
+    return _DryRun(bucket, rules).run() if rules else Preview()
+
+
+class _DryRun:
+    """Makes the decisions of `run.Walk` and of the job that moves objects, and counts them."""
+
+    def __init__(self, bucket: Bucket, rules: Sequence[LifecycleRule]) -> None:
+        self._bucket, self._rules, self._saved_rules = bucket, rules, rules_of(bucket)
+        self._now, self._day_seconds = clock.utcnow(), settings.RS3GW_LIFECYCLE_DAY_SECONDS
+        self._targets = {t.name: t for t in StorageClass.objects.filter(brings_back=False)}
+        self._moving = moving_to(rules, self._targets)
+        self._has_transitions = any(r.transitions or r.noncurrent_transitions for r in rules)
+        self._history_key: str | None = None
+        self._in_history: Collection[str] = ()
+        self._due = Preview()
+
+    def run(self) -> Preview:
+        due, bucket = self._due, self._bucket
+        due.is_postponed = bool(bucket.writes_held_for) or is_exact_import_open(bucket.name)
+        for group in versions_for(bucket, self._rules, self._now):
+            if due.examined >= VERSIONS_MAX:
+                due.is_complete = False
+                break
+            due.examined += len(group.entries)
+            deleted = self._count_deletions(group)
+            changes_class = self._has_transitions and self._count_transitions(group, deleted)
+            if deleted or changes_class:
+                self._name(group.key)
+        if any(rule.abort_days is not None for rule in self._rules):
+            self._count_uploads()
         return due
-    for group in versions_for(bucket, rules, now):
-        if due.examined >= VERSIONS_MAX:
-            due.is_complete = False
-            break
-        due.examined += len(group.entries)
-        deletions = group.deletions(rules, now, settings.RS3GW_LIFECYCLE_DAY_SECONDS)
+
+    def _name(self, key: str) -> None:
+        if key not in self._due.keys and len(self._due.keys) < KEYS_NAMED_MAX:
+            self._due.keys.append(key)
+
+    def _count_deletions(self, group: VersionGroup) -> set[str]:
+        """Return the ids of the versions that would be deleted."""
+        due, deleted = self._due, set()
+        locked = {facts.version_id for facts in group.facts if facts.is_locked}
+        if locked:
+            # The rules pass over locked versions; the preview says how many those are.
+            group = replace(group, facts=[replace(one, is_locked=False) for one in group.facts])
         sizes = {e.version_id: e.size_bytes for e in group.entries if not e.is_delete_marker}
-        for deletion in deletions:
-            due.objects += deletion.kind == DeletionKind.EXPIRE_CURRENT
-            due.older_versions += deletion.kind != DeletionKind.EXPIRE_CURRENT
-            due.size_bytes += sizes.get(deletion.version_id, 0)
-        if deletions and group.key not in due.keys and len(due.keys) < KEYS_NAMED_MAX:
-            due.keys.append(group.key)
-    return due
+        for deletion in group.deletions(self._rules, self._now, self._day_seconds):
+            version_id = deletion.version_id
+            if deletion.kind == DeletionKind.EXPIRE_CURRENT:
+                due.objects += 1
+            elif version_id in locked or version_id in self._history_of(group.key):
+                due.protected_versions += 1
+                continue
+            else:
+                due.older_versions += 1
+            due.size_bytes += sizes.get(version_id, 0)
+            deleted.add(version_id)
+        return deleted
+
+    def _history_of(self, key: str) -> Collection[str]:
+        if self._bucket.history and key != self._history_key:
+            self._history_key, self._in_history = key, history.needed_ids(self._bucket, key)
+        return self._in_history
+
+    def _count_transitions(self, group: VersionGroup, deleted: Collection[str]) -> bool:
+        """Return whether any version that is not `deleted` would get another class."""
+        due, is_changed = self._due, False
+        for (entry, target), (_, label), (_, saved_label) in zip(
+            classes_of(self._moving, group, self._now),
+            classes_of(self._rules, group, self._now),
+            classes_of(self._saved_rules, group, self._now),
+            strict=True,
+        ):
+            if entry.version_id in deleted:
+                continue
+            # A label needs no run: readers see those of the saved rules already.
+            is_new_label = label not in ("", saved_label or entry.headers.storage_class)
+            if target and may_move(entry, self._targets[target]):
+                due.moved_versions += 1
+                due.moved_bytes += entry.size_bytes
+                is_changed = True
+            elif is_new_label and (is_inline(entry.size_bytes) or not has_endpoint(label)):
+                due.relabelled_versions += 1
+                is_changed = True
+        return is_changed
+
+    def _count_uploads(self) -> None:
+        """Count among one page of the region's uploads: a preview is made for each keystroke."""
+        uploads = multipart_uploads.gather_uploads(
+            self._bucket, prefix="", key_marker="", id_marker="", limit=PAGE_ROWS
+        )
+        self._due.is_complete &= len(uploads) <= PAGE_ROWS
+        for upload in uploads[:PAGE_ROWS]:
+            if decide_upload(
+                self._rules,
+                upload.key,
+                upload.initiated_at,
+                now=self._now,
+                day_seconds=self._day_seconds,
+            ):
+                self._due.aborted_uploads += 1
+                self._name(upload.key)

@@ -14,7 +14,7 @@ from rs3gw.common import cache, clock
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import object_lock
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.lifecycle.core.documents import from_json, named_classes
+from rs3gw.s3.lifecycle.core.documents import from_json, is_warmer, named_classes
 from rs3gw.s3.lifecycle.core.rules import (
     Deletion,
     Expiration,
@@ -183,6 +183,15 @@ def classes_of(
         )
         newer_noncurrent += not facts.is_latest
         yield entry, name
+
+
+def may_move(entry: Entry, tier: StorageClass) -> bool:
+    """Return whether a version has yet to move to a class at an endpoint, and can."""
+    current_class = entry.headers.tier
+    # If the endpoint is this region itself, its copies must not move again.
+    if is_inline(entry.size_bytes) or entry.key.startswith(tier.folder):
+        return False
+    return current_class != tier.name and not is_warmer(tier.name, than=current_class)
 
 
 def describe_expiration(response: Described, bucket: Bucket, entry: Entry) -> None:

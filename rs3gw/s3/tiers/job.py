@@ -22,10 +22,9 @@ from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass, U
 from replication.regions.importing.imports import is_exact_import_open
 from replication.repair.healing import peers, transfers, walk
 from rs3gw.common import clock
-from rs3gw.s3.lifecycle.core.documents import is_warmer
 from rs3gw.s3.lifecycle.core.rules import moving_to
 from rs3gw.s3.lifecycle.run import is_acting
-from rs3gw.s3.lifecycle.versions import classes_of, rules_of, versions_for
+from rs3gw.s3.lifecycle.versions import classes_of, may_move, rules_of, versions_for
 from rs3gw.s3.tiers import members, moved_versions
 from rs3gw.s3.tiers.classes import ENDPOINTS, open_store
 from rs3gw.s3.tiers.core.blocks import Damaged
@@ -122,7 +121,7 @@ class _Run:
             after = at_key if bucket.name == at_bucket else ""
             for group in versions_for(bucket, rules, now, after):
                 for entry, name in classes_of(rules, group, now):
-                    if name and targets[name].uid in self.tiers and _is_due(entry, targets[name]):
+                    if name and targets[name].uid in self.tiers and may_move(entry, targets[name]):
                         with self._report_errors(targets[name], f"{bucket}/{entry.key}"):
                             self._move(entry, targets[name])
                     self.job.done_bodies += len(entry.bodies())
@@ -137,7 +136,7 @@ class _Run:
         former = moved_bodies.mark_of(entry.actor, entry.seq)
         # Another node may have moved it since its page was read.
         current = moved_versions.version(entry.actor, entry.seq)
-        if tier.uid in self.failed or current is None or not _is_due(current, tier):
+        if tier.uid in self.failed or current is None or not may_move(current, tier):
             return
         store, mark = open_store(tier), Mark(former.move + 1, tier.uid, tier.name)
         for copy, size in moved_versions.copies_of(entry, mark.move).items():
@@ -274,11 +273,3 @@ class _Run:
         )
         cutoff = now - timedelta(seconds=settings.RS3GW_BLOB_GRACE_SECONDS)
         return [copy for copy in page if since.get(str(copy), now) < cutoff]
-
-
-def _is_due(entry: Entry, tier: StorageClass) -> bool:
-    current_class = entry.headers.tier
-    # If the endpoint is this region itself, its copies must not move again.
-    if bodies.is_inline(entry.size_bytes) or entry.key.startswith(tier.folder):
-        return False
-    return current_class != tier.name and not is_warmer(tier.name, than=current_class)

@@ -5,12 +5,15 @@ from datetime import timedelta
 import pytest
 
 from replication.log import bucket_writes
+from replication.models import StorageClass
 from rs3gw.audit.models import AuditEntry
-from rs3gw.common import clock
+from rs3gw.common import cache, clock
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.admin.settings import SETTINGS
 from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES
+from rs3gw.storage.core.history import History
+from rs3gw.storage.models import Bucket
 from tests.integration.s3.in_process import client_of_views
 
 PAGE = "/admin/buckets/settings/?bucket=photos"
@@ -80,6 +83,54 @@ def test_the_preview_says_what_a_rule_would_delete(console, bucket, put_object, 
     asked = {"document": console.get(REST).json()["lifecycle"]}
     due = console.post("/api/buckets/photos/lifecycle/preview/", asked).json()
     assert (due["keys"], due["is_complete"]) == (["logs/a", "logs/b"], True)
+
+
+def preview_in_days(console, monkeypatch, days, actions):
+    later = clock.utcnow() + timedelta(days=days)
+    rule = f"<Rule><Status>Enabled</Status><Filter/>{actions}</Rule>"
+    asked = {"document": f"<LifecycleConfiguration>{rule}</LifecycleConfiguration>"}
+    with monkeypatch.context() as patched:
+        patched.setattr(clock, "utcnow", lambda: later)
+        return console.post("/api/buckets/photos/lifecycle/preview/", asked).json()
+
+
+@pytest.mark.parametrize("protection", ["history", "lock"])
+def test_the_preview_leaves_out_protected_versions(console, s3, monkeypatch, protection):
+    s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
+    lock = {}
+    if protection == "lock":
+        s3.put_object_lock_configuration(
+            Bucket="photos", ObjectLockConfiguration={"ObjectLockEnabled": "Enabled"}
+        )
+        until = clock.utcnow() + timedelta(days=30)
+        lock = {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": until}
+    else:
+        Bucket.objects.filter(name="photos").update(history=History(days=30).to_text())
+        cache.forget()
+    for _ in range(3):
+        s3.put_object(Bucket="photos", Key="a", Body=b"12345", **lock)
+    expiry = "NoncurrentVersionExpiration"
+    actions = f"<{expiry}><NoncurrentDays>1</NoncurrentDays></{expiry}>"
+    for days, expected in ((9, (0, 0, 2)), (40, (2, 10, 0))):
+        due = preview_in_days(console, monkeypatch, days, actions)
+        assert (due["older_versions"], due["size_bytes"], due["protected_versions"]) == expected
+
+
+def test_the_preview_counts_transitions_and_uploads(console, s3, monkeypatch):
+    StorageClass.objects.create(name="COLD", uid="cold")
+    s3.put_object(Bucket="photos", Key="large", Body=b"x" * 300_000)
+    s3.put_object(Bucket="photos", Key="small", Body=b"x")
+    s3.create_multipart_upload(Bucket="photos", Key="unfinished")
+    abort = "AbortIncompleteMultipartUpload"
+    actions = (
+        "<Transition><Days>5</Days><StorageClass>COLD</StorageClass></Transition>"
+        "<Expiration><Days>20</Days></Expiration>"
+        f"<{abort}><DaysAfterInitiation>5</DaysAfterInitiation></{abort}>"
+    )
+    names = ("objects", "moved_versions", "moved_bytes", "relabelled_versions", "aborted_uploads")
+    for days, expected in ((1, [0] * 5), (9, [0, 1, 300_000, 1, 1]), (30, [2, 0, 0, 0, 1])):
+        due = preview_in_days(console, monkeypatch, days, actions)
+        assert [due[name] for name in names] == expected
 
 
 def test_templates_add_to_a_policy_that_is_checked(console, s3):
