@@ -12,8 +12,9 @@ import os
 import re
 import shutil
 import sqlite3
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import cache, cached_property
+from itertools import islice
 from typing import Any
 
 from django.db import OperationalError
@@ -106,6 +107,7 @@ class LockingCursor(base.SQLiteCursorWrapper):
     """A cursor that takes the writer lock around a single write outside a transaction."""
 
     writer_lock: WriterLock | None = None
+    _returned: Iterator[Any]
 
     def execute(self, query: str, params: Any = None) -> Any:
         if self.connection.in_transaction or _READS.match(query):
@@ -121,11 +123,45 @@ class LockingCursor(base.SQLiteCursorWrapper):
             return run(query, params)
         lock.acquire()
         try:
-            return run(query, params)
+            run(query, params)
+            if self.description:
+                # With RETURNING, SQLite commits only when the last row is fetched.
+                self._returned = iter(self.fetchall())
+                self.__class__ = _FetchedCursor
+            return self
         finally:
             # A bare BEGIN opened a transaction: commit or rollback gives the lock back.
             if not self.connection.in_transaction:
                 lock.release()
+
+
+class _FetchedCursor(LockingCursor):
+    """A `LockingCursor` from a write that returned rows until its next statement.
+
+    It is a class of its own so that all other rows are fetched without a call into Python.
+    """
+
+    def __next__(self) -> Any:
+        return next(self._returned)
+
+    def fetchone(self) -> Any:
+        return next(self._returned, None)
+
+    def fetchmany(self, size: int | None = None) -> list[Any]:
+        return list(islice(self._returned, self.arraysize if size is None else size))
+
+    def fetchall(self) -> list[Any]:
+        return list(self._returned)
+
+    def execute(self, query: str, params: Any = None) -> Any:
+        return self._reset().execute(query, params)
+
+    def executemany(self, query: str, param_list: Any) -> Any:
+        return self._reset().executemany(query, param_list)
+
+    def _reset(self: LockingCursor) -> LockingCursor:
+        self.__class__ = LockingCursor
+        return self
 
 
 class DatabaseWrapper(base.DatabaseWrapper):
