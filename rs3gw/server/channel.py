@@ -83,6 +83,14 @@ class Channel:
         flags = socket.MSG_DONTWAIT if nonblocking else 0
         return view[: self.socket.recv_into(view, size_bytes, flags)]
 
+    def has_input(self) -> bool:
+        """Return whether bytes, or the end of the connection, wait to be received."""
+        try:
+            self.socket.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT)
+        except OSError as error:
+            return not isinstance(error, BlockingIOError)
+        return True
+
     def send(self, data: bytes, *, more: bool = False) -> None:
         """Send all of `data`, or raise `ClientGoneError`; `more` says that more data follows."""
         try:

@@ -64,12 +64,15 @@ class Connection:
     """
 
     outcome: Outcome | None = None
+    _is_new = True
+    _is_inside_record = False
 
     def __init__(
         self, channel: Channel, peer: tuple[str, int], base: dict[str, Any], limits: ServerLimits
     ) -> None:
         self._channel = channel
         self.send, self.close, self.discard_input = channel.send, channel.close, channel.discard
+        self.has_input = channel.has_input
         self.peer = peer
         self.limits = limits
         self.waits_since = clock.monotonic()
@@ -87,6 +90,14 @@ class Connection:
         is_inside = self._parser.is_inside_head or not self._channel.is_ready
         limit = limits.head_timeout_seconds if is_inside else limits.idle_timeout_seconds
         return clock.monotonic() - self.waits_since > limit
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether no part of a request was received, and none is expected at once."""
+        if self._parser.requests or self._is_inside_record:
+            return False
+        waited_seconds = clock.monotonic() - self.waits_since
+        return not self._is_new or waited_seconds > self.limits.first_request_seconds
 
     def abort(self) -> None:
         """Shut the socket down while another thread is serving it."""
@@ -127,17 +138,22 @@ class Connection:
         while not parser.requests or not parser.requests[0].is_head_complete:
             if parser.failure is not None:
                 raise parser.failure
-            was_inside = bool(parser.requests)
+            was_inside, was_ready = bool(parser.requests), self._channel.is_ready
             try:
                 data = self._channel.receive(
                     self.limits.linger_seconds,
                     HEAD_RECEIVE_BYTES,
                     nonblocking=not listener.ready.empty(),
                 )
+            except IncompleteRecordError:
+                # The end of a handshake is not the start of a request.
+                self._is_inside_record = was_ready or not self._channel.is_ready
+                return NextStep.PARK
             except BlockingIOError:
                 return NextStep.PARK
             if not data:
                 return NextStep.CLOSE
+            self._is_new = self._is_inside_record = False
             parser.feed(data)
             if not was_inside:
                 self.waits_since = clock.monotonic()

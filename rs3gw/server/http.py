@@ -3,7 +3,7 @@
 Each listener has threads of its own, so that S3 clients and peers cannot starve each other: a
 write on one node waits for the cluster port of another. A thread stays with a connection while
 requests follow each other quickly; a connection that is idle, slow with its head, or closing
-waits in a selector and costs no thread.
+waits in a selector and costs no thread. At the limit of connections, idle ones make way for new.
 """
 
 import logging
@@ -75,12 +75,15 @@ class Listener(ListenerState):
         self._socket.setblocking(False)
         self.port: int = self._socket.getsockname()[1]
         self._open_counts = shared_state.numbers(config.processes)
+        # As of each process's last sweep.
+        self._idle_counts = shared_state.numbers(config.processes)
         # While this process leaves a connection to others: until when, and `_accepted` then.
         self._yielded: tuple[float, int] | None = None
         self._accepted = shared_state.numbers()
         self.ready = queue.SimpleQueue()
         self._served: queue.SimpleQueue[tuple[Connection, NextStep]] = queue.SimpleQueue()
-        self._parked: set[Connection] = set()
+        # In the order in which they were parked.
+        self._parked: dict[Connection, None] = {}
         self._busy: set[Connection] = set()
         self._closing: set[Connection] = set()
         self._lock = threading.Lock()
@@ -101,7 +104,7 @@ class Listener(ListenerState):
     def start(self, process: int = 0) -> None:
         """Start to accept connections, in the process with this number."""
         self._process = process
-        self._open_counts[process] = 0
+        self._open_counts[process] = self._idle_counts[process] = 0
         self._wake_in, self._wake_out = socket.socketpair()
         self._wake_in.setblocking(False)
         self._wake_out.setblocking(False)
@@ -190,7 +193,7 @@ class Listener(ListenerState):
                 selector.unregister(self._socket)
             self._socket.close()
             self._turn(selector, 0)
-            for connection in self._parked | self._closing:
+            for connection in (*self._parked, *self._closing):
                 connection.close()
 
     def _turn(self, selector: selectors.BaseSelector, timeout_seconds: float) -> None:
@@ -203,7 +206,7 @@ class Listener(ListenerState):
                     self._forget(selector, connection)
             else:
                 selector.unregister(connection)
-                self._parked.discard(connection)
+                del self._parked[connection]
                 self._dispatch(connection)
 
     def _dispatch(self, connection: Connection) -> None:
@@ -220,7 +223,7 @@ class Listener(ListenerState):
 
     def _forget(self, selector: selectors.BaseSelector, connection: Connection) -> None:
         selector.unregister(connection)
-        self._parked.discard(connection)
+        self._parked.pop(connection, None)
         self._closing.discard(connection)
         connection.close()
 
@@ -267,16 +270,32 @@ class Listener(ListenerState):
             sock.close()
             return True
         connection = Connection(channel, peer[:2], self._base, limits)
-        if sum(self._open_counts) >= limits.connections_max:
+        if sum(self._open_counts) >= limits.connections_max and not self._make_room(selector):
             self._close_connection(selector, connection, connection.send_final(BUSY))
         else:
             self._park(selector, connection)
             self.open_count()
         return True
 
+    def _make_room(self, selector: selectors.BaseSelector) -> bool:
+        """Close an idle connection, or count on another process to close one in its next sweep."""
+        if self._close_idle(selector):
+            return True
+        self._idle_counts[self._process] = 0
+        idle_count = sum(map(min, self._idle_counts, self._open_counts))
+        return sum(self._open_counts) - idle_count < self._config.limits.connections_max
+
+    def _close_idle(self, selector: selectors.BaseSelector) -> bool:
+        """Close the connection that has been idle longest; return False if none is idle."""
+        idle = next((c for c in self._parked if c.is_idle and not c.has_input()), None)
+        if idle is not None:
+            self._forget(selector, idle)
+            self.open_count()
+        return idle is not None
+
     def _park(self, selector: selectors.BaseSelector, connection: Connection) -> None:
         selector.register(connection, selectors.EVENT_READ, connection)
-        self._parked.add(connection)
+        self._parked[connection] = None
 
     def _close_connection(
         self, selector: selectors.BaseSelector, connection: Connection, step: NextStep
@@ -310,8 +329,12 @@ class Listener(ListenerState):
             self._forget(selector, connection)
         for connection in [c for c in self._parked if c.is_overdue]:
             selector.unregister(connection)
-            self._parked.discard(connection)
+            del self._parked[connection]
             self._close_connection(selector, connection, connection.time_out())
+        while sum(self._open_counts) > self._config.limits.connections_max:
+            if not self._close_idle(selector):
+                break
+        self._idle_counts[self._process] = sum(c.is_idle for c in self._parked)
 
     # --- the worker threads ------------------------------------------------------------------
 

@@ -14,7 +14,8 @@ class ServerLimits:
     """The limits and timeouts of a listener.
 
     Attributes:
-        connections_max: Open connections; one more is answered 503.
+        connections_max: Open connections; one more replaces an idle one, or is answered 503.
+        first_request_seconds: A new connection that sends nothing is idle after this time.
         head_bytes_max: Request line and headers together.
         target_bytes_max: Request target.
         head_timeout_seconds: From the first byte of a request to the end of its headers.
@@ -30,6 +31,7 @@ class ServerLimits:
     """
 
     connections_max: int = 1000
+    first_request_seconds: float = 1.0
     head_bytes_max: int = 64 * 1024
     target_bytes_max: int = 16 * 1024
     head_timeout_seconds: float = 20.0

@@ -1,6 +1,7 @@
 """A web process from its start to its end. All web processes of a node share the same ports."""
 
 import logging
+import resource
 import signal
 import socket
 from dataclasses import replace
@@ -38,11 +39,21 @@ class NodeEncryption:
         return TlsChannel(sock, send_timeout_seconds, context, allows_plaintext=is_optional)
 
 
+def _allow_open_files(count: int) -> None:
+    """Raise the limit of open files as far as allowed: the usual 1024 are too few for a port."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft != resource.RLIM_INFINITY and soft < count:
+        allowed = count if hard == resource.RLIM_INFINITY else min(count, hard)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
+
+
 def open_ports(certificate: Certificate | None) -> HttpServer:
     """Load the code and open the ports, once for all web processes."""
     for urls in (settings.ROOT_URLCONF, "rs3gw.peer_urls"):
         get_resolver(urls).check()
     process_metrics.prepare(settings.RS3GW_WEB_PROCESSES)
+    # Two ports, and the files and outgoing connections of their requests.
+    _allow_open_files(2 * settings.RS3GW_CONNECTIONS_MAX + 4096)
     limits = ServerLimits(connections_max=settings.RS3GW_CONNECTIONS_MAX)
     host, _, port = settings.RS3GW_BIND_ADDR.rpartition(":")
     s3 = ListenerConfig(

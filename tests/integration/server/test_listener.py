@@ -85,18 +85,38 @@ def test_one_port_cannot_starve_the_other():
 
 
 def test_a_connection_too_many_is_told_to_come_back(servers):
-    listener = servers.start(Recorder(), connections_max=3)
+    gate = Gate()
+    listener = servers.start(gate, connections_max=3, first_request_seconds=PATIENCE_SECONDS)
     with contextlib.ExitStack() as stack:
-        for _ in range(3):
-            assert stack.enter_context(Client(listener.port)).ask(GET).status == 200
+        running, begun, new = (stack.enter_context(Client(listener.port)) for _ in range(3))
+        running.send(GET)
+        begun.send(GET[:9])
+        assert gate.entered.acquire(timeout=PATIENCE_SECONDS)
         refused = stack.enter_context(Client(listener.port))
         refused.send(GET)
         answer = refused.answer()
         assert (answer.status, answer.headers["retry-after"]) == (503, "1")
         assert refused.is_closed()
+        gate.opened.set()
+        assert [a.status for a in (running.answer(), begun.ask(GET[9:]), new.ask(GET))] == [200] * 3
     wait_until(lambda: listener.open_count() == 0, "the connections are forgotten")
     with Client(listener.port) as client:
         assert client.ask(GET).status == 200
+
+
+def test_the_longest_idle_connection_makes_way_for_a_new_one(servers):
+    limits = {"connections_max": 3, "first_request_seconds": 0, "linger_seconds": 0}
+    listener = servers.start(Recorder(), threads=1, **limits)
+    with contextlib.ExitStack() as stack:
+        begun, silent, used = (stack.enter_context(Client(listener.port)) for _ in range(3))
+        begun.send(GET[:9])
+        assert used.ask(GET).status == 200
+        first = stack.enter_context(Client(listener.port))
+        assert first.ask(GET).status == 200
+        assert silent.is_closed()
+        assert stack.enter_context(Client(listener.port)).ask(GET).status == 200
+        assert used.is_closed()
+        assert (begun.ask(GET[9:]).status, first.ask(GET).status) == (200, 200)
 
 
 def test_a_running_request_ends_before_the_server_does(servers):

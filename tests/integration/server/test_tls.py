@@ -288,6 +288,19 @@ def test_handshakes_are_bounded(start, trust):
         assert client.ask(GET).status == 200
 
 
+def test_an_idle_connection_makes_way_but_not_one_inside_a_record(start, trust):
+    limits = {"connections_max": 3, "first_request_seconds": 0, "linger_seconds": 0}
+    listener = start(Recorder(), threads=1, **limits)
+    begun, encrypt = record_of(listener.port, trust)
+    with begun, Client(listener.port, tls=trust) as idle, Client(listener.port, tls=trust) as last:
+        record = encrypt(GET)
+        begun.send(record[:9])
+        assert idle.ask(GET).status == last.ask(GET).status == 200
+        with Client(listener.port, tls=trust) as new:
+            assert new.ask(GET).status == 200
+        assert idle.is_closed()
+
+
 @pytest.mark.parametrize("noise", [b"\x16" + bytes(300), b"\x16\x03\x01\x00\x05abcde", b"\x00"])
 def test_noise_is_turned_away(start, trust, noise):
     listener = start(Recorder())
