@@ -23,7 +23,7 @@ from rs3gw.common import clock, ids
 from rs3gw.common.cache import cached, invalidate
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
-from rs3gw.s3.accounts import access_keys, cache, users
+from rs3gw.s3.accounts import access_keys, cache, group_claim, users
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.core.policies.model import Principal
@@ -177,6 +177,8 @@ def check(session: Session) -> cache.KeyFacts | None:
     """
     if session.expires_at_ms <= clock.now_ms():
         raise S3Error("ExpiredToken", "The session has expired. Request new credentials.")
+    if group_claim.is_outdated(session.claims, session.limits):
+        raise S3Error("ExpiredToken", "A policy on groups has changed. Request new credentials.")
     source = None
     if not session.source_key_id:
         account = cache.user(session.account_id)

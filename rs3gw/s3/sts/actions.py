@@ -10,7 +10,7 @@ from cluster import selectors as cluster
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3 import authentication, authorization, ignored_headers
-from rs3gw.s3.accounts import cache, sessions
+from rs3gw.s3.accounts import cache, group_claim, sessions
 from rs3gw.s3.accounts.sessions import Session
 from rs3gw.s3.body import read_document
 from rs3gw.s3.core import known_headers, signature_v4, xml
@@ -83,7 +83,13 @@ def _run(request: S3Request, action: str, parameters: Mapping[str, str]) -> str:
     role_arn = f"arn:aws:iam::{draft.account_id}:role/{draft.role}"
     if authorization.is_denied(request, f"sts:{action}", role_arn):
         raise _denied(f"A policy of {source.user_id} denies sts:{action}.")
+    if group_claim.is_outdated(draft.claims, draft.limits):
+        message = "This session has too many groups to restrict by. Send the policy with the token."
+        raise StsError("PackedPolicyTooLarge", message)
     session, secret, token = sessions.issue(draft, duration_seconds=asked.duration_seconds)
+    if len(token) > TOKEN_CHARS_MAX:
+        draft = replace(draft, claims=group_claim.shortened(draft.claims, draft.limits))
+        session, secret, token = sessions.issue(draft, duration_seconds=asked.duration_seconds)
     if len(token) > TOKEN_CHARS_MAX:
         raise StsError("PackedPolicyTooLarge", "Use shorter session policies, or fewer claims.")
     history.record(session)

@@ -4,6 +4,7 @@ import json
 import logging
 import math
 import threading
+from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any
 from urllib.parse import urlsplit
@@ -30,6 +31,8 @@ TIMEOUT_SECONDS = 5.0
 DOCUMENT_BYTES_MAX = 2**20
 SKEW_SECONDS = 60
 FRESH_SECONDS = 300
+# Tokens with unknown keys cause this many reads at once, and then one in RETRY_SECONDS.
+READS_AT_ONCE = 5
 RETRY_SECONDS = 10
 # How long known keys are used while the provider is down.
 STALE_SECONDS = 3600
@@ -43,26 +46,42 @@ class _Provider:
         self.url = url.removesuffix(DISCOVERY).rstrip("/")
         self.issuer = self.userinfo_url = ""
         self._keys: list[dict[str, Any]] = []
-        self._tried_at = self._read_at = -math.inf
+        self._next_read_at = self._read_at = -math.inf
+        self._attempts = 0
         self._is_down = False
         self._lock = threading.Lock()
 
-    def keys(self, key_id: str | None) -> list[dict[str, Any]]:
-        """Return the keys with an id, or all for None. An unknown id may be that of a new key."""
-        age_seconds = clock.monotonic() - self._read_at
+    def keys(self, key_id: str | None) -> Iterator[dict[str, Any]]:
+        """Yield the keys with an id, or all for None: the known ones, then those of a new read.
+
+        The caller stops at the key that fits, so only a token that none fits causes that read.
+        """
+        attempts, age_seconds = self._attempts, clock.monotonic() - self._read_at
         is_known = age_seconds < STALE_SECONDS and bool(self._matching(key_id))
-        is_due = not is_known or age_seconds > FRESH_SECONDS
+        if is_known and age_seconds > FRESH_SECONDS:
+            self._refresh(attempts, wait_seconds=0)
+        known = self._matching(key_id) if is_known else []
+        yield from known
         # A provider that hangs must not occupy more than one thread.
-        wait_seconds = 0 if is_known or self._is_down else TIMEOUT_SECONDS
-        if is_due and self._lock.acquire(timeout=wait_seconds):
-            try:
-                if clock.monotonic() - self._tried_at >= RETRY_SECONDS:
-                    self._read()
-            finally:
-                self._lock.release()
+        self._refresh(attempts, wait_seconds=0 if self._is_down else TIMEOUT_SECONDS)
         if not is_known and clock.monotonic() - self._read_at > FRESH_SECONDS:
             raise _unreachable()
-        return self._matching(key_id)
+        yield from (key for key in self._matching(key_id) if key not in known)
+
+    def _refresh(self, attempts_seen: int, *, wait_seconds: float) -> None:
+        """Read the keys, unless that was tried since `attempts_seen` or too often lately."""
+        if not self._lock.acquire(timeout=wait_seconds):
+            return
+        try:
+            if self._attempts == attempts_seen and clock.monotonic() >= self._next_read_at:
+                self._read()
+                self._attempts += 1
+                # A token bucket, which a failure empties.
+                saved_seconds = 0 if self._is_down else (READS_AT_ONCE - 1) * RETRY_SECONDS
+                earliest = max(self._next_read_at, clock.monotonic() - saved_seconds)
+                self._next_read_at = earliest + RETRY_SECONDS
+        finally:
+            self._lock.release()
 
     def _matching(self, key_id: str | None) -> list[dict[str, Any]]:
         return [key for key in self._keys if key_id in (None, key.get("kid"))]
@@ -78,7 +97,6 @@ class _Provider:
         except _FAILURES as error:
             self._is_down = True
             logger.warning("the keys of the provider %s cannot be read: %r", self.url, error)
-        self._tried_at = clock.monotonic()
 
     def get(self, url: str, bearer: str = "") -> dict[str, Any]:
         issuer, target = urlsplit(self.url), urlsplit(url)

@@ -39,6 +39,7 @@ ARN = "arn:aws:iam::root:"
 ROLE = {"RoleArn": f"{ARN}role/default", "RoleSessionName": "report"}
 BOTH = {"read", "write"}
 SECRET = "secret of the shop"
+MANY = [str(3**number) for number in range(300)]
 
 
 @pytest.fixture(autouse=True)
@@ -315,8 +316,58 @@ def test_tokens_that_prove_nothing_are_refused(issuer, exchange):
         assert outcome(exchange, token=token) == "InvalidIdentityToken"
     assert outcome(exchange, token=issuer.token(exp=1)) == "ExpiredTokenException"
     assert outcome(exchange, token=issuer.token(policy="unknown")) == "AccessDenied"
-    many = [str(3**number) for number in range(300)]
-    assert outcome(exchange, token=issuer.token(groups=many)) == "PackedPolicyTooLarge"
+    assert outcome(exchange, token=issuer.token(scope=MANY)) == "PackedPolicyTooLarge"
+
+
+def for_group(effect, action, value, operator="ForAnyValue:StringLike", **more):
+    statement = {"Effect": effect, "Action": action, "Resource": "arn:aws:s3:::photos/*", **more}
+    statement["Condition"] = {operator: {"jwt:groups": value}}
+    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+
+
+def test_many_groups_work_and_policies_see_those_that_they_name(issuer, exchange, bucket):
+    token = issuer.token(groups=[*MANY, "writers", "interns"], policy="read,team")
+    before = using(exchange(token))
+    assert allowed(before) == {"read"}
+
+    policies.put_policy("team", for_group("Allow", "s3:PutObject", "writ*"))
+    assert reading(before) == "ok"
+    assert allowed(using(exchange(token))) == BOTH
+
+    denial = for_group("Deny", "s3:GetObject", "interns", Principal="*")
+    setting_documents.write(bucket, "policy", denial.replace("jwt", "\\u006awt"), author="")
+    assert reading(before) == "ExpiredToken"
+    assert allowed(using(exchange(token))) == {"write"}
+
+
+def test_groups_that_were_left_out_open_nothing(issuer, exchange, sts):
+    token = issuer.token(groups=[*MANY, "interns"], policy="read,only")
+    only_numbers = [f"{digit}*" for digit in range(10)]
+    only = for_group("Allow", "s3:PutObject", only_numbers, "ForAllValues:StringLike")
+    policies.put_policy("only", only)
+    assert allowed(using(exchange(token))) == {"read"}
+
+    narrow = {**ROLE, "Policy": for_group("Allow", "s3:*", MANY[99], "StringNotEquals")}
+    assert outcome(using(exchange(token), "sts").assume_role, **narrow) == "PackedPolicyTooLarge"
+    direct = sts.assume_role_with_web_identity(**narrow, WebIdentityToken=token)
+    assert reading(using(direct)) == "AccessDenied"
+
+    policies.put_policy("home", for_group("Deny", "s3:*", "${s3:prefix}"))
+    assert outcome(exchange, token=token) == "PackedPolicyTooLarge"
+
+
+def test_a_rotated_key_works_at_once_and_unknown_keys_cause_few_reads(issuer, exchange, capsys):
+    for key_id in ("first", "second", "second"):
+        issuer.publish(key_id)
+        assert outcome(exchange, token=issuer.token()) == "ok"
+
+    started, good = time.monotonic(), issuer.token()
+    for number in range(20):
+        issuer.key_id = f"unknown-{number}"
+        assert outcome(exchange, token=issuer.token()) == "InvalidIdentityToken"
+    assert outcome(exchange, token=good) == "ok"
+    reads = capsys.readouterr().err.count("/keys HTTP")
+    assert 3 <= reads <= 6 + (time.monotonic() - started) / 10
 
 
 def test_a_web_page_may_ask():

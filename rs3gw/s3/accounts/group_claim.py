@@ -1,0 +1,72 @@
+"""Shortens the claim `groups` of a web identity that has too many for a session token.
+
+The session keeps the groups that today's policies need, and a digest of the conditions that
+restrict by group. It expires when those change, since they may name a group that was left out.
+"""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import lru_cache
+
+from django.db.models import Q
+
+from replication.models import Register
+from rs3gw.common.cache import cached
+from rs3gw.s3 import bucket_settings
+from rs3gw.s3.accounts import cache
+from rs3gw.s3.core.policies.group_claim import KEY, conditions_in
+from rs3gw.s3.core.policies.model import Policy
+from rs3gw.s3.models import S3Policy
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
+
+Claims = Mapping[str, Sequence[str]]
+Limits = Iterable[tuple[Sequence[str], str]]
+# Among the claims, because older nodes refuse a session with an unknown field.
+_DIGEST = "rs3gw:group-conditions"
+
+
+def shortened(claims: Claims, limits: Limits) -> Claims:
+    """Return the claims without the groups that no policy needs."""
+    if KEY not in claims or _DIGEST in claims:
+        return claims
+    conditions = conditions_in((*_stored_policies(), *map(cache.parsed, _documents(limits))))
+    return {**claims, KEY: conditions.needed(claims[KEY]), _DIGEST: [conditions.digest]}
+
+
+def is_outdated(claims: Claims, limits: Limits) -> bool:
+    """Return whether a policy may now restrict a group that `shortened` left out."""
+    return _DIGEST in claims and claims[_DIGEST][0] != _digests("")(_documents(limits))
+
+
+def _documents(limits: Limits) -> tuple[str, ...]:
+    return tuple(document for _, document in limits if document)
+
+
+@cached
+def _digests(_: str) -> Callable[[tuple[str, ...]], str]:
+    """Return a function from session policies to the digest, for the stored policies of now."""
+    stored = _stored_policies()
+
+    @lru_cache(maxsize=256)
+    def digest(documents: tuple[str, ...]) -> str:
+        return conditions_in((*stored, *map(cache.parsed, documents))).digest
+
+    return digest
+
+
+def _stored_policies() -> list[Policy]:
+    """Return the named policies and bucket policies that may have a condition on groups."""
+    names = S3Policy.objects.filter(_mentions_groups("document")).values_list("name", flat=True)
+    scopes = Register.objects.filter(
+        _mentions_groups("value__text"), scope__startswith="bucket:", name="policy"
+    ).values_list("scope", flat=True)
+    incarnations = [scope.removeprefix("bucket:") for scope in scopes]
+    bucket_names = Bucket.objects.filter(incarnation__in=incarnations).values("name")
+    buckets = Bucket.objects.filter(state__in=SERVED_STATES, name__in=bucket_names)
+    found = (*map(cache.policy, names), *(bucket_settings.of(bucket).policy for bucket in buckets))
+    return [policy for policy in found if policy is not None]
+
+
+def _mentions_groups(field: str) -> Q:
+    # JSON may write any letter of the key as an escape.
+    return Q(**{f"{field}__icontains": KEY}) | Q(**{f"{field}__icontains": "\\u00"})
