@@ -1,24 +1,20 @@
 """Whether the sender of a request may do what it asks for."""
 
-from collections.abc import Mapping
 from itertools import chain
 from typing import NamedTuple
-from urllib.parse import parse_qsl
 
-from replication.log import multipart_uploads
-from rs3gw.common import clock
-from rs3gw.s3 import bucket_settings
+from rs3gw.s3 import bucket_settings, policy_context
 from rs3gw.s3.accounts import cache
-from rs3gw.s3.core import signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import allows, without_public
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers
 from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, actions_of
-from rs3gw.s3.core.policies.decision import Question, Rights, decide
-from rs3gw.s3.core.policies.model import Ask, Principal
-from rs3gw.s3.request import Identity, S3Request, wire_text
+from rs3gw.s3.core.policies.condition_keys import RequestContext, is_of_content
+from rs3gw.s3.core.policies.decision import Question, Rights, could_allow, decide
+from rs3gw.s3.core.policies.model import Ask, Context, Principal
+from rs3gw.s3.core.policies.request_facts import CONTINUING_OPERATIONS, DOCUMENT_OPERATIONS
+from rs3gw.s3.request import Identity, S3Request
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.errors import NoSuchUpload
 from rs3gw.storage.models import Bucket
 
 # Actions that do not depend on who owns the stored object, so it need not be read.
@@ -45,42 +41,7 @@ _WRITES = frozenset({"PutObject", "CopyObject", "CreateMultipartUpload"})
 _OF_KEY = frozenset({"PutObject", "DeleteObject", "UploadPart"})
 _BYPASS = "x-amz-bypass-governance-retention"
 DENIED = "Access Denied"
-
-Context = dict[str, tuple[str, ...]]
-# Condition keys that are the values of headers and of query parameters.
-_HEADER_KEYS = {
-    "aws:referer": "referer",
-    "aws:useragent": "user-agent",
-    "s3:if-match": "if-match",
-    "s3:if-none-match": "if-none-match",
-    "s3:object-lock-mode": "x-amz-object-lock-mode",
-    "s3:object-lock-retain-until-date": "x-amz-object-lock-retain-until-date",
-    "s3:object-lock-legal-hold": "x-amz-object-lock-legal-hold",
-} | {
-    f"s3:{name}": name
-    for name in (
-        "x-amz-acl",
-        "x-amz-content-sha256",
-        "x-amz-copy-source",
-        "x-amz-grant-full-control",
-        "x-amz-grant-read",
-        "x-amz-grant-read-acp",
-        "x-amz-grant-write",
-        "x-amz-grant-write-acp",
-        "x-amz-metadata-directive",
-        "x-amz-server-side-encryption",
-        "x-amz-server-side-encryption-aws-kms-key-id",
-        "x-amz-server-side-encryption-customer-algorithm",
-        "x-amz-storage-class",
-        "x-amz-website-redirect-location",
-    )
-}
-_QUERY_KEYS = {
-    "s3:prefix": "prefix",
-    "s3:delimiter": "delimiter",
-    "s3:max-keys": "max-keys",
-    "s3:versionid": "versionId",
-}
+_NO_CONTEXT: dict[str, tuple[str, ...]] = {}
 
 
 class Target(NamedTuple):
@@ -90,12 +51,14 @@ class Target(NamedTuple):
         key: "" for the bucket itself.
         version_id: None for the current version.
         prefix: Of a listing; None to take the one of the request.
+        etag: What DeleteObjects expects of this key.
     """
 
     bucket: Bucket
     key: str = ""
     version_id: str | None = None
     prefix: str | None = None
+    etag: str | None = None
 
 
 def check(request: S3Request, operation: str) -> None:
@@ -187,8 +150,27 @@ def require(request: S3Request, action: str, target: Target, *, is_implied: bool
     is_read = target.key and action.startswith("s3:Get")
     if is_read and (entry is None or entry.is_delete_marker) and not owns_bucket:
         require(request, "s3:ListBucket", Target(bucket, prefix=target.key))
-    elif not decide(_question(request, action, target, entry, is_implied=is_implied)):
+    elif not _is_allowed(request, _question(request, action, target, entry, is_implied=is_implied)):
         raise S3Error("AccessDenied", DENIED)
+
+
+def _is_allowed(request: S3Request, question: Question) -> bool:
+    if not isinstance(question.context, RequestContext):
+        return decide(question)
+    operation = question.context.facts.operation
+    # No thread waits for the document of a caller who is refused whatever it says.
+    if operation in DOCUMENT_OPERATIONS and not could_allow(question, is_of_content):
+        return False
+    if decide(question):
+        return True
+    # An upload that has ended has no headers, and nothing can be written to it. Its client is told
+    # NoSuchUpload, or gets the answer to its completion again.
+    return (
+        operation in CONTINUING_OPERATIONS
+        and question.action == "s3:PutObject"
+        and could_allow(question, is_of_content)
+        and policy_context.upload_of(request) is None
+    )
 
 
 def _question(
@@ -196,14 +178,14 @@ def _question(
 ) -> Question:
     bucket, config = target.bucket, bucket_settings.of(target.bucket)
     rights = request.caller.rights or _plain_rights(request.caller)
-    context: Context = {}
+    context: Context = _NO_CONTEXT
     if rights.policies or rights.limits or config.policy is not None:
-        context = _context(request, target.version_id)
+        operation = (request.outer or request).operation
+        facts = policy_context.facts_of(request, rights, operation, bucket)
+        facts.version_id, facts.prefix, facts.etag = target.version_id, target.prefix, target.etag
         if entry is not None:
-            tags = entry.headers.tags.items()
-            context |= {f"s3:existingobjecttag/{name.lower()}": (value,) for name, value in tags}
-    if target.prefix is not None:
-        context["s3:prefix"] = (target.prefix,)
+            facts.object_tags = entry.headers.tags
+        context = RequestContext(facts)
     return Question(
         principal=rights.principal,
         action=action,
@@ -238,13 +220,16 @@ def require_source(request: S3Request, target: Target, entry: Entry | None) -> N
 def is_denied(request: S3Request, action: str, resource: str) -> bool:
     """Return whether one of the caller's own policies denies an action explicitly."""
     rights = request.caller.rights or _plain_rights(request.caller)
-    ask = Ask(rights.principal, action, resource, _context(request, None))
+    context = RequestContext(policy_context.facts_of(request, rights, ""))
+    ask = Ask(rights.principal, action, resource, context)
     return any(policy.decide(ask) == "deny" for policy in chain(rights.policies, *rights.limits))
 
 
 def context_of(request: S3Request) -> Context:
-    """Return the condition keys of a request that names no version."""
-    return _context(request, None)
+    """Return the condition keys of a request to a bucket."""
+    rights = request.caller.rights or _plain_rights(request.caller)
+    facts = policy_context.facts_of(request, rights, request.operation, request.bucket)
+    return RequestContext(facts)
 
 
 def _plain_rights(caller: Identity) -> Rights:
@@ -254,6 +239,9 @@ def _plain_rights(caller: Identity) -> Rights:
 def _check_without_bucket(request: S3Request, operation: str) -> None:
     rights = request.caller.rights or _plain_rights(request.caller)
     [action] = actions_of(operation, has_version=False)
+    context: Context = _NO_CONTEXT
+    if rights.policies or rights.limits:
+        context = RequestContext(policy_context.facts_of(request, rights, operation))
     question = Question(
         principal=rights.principal,
         action=action,
@@ -261,59 +249,14 @@ def _check_without_bucket(request: S3Request, operation: str) -> None:
         bucket_owner="",
         user_policies=rights.policies,
         limits=rights.limits,
-        context=_context(request, None) if rights.policies or rights.limits else {},
+        context=context,
     )
-    if not decide(question):
+    if not _is_allowed(request, question):
         raise S3Error("AccessDenied", DENIED)
 
 
 def _object_owner(request: S3Request, action: str, target: Target, entry: Entry | None) -> str:
     if action in _OF_UPLOAD:
-        try:
-            upload_id = request.query.get("uploadId", "")
-            return multipart_uploads.find_upload(target.bucket, target.key, upload_id).owner
-        except NoSuchUpload:
-            return ""
+        upload = policy_context.upload_of(request)
+        return "" if upload is None else upload.owner
     return "" if entry is None else entry.headers.owner or target.bucket.owner
-
-
-def _context(request: S3Request, version_id: str | None) -> Context:
-    """Return the condition keys of a request, lower case, with their values."""
-    now, client = clock.utcnow(), request.client
-    found: Context = {
-        "aws:currenttime": (now.strftime("%Y-%m-%dT%H:%M:%SZ"),),
-        "aws:epochtime": (str(int(now.timestamp())),),
-        "aws:securetransport": (str(client.scheme == "https").lower(),),
-    }
-    if request.caller.rights:
-        found |= request.caller.rights.context
-    if client.address:
-        found["aws:sourceip"] = (client.address,)
-    for key, header in _HEADER_KEYS.items():
-        if header in request.headers:
-            found[key] = (wire_text(request.headers[header]),)
-    for key, name in _QUERY_KEYS.items():
-        if name in request.query:
-            found[key] = (request.query[name],)
-    if version_id is not None:
-        found["s3:versionid"] = (version_id,)
-    tags = parse_qsl(request.headers.get("x-amz-tagging", ""), keep_blank_values=True)
-    if tags:
-        found |= {f"s3:requestobjecttag/{name.lower()}": (value,) for name, value in tags}
-        found["s3:requestobjecttagkeys"] = tuple(name for name, _ in tags)
-    if not request.caller.is_anonymous:
-        found |= _signature_context(request.caller.claim, now.timestamp())
-    return found
-
-
-def _signature_context(claim: signature_v4.Claim, now: float) -> Mapping[str, tuple[str, ...]]:
-    is_v4 = bool(claim.scope)
-    found: Context = {
-        "s3:signatureversion": (signature_v4.ALGORITHM if is_v4 else signature_v2.ALGORITHM,),
-        "s3:authtype": ("REST-QUERY-STRING" if claim.is_presigned() else "REST-HEADER",),
-    }
-    try:
-        age_seconds = now - signature_v4.seconds_of(claim.amz_date)
-    except ValueError:
-        return found
-    return found | {"s3:signatureage": (str(max(0, int(age_seconds * 1000))),)}

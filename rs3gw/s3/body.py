@@ -70,6 +70,8 @@ def receive_file(
 
 def read_document(request: S3Request, *, bytes_max: int = DOCUMENT_BYTES_MAX) -> bytes:
     """Return a small body, such as an XML document, checked like any other."""
+    if request.document is not None:
+        return request.document[0]
     headers = request.headers
     if "content-length" not in headers and "transfer-encoding" not in headers:
         return b""

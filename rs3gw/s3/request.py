@@ -21,12 +21,13 @@ from rs3gw.s3.bucket_settings import BucketSettings
 from rs3gw.s3.core import routes, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.decision import Rights
+from rs3gw.s3.core.policies.request_facts import Document
 from rs3gw.s3.response import http_date
 from rs3gw.storage import selectors
 from rs3gw.storage.core import checksums
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey
-from rs3gw.storage.models import Bucket
+from rs3gw.storage.models import Bucket, MultipartUpload
 
 # Where our server puts headers with an underscore, which WSGI would confuse with those with a
 # hyphen. Names of metadata may contain one.
@@ -98,6 +99,9 @@ class S3Request:
         source_headers: Name that region in the answer, or one that did not answer.
         query: Parameters by name; of several with one name, the last.
         declared_sha256: The `x-amz-content-sha256` of the request; "" without one.
+        outer: The form or archive upload in whose body this PutObject came.
+        document: The body and what it says, if a policy needed it before the operation.
+        upload: The multipart upload that the request names, if authorization needed it.
     """
 
     method: str
@@ -114,6 +118,9 @@ class S3Request:
     served_from: str = ""
     source_headers: dict[str, str] = field(default_factory=dict)
     _versions: dict[tuple[int, str, str | None], Entry | None] = field(default_factory=dict)
+    outer: "S3Request | None" = field(default=None, init=False)
+    document: tuple[bytes, Document] | None = field(default=None, init=False)
+    upload: MultipartUpload | None = field(default=None, init=False)
 
     def __post_init__(self) -> None:
         self.declared_sha256 = self.headers.get("x-amz-content-sha256", "")
@@ -158,6 +165,7 @@ class S3Request:
         """Return the PutObject that a file in this request's body stands for."""
         put = S3Request("PUT", "", "", headers, self.environ, self.request_id)
         put.caller, put.bucket, put.target = self.caller, bucket, routes.Target(bucket.name, key)
+        put.outer = self
         return put
 
     @cached_property

@@ -163,8 +163,9 @@ class TlsChannel(Channel):
         tls.do_handshake()
         # Session tickets are in `_outgoing` now, and leave with the first answer.
         self.is_ready = self._may_notify_close = True
+        self.environ = {"SSL_PROTOCOL": tls.version()}
         if self._context.verify_mode != ssl.CERT_NONE:
-            self.environ = {"wsgi.url_scheme": "https", PEER_CERTIFICATE: tls.getpeercert() or {}}
+            self.environ |= {"wsgi.url_scheme": "https", PEER_CERTIFICATE: tls.getpeercert() or {}}
 
     def _decrypt(self, tls: ssl.SSLObject) -> memoryview:
         """Decrypt all complete records; raise `ssl.SSLWantReadError` if there are none."""

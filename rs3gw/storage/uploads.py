@@ -29,7 +29,8 @@ class NewUpload:
         owner: The account that started the upload.
         checksum_algorithm: Lower case; "" for none.
         checksum_type: `FULL_OBJECT` or `COMPOSITE`; "" for none.
-        conditions: Headers such as `if-none-match` that must hold when the upload is completed.
+        conditions: Headers such as `if-none-match` that must hold when the upload is completed,
+            and those that the conditions of policies ask about.
     """
 
     key: str

@@ -164,7 +164,9 @@ def key_of(access_key_id: str, token: str) -> cache.KeyFacts:
         is_enabled=True,
         is_user_enabled=True,
         ends_at=None,
-        rights=replace(rights, limits=(*rights.limits, *limits)),
+        rights=replace(
+            rights, limits=(*rights.limits, *limits), issued_at=clock.from_ms(session.created_at_ms)
+        ),
     )
 
 

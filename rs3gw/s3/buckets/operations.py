@@ -24,14 +24,13 @@ from rs3gw.storage import selectors
 from rs3gw.storage.errors import BucketAlreadyOwnedByYou
 from rs3gw.storage.models import Bucket
 
-BUCKET_TAGS_MAX = 50
 CLASSIC_REGION = "us-east-1"
 
 
 def create(request: S3Request) -> HttpResponse:
     name = request.target.bucket
     names.check_bucket_name(name)
-    location, tags = xml.parse_bucket(read_document(request), tags_max=BUCKET_TAGS_MAX)
+    location, tags = xml.parse_bucket(read_document(request), tags_max=xml.BUCKET_TAGS_MAX)
     if location not in ("", "EU", settings.RS3GW_REGION, CLASSIC_REGION):
         raise S3Error(
             "InvalidLocationConstraint",
@@ -140,7 +139,7 @@ def get_tagging(request: S3Request) -> HttpResponse:
 
 
 def put_tagging(request: S3Request) -> HttpResponse:
-    tags = xml.parse_tagging(read_document(request), tags_max=BUCKET_TAGS_MAX)
+    tags = xml.parse_tagging(read_document(request), tags_max=xml.BUCKET_TAGS_MAX)
     return put_setting(request, "tagging", json.dumps(tags), 204)
 
 

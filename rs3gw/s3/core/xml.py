@@ -20,6 +20,7 @@ HEAD = '<?xml version="1.0" encoding="UTF-8"?>\n'
 DELETE_KEYS_MAX = 1000
 PARTS_MAX = 10_000
 OBJECT_TAGS_MAX = 10
+BUCKET_TAGS_MAX = 50
 # Characters that percent-encoding does not change.
 _PLAIN = re.compile(r"[A-Za-z0-9_.~/*-]*")
 # Most texts need no escaping, which one search finds out.

@@ -137,7 +137,7 @@ def _prepare(request: S3Request, item: xml.DeleteItem) -> Delete:
     try:
         names.check_key(key)
         action = "s3:DeleteObjectVersion" if checked_version(version_id) else "s3:DeleteObject"
-        target = authorization.Target(bucket, key, version_id)
+        target = authorization.Target(bucket, key, version_id, etag=item.conditions.etag)
         authorization.require(request, action, target)
         if version_id and wants_bypass(request):
             authorization.require(request, "s3:BypassGovernanceRetention", target)

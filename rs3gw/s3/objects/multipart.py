@@ -13,6 +13,7 @@ from rs3gw.s3 import encryption, quotas
 from rs3gw.s3.body import CHECKSUM_HEADERS, read_document, receive
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.core.policies.condition_keys import UPLOAD_HEADERS
 from rs3gw.s3.core.ranges import parse_part_range
 from rs3gw.s3.objects.copy import describe_source, source_entry
 from rs3gw.s3.objects.core import part_checksums
@@ -50,6 +51,9 @@ def create(request: S3Request) -> HttpResponse:
     conditions = {name: request.headers[name] for name in WRITE_CONDITIONS & request.headers.keys()}
     if condition := write_condition(conditions):
         check_early(request, condition)
+    # Policies judge the parts and the completion by these headers too.
+    for name in UPLOAD_HEADERS & request.headers.keys():
+        conditions[name] = request.headers[name].replace("\0", " ")
     upload = uploads.create_upload(
         bucket=bucket,
         new=uploads.NewUpload(

@@ -53,7 +53,7 @@ def check_caller(request: S3Request, rules: Sequence[Rule]) -> None:
     rights = request.caller.rights
     if rights is None:
         return
-    context = authorization.context_of(request) | {"aws:resourceaccount": (request.bucket.owner,)}
+    context = authorization.context_of(request)
     at_source = with_denials_of(rights, request.settings.policy)
     for rule in rules:
         read, written = KeyRange(rule.bucket, rule.filter.fixed_prefix()), written_keys(rule)

@@ -7,11 +7,12 @@ bucket policy covers the objects of the bucket owner; objects of other accounts 
 lists.
 """
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime
 
 from rs3gw.s3.core.policies.acl import Acl, allows, without_public
-from rs3gw.s3.core.policies.model import Ask, Decision, Policy, Principal, is_public
+from rs3gw.s3.core.policies.model import Ask, Context, Decision, Policy, Principal, is_public
 from rs3gw.s3.core.policies.ownership import Ownership, PublicAccessBlock
 
 # The account that owns a bucket may always do these, so it cannot lock itself out.
@@ -59,12 +60,14 @@ class Rights:
     Attributes:
         limits: Sets of policies that only narrow: each set must allow a request too.
         context: Condition keys that come with the credentials, such as "jwt:sub".
+        issued_at: When temporary credentials were issued; None for an access key.
     """
 
     principal: Principal
     policies: tuple[Policy, ...] = ()
     limits: tuple[tuple[Policy, ...], ...] = ()
     context: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    issued_at: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +80,6 @@ class Question:
         bucket_owner: "" only for listing and creating buckets.
         user_policies: Ignored when the account itself asks.
         limits: See `Rights`; they bind an account too.
-        context: Values by lower-case key, e.g. "aws:sourceip".
         object_owner: Or the account that started a multipart upload; "" for none.
         public_access_block: The stricter of the bucket's and its account's.
         is_implied: The action only accompanies an allowed one, so only a Deny refuses it.
@@ -88,7 +90,7 @@ class Question:
     resource: str
     bucket_owner: str
     user_policies: tuple[Policy, ...] = ()
-    context: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    context: Context = field(default_factory=dict[str, tuple[str, ...]])
     object_owner: str = ""
     bucket_policy: Policy | None = None
     bucket_acl: Acl | None = None
@@ -143,11 +145,36 @@ def decide(question: Question) -> bool:
     )
 
 
+def could_allow(question: Question, is_unknown: Callable[[str], bool]) -> bool:
+    """Return False if a request is refused whatever values some condition keys have."""
+
+    def at_best(policies: tuple[Policy, ...]) -> tuple[Policy, ...]:
+        return tuple(policy.at_best(is_unknown) for policy in policies)
+
+    bucket_policy = question.bucket_policy
+    # An Allow that loses a condition may look public, so this is decided with the real policy.
+    return not _is_restricted(question) and decide(
+        replace(
+            question,
+            user_policies=at_best(question.user_policies),
+            limits=tuple(map(at_best, question.limits)),
+            bucket_policy=bucket_policy and bucket_policy.at_best(is_unknown),
+            public_access_block=replace(
+                question.public_access_block, restrict_public_buckets=False
+            ),
+        )
+    )
+
+
 def _ask(question: Question, *, by_name: bool = False) -> Ask:
-    context = dict(question.context)
-    if question.bucket_owner:
-        context["aws:resourceaccount"] = (question.bucket_owner,)
-    return Ask(question.principal, question.action, question.resource, context, by_name)
+    return Ask(
+        question.principal,
+        question.action,
+        question.resource,
+        question.context,
+        by_name,
+        question.bucket_owner,
+    )
 
 
 def _by_all(policies: tuple[Policy, ...], question: Question) -> Decision:

@@ -1,11 +1,11 @@
 """What a caller's own policies say about all keys with a prefix, such as those a rule may write."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
 
 from rs3gw.s3.core.policies.decision import Rights
-from rs3gw.s3.core.policies.model import Ask, Policy, Statement
+from rs3gw.s3.core.policies.model import Ask, Context, Policy, Statement
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,9 +23,7 @@ class KeyRange:
         return f"{self.arn_start}*"
 
 
-def allows_all(
-    rights: Rights, actions: Sequence[str], keys: KeyRange, context: Mapping[str, tuple[str, ...]]
-) -> bool:
+def allows_all(rights: Rights, actions: Sequence[str], keys: KeyRange, context: Context) -> bool:
     """Return whether one of the actions is allowed for every key, and none is denied for any."""
     asks = [Ask(rights.principal, action, keys.arn_start, context) for action in actions]
     required = [rights.policies, *rights.limits] if rights.principal.is_user else rights.limits
@@ -36,9 +34,7 @@ def allows_all(
     return is_allowed and not denies_any(rights, actions, keys, context)
 
 
-def denies_any(
-    rights: Rights, actions: Sequence[str], keys: KeyRange, context: Mapping[str, tuple[str, ...]]
-) -> bool:
+def denies_any(rights: Rights, actions: Sequence[str], keys: KeyRange, context: Context) -> bool:
     """Return whether one of the actions is denied explicitly for some key."""
     asks = [Ask(rights.principal, action, keys.arn_start, context) for action in actions]
     own = rights.policies if rights.principal.is_user else ()

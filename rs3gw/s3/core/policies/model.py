@@ -3,9 +3,9 @@
 `decision` combines the answers of all policies and access control lists.
 """
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
-from typing import Literal
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from typing import Literal, Protocol
 
 from rs3gw.s3.core.policies.conditions import Arn, Check, Condition, Network, Text
 from rs3gw.s3.core.policies.wildcard import Pattern, no_variables
@@ -79,6 +79,14 @@ _IDENTITY_KEYS = frozenset(
     }
 )  # fmt: skip
 
+_OWNER_KEYS = frozenset({"aws:resourceaccount", "s3:resourceaccount"})
+
+
+class Context(Protocol):
+    """Values by lower-case condition key, e.g. "aws:sourceip": a dict, or a `RequestContext`."""
+
+    def get(self, key: str, default: tuple[str, ...], /) -> tuple[str, ...]: ...
+
 
 @dataclass(frozen=True, slots=True)
 class Ask:
@@ -87,20 +95,23 @@ class Ask:
     Attributes:
         principal: The only source of keys such as aws:username; `context` cannot set them.
         action: Such as "s3:GetObject".
-        context: Values by lower-case key, e.g. "aws:sourceip".
         by_name: Whether an Allow must name a user, as inside the account: there, an Allow for the
             account leaves the decision to the user's own policies.
+        bucket_owner: The value of aws:ResourceAccount; "" leaves that to `context`.
     """
 
     principal: Principal
     action: str
     resource: str
-    context: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    context: Context = field(default_factory=dict[str, tuple[str, ...]])
     by_name: bool = False
+    bucket_owner: str = ""
 
     def values(self, key: str) -> tuple[str, ...]:
         if key in _IDENTITY_KEYS:
             return identity_context(self.principal).get(key, ())
+        if self.bucket_owner and key in _OWNER_KEYS:
+            return (self.bucket_owner,)
         return self.context.get(key, ())
 
     def lookup(self, key: str) -> str | None:
@@ -222,6 +233,17 @@ class Policy:
                     return "deny"
                 decision = "allow"
         return decision
+
+    def at_best(self, is_unknown: Callable[[str], bool]) -> "Policy":
+        """Return the policy as if some condition keys had the values that suit the caller best."""
+        statements = []
+        for one in self.statements:
+            known = tuple(c for c in one.conditions if not is_unknown(c.key))
+            if len(known) == len(one.conditions):
+                statements.append(one)
+            elif one.allows:
+                statements.append(replace(one, conditions=known))
+        return Policy(tuple(statements))
 
 
 def is_public(policy: Policy) -> bool:

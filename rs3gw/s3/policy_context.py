@@ -1,0 +1,96 @@
+"""Collects the facts of an S3 request that the conditions of policies ask about."""
+
+import json
+from collections.abc import Mapping
+from functools import partial
+
+from django.conf import settings
+
+from replication.log import multipart_uploads
+from rs3gw.common import clock
+from rs3gw.common.web import forwarded
+from rs3gw.s3 import bucket_settings, encryption
+from rs3gw.s3.body import read_document
+from rs3gw.s3.core.policies.decision import Rights
+from rs3gw.s3.core.policies.request_facts import (
+    DOCUMENT_OPERATIONS,
+    Document,
+    RequestFacts,
+    parse_document,
+)
+from rs3gw.s3.request import S3Request
+from rs3gw.storage import uploads
+from rs3gw.storage.errors import NoSuchUpload
+from rs3gw.storage.models import Bucket, MultipartUpload
+
+
+def facts_of(
+    request: S3Request, rights: Rights, operation: str, bucket: Bucket | None = None
+) -> RequestFacts:
+    """Return the facts of a request; without a bucket, its resource is the caller's account."""
+    sent, client = request.outer or request, request.client
+    facts = RequestFacts(
+        operation=operation,
+        now=clock.utcnow(),
+        rights=rights,
+        region=settings.RS3GW_REGION,
+        claim=None if request.caller.is_anonymous else request.caller.claim,
+        address=client.address,
+        is_secure=client.scheme == "https",
+        tls_version=_tls_version(request),
+        http_headers=sent.headers,
+        headers=request.headers,
+        query=request.query,
+        payload_hash=sent.declared_sha256,
+        bucket_owner=rights.principal.account if bucket is None else bucket.owner,
+        upload_headers=partial(_upload_headers, request),
+    )
+    if bucket is not None:
+        facts.bucket_tags = partial(_bucket_tags, bucket)
+    if operation in DOCUMENT_OPERATIONS:
+        facts.document = partial(_document, request)
+    return facts
+
+
+def _tls_version(request: S3Request) -> str:
+    protocol: str = request.environ.get("SSL_PROTOCOL", "")
+    # The version that a proxy speaks to this node says nothing about its client.
+    if not protocol or request.client != forwarded.client_of(request.environ, ()):
+        return ""
+    return protocol.removeprefix("TLSv")
+
+
+def _bucket_tags(bucket: Bucket) -> Mapping[str, str]:
+    config = bucket_settings.of(bucket)
+    return config.parsed("tagging", json.loads) if "tagging" in config.texts else {}
+
+
+def _document(request: S3Request) -> Document:
+    if request.document is None:
+        body = read_document(request)
+        request.document = body, parse_document(request.operation, body)
+    return request.document[1]
+
+
+def upload_of(request: S3Request) -> MultipartUpload | None:
+    """Return the upload that a request names; None if it has ended or never existed."""
+    if request.upload is None:
+        upload_id = request.query.get("uploadId", "")
+        try:
+            request.upload = multipart_uploads.find_upload(
+                request.bucket, request.target.key, upload_id
+            )
+        except NoSuchUpload:
+            return None
+    return request.upload
+
+
+def _upload_headers(request: S3Request) -> Mapping[str, str]:
+    upload = upload_of(request)
+    if upload is None:
+        return {}
+    headers = uploads.conditions_in(upload.headers)
+    # An earlier release did not keep this header, and every part repeats it.
+    if upload.headers.get("encryption", {}).get("alg") == encryption.CUSTOMER_KIND:
+        headers[f"{encryption.CUSTOMER}algorithm"] = encryption.AES256
+    return headers

@@ -1,0 +1,255 @@
+"""The usual kinds of policy with conditions, against the operations that they are meant for."""
+
+import io
+import json
+from datetime import timedelta
+from urllib.parse import urlsplit
+
+import pytest
+from botocore.exceptions import ClientError
+from django.test import RequestFactory
+
+from cluster import selectors as cluster
+from replication.log.doorbell import Doorbell
+from rs3gw.common import clock, identity
+from rs3gw.common.cache import forget
+from rs3gw.common.web import forwarded
+from rs3gw.s3.views import endpoint
+from rs3gw.storage import clock_shards
+from tests.integration.s3.conftest import ACCESS_KEY, SECRET_KEY
+from tests.integration.s3.in_process import client_of_views, client_with
+
+BUCKET = "records"
+OBJECT = {"Bucket": BUCKET, "Key": "a"}
+DENIED = "AccessDenied"
+
+
+@pytest.fixture
+def s3(db, monkeypatch):
+    monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
+    identity.ensure()
+    clock_shards.init_clock()
+    cluster.forget()
+    forget()
+    client = client_of_views()
+    client.create_bucket(Bucket=BUCKET, ObjectLockEnabledForBucket=True)
+    client.put_object(**OBJECT, Body=b"a")
+    yield client
+    forget()
+    cluster.forget()
+
+
+def statement(effect, action, **condition):
+    resources = [f"arn:aws:s3:::{BUCKET}", f"arn:aws:s3:::{BUCKET}/*"]
+    named = {"Effect": effect, "Principal": "*", "Action": action, "Resource": resources}
+    return named | {"Condition": condition}
+
+
+def put_policy(s3, *statements):
+    s3.put_bucket_policy(Bucket=BUCKET, Policy=json.dumps({"Statement": statements}))
+
+
+def deny(s3, action, **condition):
+    put_policy(s3, statement("Deny", action, **condition))
+
+
+def outcome(call, *args, **arguments):
+    try:
+        call(*args, **arguments)
+    except ClientError as error:
+        return error.response["Error"]["Code"]
+    return "allowed"
+
+
+def session(*statements):
+    policy = {"Policy": json.dumps({"Statement": statements})} if statements else {}
+    given = client_with(ACCESS_KEY, SECRET_KEY, service="sts").assume_role(
+        RoleArn="arn:aws:iam::root:role/default", RoleSessionName="test", **policy
+    )["Credentials"]
+    return client_with(given["AccessKeyId"], given["SecretAccessKey"], given["SessionToken"])
+
+
+def add_header(s3, operation, name, value):
+    def add(request, **_):
+        request.headers[name] = value
+
+    s3.meta.events.register(f"before-sign.s3.{operation}", add)
+
+
+def upload_in_parts(s3, completion=None, **start):
+    upload = OBJECT | {"Key": "parts"}
+    upload["UploadId"] = s3.create_multipart_upload(**upload, **start)["UploadId"]
+    etag = s3.upload_part(**upload, PartNumber=1, Body=b"x")["ETag"]
+    upload["MultipartUpload"] = {"Parts": [{"PartNumber": 1, "ETag": etag}]}
+    s3.complete_multipart_upload(**upload, **(completion or {}))
+    return upload
+
+
+def in_days(days):
+    return clock.utcnow() + timedelta(days=days)
+
+
+def test_a_limit_on_retention_holds_for_documents_and_headers(s3):
+    limit = {"s3:object-lock-remaining-retention-days": "10"}
+    deny(s3, "s3:PutObjectRetention", NumericGreaterThan=limit)
+    for days, expected in ((11, DENIED), (10, "allowed")):
+        retention = {"Mode": "COMPLIANCE", "RetainUntilDate": in_days(days)}
+        assert outcome(s3.put_object_retention, **OBJECT, Retention=retention) == expected
+        lock = {"ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": in_days(days)}
+        assert outcome(s3.put_object, **OBJECT, **lock) == expected
+        assert outcome(upload_in_parts, s3, **lock) == expected
+
+
+def test_a_denied_lock_mode_is_denied_however_it_is_sent(s3):
+    deny(s3, "s3:PutObjectRetention", StringEquals={"s3:object-lock-mode": "COMPLIANCE"})
+    lock = {"ObjectLockMode": "compliance", "ObjectLockRetainUntilDate": in_days(1)}
+    assert outcome(s3.put_object, **OBJECT, **lock) == DENIED
+    add_header(s3, "PutObjectRetention", "x-amz-object-lock-mode", "GOVERNANCE")
+    for mode, expected in (("COMPLIANCE", DENIED), ("GOVERNANCE", "allowed")):
+        retention = {"Mode": mode, "RetainUntilDate": in_days(1)}
+        assert outcome(s3.put_object_retention, **OBJECT, Retention=retention) == expected
+    assert s3.get_object_retention(**OBJECT)["Retention"]["Mode"] == "GOVERNANCE"
+
+
+def test_a_legal_hold_can_be_set_and_not_lifted(s3):
+    deny(s3, "s3:PutObjectLegalHold", StringEquals={"s3:object-lock-legal-hold": "OFF"})
+    s3.put_object_legal_hold(**OBJECT, LegalHold={"Status": "ON"})
+    assert outcome(s3.put_object_legal_hold, **OBJECT, LegalHold={"Status": "OFF"}) == DENIED
+
+
+def test_only_listed_tag_keys_can_be_set(s3):
+    others = {"ForAnyValue:StringNotEquals": {"s3:RequestObjectTagKeys": ["team"]}}
+    deny(s3, "s3:PutObjectTagging", **others)
+    add_header(s3, "PutObjectTagging", "x-amz-tagging", "team=x")
+    for key, expected in (("public", DENIED), ("team", "allowed")):
+        tagging = {"TagSet": [{"Key": key, "Value": "x"}]}
+        assert outcome(s3.put_object_tagging, **OBJECT, Tagging=tagging) == expected
+        assert outcome(s3.put_object, **OBJECT, Tagging=f"{key}=x") == expected
+
+
+def test_tags_of_the_object_and_of_the_bucket_guard_reads(s3):
+    tagging = {"TagSet": [{"Key": "Level", "Value": "secret"}]}
+    s3.put_object_tagging(**OBJECT, Tagging=tagging)
+    deny(s3, "s3:GetObject", StringEquals={"s3:ExistingObjectTag/Level": "secret"})
+    assert outcome(s3.get_object, **OBJECT) == DENIED
+    deny(s3, "s3:GetObject", StringEquals={"s3:BucketTag/Level": "secret"})
+    assert outcome(s3.get_object, **OBJECT) == "allowed"
+    s3.put_bucket_tagging(Bucket=BUCKET, Tagging=tagging)
+    assert outcome(s3.get_object, **OBJECT) == DENIED
+
+
+def test_parts_and_a_repeated_completion_have_the_headers_of_their_start(s3):
+    deny(s3, "s3:PutObject", StringNotEquals={"s3:x-amz-storage-class": "STANDARD_IA"})
+    assert outcome(upload_in_parts, s3) == DENIED
+    upload = upload_in_parts(s3, StorageClass="STANDARD_IA")
+    assert outcome(s3.complete_multipart_upload, **upload) == "allowed"
+    assert outcome(s3.upload_part, **OBJECT, UploadId="none", PartNumber=1) == "NoSuchUpload"
+
+
+def test_a_header_of_the_completion_does_not_stand_in_for_one_of_the_start(s3):
+    creating = {"s3:ObjectCreationOperation": "true"}
+    deny(s3, "s3:PutObject", Bool=creating, Null={"s3:x-amz-server-side-encryption": "true"})
+    add_header(s3, "CompleteMultipartUpload", "x-amz-server-side-encryption", "AES256")
+    assert outcome(upload_in_parts, s3) == DENIED
+
+
+def test_conditional_writes_can_be_demanded(s3):
+    creating = {"s3:ObjectCreationOperation": "true"}
+    deny(s3, "s3:PutObject", Bool=creating, Null={"s3:if-none-match": "true"})
+    assert outcome(s3.put_object, **OBJECT) == DENIED
+    assert outcome(upload_in_parts, s3) == DENIED
+    assert outcome(upload_in_parts, s3, {"IfNoneMatch": "*"}) == "allowed"
+
+
+def test_conditional_deletes_can_be_demanded_of_each_key(s3):
+    etag = s3.put_object(Bucket=BUCKET, Key="b")["ETag"]
+    deny(s3, "s3:DeleteObject", Null={"s3:if-match": "true"})
+    keys = [{"Key": "a"}, {"Key": "b", "ETag": etag}]
+    answer = s3.delete_objects(Bucket=BUCKET, Delete={"Objects": keys})
+    assert [(one["Key"], one["Code"]) for one in answer["Errors"]] == [("a", DENIED)]
+    assert [one["Key"] for one in answer["Deleted"]] == ["b"]
+
+
+def test_a_session_can_be_kept_to_the_buckets_of_one_account(s3):
+    for account, expected in (("root", "allowed"), ("other", DENIED)):
+        condition = {"StringEquals": {"s3:ResourceAccount": account}}
+        client = session(
+            {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": condition}
+        )
+        assert outcome(client.get_object, **OBJECT) == expected
+        assert outcome(client.list_buckets) == expected
+
+
+def test_sessions_issued_before_a_time_can_be_denied(s3):
+    client = session()
+    for days, expected in ((-1, "allowed"), (1, DENIED)):
+        deny(s3, "s3:GetObject", DateLessThan={"aws:TokenIssueTime": in_days(days).isoformat()})
+        assert outcome(client.get_object, **OBJECT) == expected
+        assert outcome(s3.get_object, **OBJECT) == "allowed"
+
+
+def test_new_buckets_can_be_held_to_a_location_ownership_and_tag(s3):
+    wanted = {
+        "s3:LocationConstraint": "EU",
+        "s3:x-amz-object-ownership": "BucketOwnerEnforced",
+        "aws:RequestTag/team": "x",
+    }
+    allowed = {"Effect": "Allow", "Action": "s3:CreateBucket", "Resource": "*"}
+    client = session(allowed | {"Condition": {"StringEquals": wanted}})
+    location, tags = {"LocationConstraint": "EU"}, {"Tags": [{"Key": "team", "Value": "x"}]}
+    for document, ownership, expected in (
+        (tags, "BucketOwnerEnforced", DENIED),
+        (location, "BucketOwnerEnforced", DENIED),
+        (location | tags, "ObjectWriter", DENIED),
+        (location | tags, "BucketOwnerEnforced", "allowed"),
+    ):
+        asked = {"CreateBucketConfiguration": document, "ObjectOwnership": ownership}
+        assert outcome(client.create_bucket, Bucket="new", **asked) == expected
+    assert s3.get_bucket_tagging(Bucket="new")["TagSet"] == tags["Tags"]
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        {"s3:authType": "POST"},
+        {"aws:Referer": "https://shop.test/"},
+        {"s3:x-amz-storage-class": "STANDARD_IA"},
+    ],
+)
+def test_a_form_has_the_keys_of_its_fields_and_of_its_request(s3, condition):
+    fields = {"x-amz-storage-class": "STANDARD_IA"}
+    form = s3.generate_presigned_post(BUCKET, "form", dict(fields), [fields])["fields"]
+    for operator, status in (("StringEquals", 403), ("StringNotEquals", 204)):
+        deny(s3, "s3:PutObject", **{operator: condition})
+        data, headers = form | {"file": io.BytesIO(b"x")}, {"Referer": "https://shop.test/"}
+        request = RequestFactory().post(f"/{BUCKET}", data, headers=headers)
+        request.META["wsgi.input"] = io.BytesIO(request.body)
+        assert endpoint(request).status_code == status
+
+
+def test_a_presigned_url_counts_as_an_unsigned_payload(s3):
+    deny(s3, "s3:GetObject", StringEquals={"s3:x-amz-content-sha256": "UNSIGNED-PAYLOAD"})
+    url = urlsplit(s3.generate_presigned_url("get_object", OBJECT))
+    request = RequestFactory().get(f"{url.path}?{url.query}", headers={"Host": url.netloc})
+    assert b"<Code>AccessDenied<" in endpoint(request).content
+    assert outcome(s3.get_object, **OBJECT) == "allowed"
+
+
+def test_the_tls_version_is_the_clients_and_never_a_proxys(s3, settings):
+    settings.RS3GW_TRUSTED_PROXIES = forwarded.networks("proxies", ["127.0.0.1"])
+    put_policy(s3, statement("Allow", "s3:GetObject", NumericGreaterThan={"s3:TlsVersion": "1.2"}))
+
+    def status(**environ):
+        return endpoint(RequestFactory().head(f"/{BUCKET}/a", **environ)).status_code
+
+    assert status(SSL_PROTOCOL="TLSv1.3") == 200
+    assert status(SSL_PROTOCOL="TLSv1.2") == status() == 403
+    assert status(SSL_PROTOCOL="TLSv1.3", HTTP_X_FORWARDED_FOR="192.0.2.1") == 403
+
+
+def test_the_document_of_a_caller_without_any_permission_is_not_read(s3):
+    deny(s3, "s3:PutObjectTagging", StringEquals={"s3:RequestObjectTag/public": "yes"})
+    body = io.BytesIO(b"<Tagging/>")
+    request = RequestFactory().put(f"/{BUCKET}/a?tagging", body.getvalue(), **{"wsgi.input": body})
+    assert endpoint(request).status_code == 403
+    assert body.tell() == 0
