@@ -70,7 +70,9 @@ def test_a_client_is_served_encrypted(start, files, version):
     with Client(start(app).port, tls=trust) as client:
         for _ in range(3):
             assert client.ask(GET).body == b"ok"
-            assert app.environ()["wsgi.url_scheme"] == "https"
+            environ = app.environ()
+            assert environ["wsgi.url_scheme"] == "https"
+            assert environ["SSL_PROTOCOL"] == version.name.replace("_", ".")
         assert client.socket.selected_alpn_protocol() == "http/1.1"
         assert client.socket.version() == version.name.replace("_", ".")
 
