@@ -17,7 +17,7 @@ from django.conf import settings
 from cluster.authority import CERTIFICATE_NAME, KEY_NAME, TRUST_NAME
 from cluster.core import certificate_names
 from cluster.file_reload import Reloading
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, trust
 from rs3gw.common.errors import SettingError
 
 PROTOCOL = "http/1.1"
@@ -67,12 +67,12 @@ def own() -> Reloading[NodeTls]:
 def of_regions() -> Reloading[ssl.SSLContext]:
     """Return the TLS context for requests to other regions.
 
-    It trusts the authorities of this system and those in RS3GW_REGION_CA.
+    It trusts the authorities of every outgoing connection and those in RS3GW_REGION_CA.
     """
     path = settings.RS3GW_REGION_CA
 
     def make() -> ssl.SSLContext:
-        context = ssl.create_default_context()
+        context = trust.context()
         if path:
             _trust(context, Path(path), REGION_SETTING)
         return context

@@ -17,7 +17,7 @@ from django.conf import settings
 from kombu import Queue
 from kombu.transport import TRANSPORT_ALIASES
 
-from rs3gw.common import confirmation
+from rs3gw.common import confirmation, trust
 from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids
 
@@ -103,7 +103,7 @@ def _set_up_django(application: Celery) -> None:
 
 def _configuration() -> dict[str, object]:
     return {
-        "broker_url": settings.CELERY_BROKER_URL,
+        "broker_url": trust.redis_url(settings.CELERY_BROKER_URL),
         "broker_connection_retry_on_startup": True,
         "broker_connection_max_retries": None,
         "broker_connection_timeout": BROKER_TIMEOUT_SECONDS,

@@ -11,6 +11,7 @@ from datetime import timedelta
 from pathlib import Path
 from urllib.parse import quote
 
+from rs3gw.common import trust
 from rs3gw.common.environment import env_file, generated_key, urls
 from rs3gw.common.environment.body_endpoint import body_endpoint
 from rs3gw.common.environment.broker_url import broker_url
@@ -154,6 +155,9 @@ RS3GW_CLUSTER_SECRET = envsecret("RS3GW_CLUSTER_SECRET", bytes_min=32)
 RS3GW_CLUSTER_TLS = envchoice("RS3GW_CLUSTER_TLS", "off", {"off", "optional", "require"})
 RS3GW_CLUSTER_TLS_DIR = envstr("RS3GW_CLUSTER_TLS_DIR", str(RS3GW_DATA_DIR / "tls"))
 RS3GW_REGION_CA = envstr("RS3GW_REGION_CA")
+RS3GW_CA_BUNDLE = envstr("RS3GW_CA_BUNDLE")
+if RS3GW_CA_BUNDLE:
+    trust.check()
 RS3GW_HEARTBEAT_INTERVAL_SECONDS = envduration(
     "RS3GW_HEARTBEAT_INTERVAL", 5, minimum=0.1, maximum=300
 )
@@ -436,6 +440,7 @@ CSRF_TRUSTED_ORIGINS = [
 ]
 if RS3GW_PUBLIC_URL:
     CSRF_TRUSTED_ORIGINS.append(RS3GW_PUBLIC_URL)
+EMAIL_BACKEND = "rs3gw.alerts.mail_backend.EmailBackend"
 ROOT_URLCONF = "rs3gw.urls"
 WSGI_APPLICATION = "rs3gw.wsgi.application"
 TIME_ZONE = "UTC"

@@ -10,7 +10,7 @@ import redis
 from django.conf import settings
 
 from replication.log.core.traffic_classes import Account, Level, Levels, Tickets, Traffic
-from rs3gw.common import clock, identity, shared_state
+from rs3gw.common import clock, identity, shared_state, trust
 from rs3gw.common.environment.broker_url import PIPES
 
 KEEP_SECONDS = 3600
@@ -39,9 +39,10 @@ def store_for(broker_url: str) -> Store | None:
         return RedisStore(redis.Redis(unix_socket_path=path, socket_timeout=ANSWER_SECONDS_MAX))
     if not broker_url.startswith("redis"):
         return None
+    first = trust.redis_url(broker_url.partition(";redis")[0])
     return RedisStore(
         redis.Redis.from_url(
-            broker_url, socket_timeout=ANSWER_SECONDS_MAX, socket_connect_timeout=ANSWER_SECONDS_MAX
+            first, socket_timeout=ANSWER_SECONDS_MAX, socket_connect_timeout=ANSWER_SECONDS_MAX
         )
     )
 

@@ -19,8 +19,8 @@ def allowed(host: str, port: int, *, called: str) -> list[str]:
     """
     try:
         entries = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError) as error:
-        raise PeerUnreachable(f"{host} cannot be resolved: {error}") from None
+    except (OSError, UnicodeError):
+        raise PeerUnreachable(f"{host} cannot be resolved. Check the name.") from None
     addresses = list(dict.fromkeys(str(entry[4][0]) for entry in entries))
     for address in addresses:
         reason = refusal_of(address, settings.RS3GW_LOCAL_TARGETS)

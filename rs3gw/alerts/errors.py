@@ -23,3 +23,7 @@ class ChannelError(Rs3gwError):
     """A channel did not accept a message. The text contains no secret."""
 
     code = "ChannelFailed"
+
+
+class PartlyDelivered(ChannelError):
+    """A mail reached only some of its recipients."""

@@ -5,7 +5,13 @@ The one that an admin saved counts first, then this node's RS3GW_SMTP_URL, then 
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace
-from smtplib import SMTPAuthenticationError, SMTPException
+from smtplib import (
+    SMTPAuthenticationError,
+    SMTPException,
+    SMTPRecipientsRefused,
+    SMTPResponseException,
+    SMTPSenderRefused,
+)
 from typing import Any
 
 from django.conf import settings
@@ -17,8 +23,10 @@ from replication.log import registers
 from replication.log.register_writes import delete_register, put_register
 from replication.regions import addresses
 from rs3gw.alerts.alert_registers import MAIL_SCOPE, PURPOSE
-from rs3gw.alerts.errors import AlertError, ChannelError
+from rs3gw.alerts.errors import AlertError, ChannelError, PartlyDelivered
+from rs3gw.alerts.mail_backend import SomeRecipientsRefused
 from rs3gw.common import confirmation, identity
+from rs3gw.common.connection_errors import printable, reason_of
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.mail_server import MailServer
 from rs3gw.common.errors import Rs3gwError
@@ -127,10 +135,24 @@ def _send(
         ).send()
     except SMTPAuthenticationError:
         raise ChannelError(f"{server.host} refuses the user or the password.") from None
+    except SomeRecipientsRefused as error:
+        raise PartlyDelivered(f"{_refusals(server, error)} The others got the mail.") from None
+    except SMTPRecipientsRefused as error:
+        raise ChannelError(_refusals(server, error)) from None
+    except SMTPSenderRefused as error:
+        answer = _answer(error.smtp_code, error.smtp_error)
+        raise ChannelError(
+            f"{server.host} refuses the sender {server.sender} ({answer})."
+        ) from None
+    except SMTPResponseException as error:
+        answer = _answer(error.smtp_code, error.smtp_error)
+        raise ChannelError(
+            f"{server.host}:{server.port} did not accept the mail. It answered: {answer}."
+        ) from None
     except UnicodeError:
         raise ChannelError("The user and the password for mail must be ASCII text.") from None
     except (SMTPException, OSError) as error:
-        reason = (error.strerror or str(error) or type(error).__name__).rstrip(".")
+        reason = reason_of(error)
         raise ChannelError(
             f"{server.host}:{server.port} did not accept the mail: {reason}. Check the server, "
             "its port and the encryption."
@@ -138,6 +160,15 @@ def _send(
     finally:
         connection.fail_silently = True
         connection.close()
+
+
+def _refusals(server: MailServer, error: SMTPRecipientsRefused) -> str:
+    refused = [f"{address} ({_answer(*answer)})" for address, answer in error.recipients.items()]
+    return f"{server.host} refuses mail for {', '.join(refused)}."
+
+
+def _answer(code: int, text: str | bytes) -> str:
+    return f"{code} {printable(text)}".strip() if code > 0 else "something that is not SMTP"
 
 
 def _allowed(server: MailServer) -> MailServer:

@@ -254,14 +254,17 @@ def channel_states() -> list[ChannelState]:
 
 def _channel_state(channel: AlertChannel, messages: Sequence[AlertMessage]) -> ChannelState:
     waiting = [row for row in messages if row.state == MessageState.WAITING]
-    sent = [row.settled_at for row in messages if row.state == MessageState.SENT]
+    delivered = [row for row in messages if row.state == MessageState.SENT]
+    sent = [row.settled_at for row in delivered]
+    # A sent mail has an error if some of its recipients were refused.
+    refusals = delivered[-1].last_error if delivered else ""
     missing = mail.MISSING if channel.kind == "mail" and not mail.is_set_up() else ""
     return ChannelState(
         channel=channel,
         sent_at=_moment(max(sent)) if sent else None,
         waiting=len(waiting),
         given_up=sum(row.state == MessageState.GIVEN_UP for row in messages),
-        error=next((row.last_error for row in waiting if row.last_error), missing),
+        error=next((row.last_error for row in waiting if row.last_error), missing or refusals),
     )
 
 

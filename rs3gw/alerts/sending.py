@@ -13,6 +13,7 @@ from rs3gw.alerts.core import messages as core
 from rs3gw.alerts.core.decisions import Step
 from rs3gw.alerts.core.messages import KEPT_SECONDS
 from rs3gw.alerts.core.rules import Rule
+from rs3gw.alerts.errors import PartlyDelivered
 from rs3gw.alerts.models import AlertChannel, AlertMessage, ChannelKind, MessageState
 from rs3gw.alerts.selectors import SHOWN_SECONDS
 from rs3gw.common import clock, identity
@@ -76,6 +77,11 @@ def _send(channel: AlertChannel, message: AlertMessage) -> bool:
     message.attempts += 1
     try:
         deliver(channel, message.document, message.message_id)
+    except PartlyDelivered as error:
+        # Another attempt would repeat the mail for the others, and hold back later alerts.
+        message.state, message.last_error = MessageState.SENT, error.message
+        message.settled_at = clock.now()
+        logger.warning("the channel %s missed recipients: %s", channel.name, error.message)
     except Rs3gwError as error:
         message.last_error = error.message
         message.next_attempt_at = clock.now() + core.retry_seconds(message.attempts)
@@ -103,7 +109,11 @@ def test(channel: AlertChannel) -> None:
     now, message_id = clock.now(), secrets.token_hex(core.ID_DIGITS // 2)
     text = f"Test: {identity.load().node_id} reaches this channel"
     document = {"kind": "test", "text": text, **_origin(now), "alert": None}
-    deliver(channel, document, message_id)
+    refusal = None
+    try:
+        deliver(channel, document, message_id)
+    except PartlyDelivered as error:
+        refusal = error
     AlertMessage.objects.create(
         message_id=message_id,
         channel=channel.name,
@@ -112,7 +122,10 @@ def test(channel: AlertChannel) -> None:
         attempts=1,
         created_at=now,
         settled_at=now,
+        last_error=refusal.message if refusal else "",
     )
+    if refusal:
+        raise refusal
 
 
 def _mail_text(document: Mapping[str, Any]) -> str:

@@ -13,7 +13,8 @@ from django.conf import settings
 from replication.regions import addresses
 from rs3gw.alerts.core.messages import signature
 from rs3gw.alerts.errors import ChannelError
-from rs3gw.common import clock, confirmation
+from rs3gw.common import clock, confirmation, trust
+from rs3gw.common.connection_errors import reason_of
 from rs3gw.common.errors import Rs3gwError
 
 CONNECT_SECONDS = 5.0
@@ -45,8 +46,7 @@ def post(url: str, secret: str, body: bytes) -> None:
     except Rs3gwError as error:
         raise ChannelError(error.message) from None
     except (OSError, http.client.HTTPException) as error:
-        reason = str(error) or type(error).__name__
-        raise ChannelError(f"{host} did not accept the message: {reason}") from None
+        raise ChannelError(f"{host} did not accept the message: {reason_of(error)}.") from None
     if 300 <= status < 400:
         raise ChannelError(f"{host} redirects to another address. Enter that one instead.")
     if status >= 300:
@@ -57,10 +57,10 @@ def post(url: str, secret: str, body: bytes) -> None:
 def connect(host: str, port: int, *, is_secure: bool) -> Iterator[http.client.HTTPConnection]:
     """Connect to the address that was checked: the name may resolve to another one by now."""
     confirmation.require_confirmed()
+    context = trust.context() if is_secure else None
     sock = connect_to_any(addresses.allowed(host, port, called=host), port)
     connection = http.client.HTTPConnection(host, port)
-    if is_secure:
-        context = ssl.create_default_context()
+    if context:
         sock = context.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)
         connection = http.client.HTTPSConnection(host, port, context=context)
     # The socket timeout limits each read; the timer stops a server that answers byte by byte.

@@ -15,7 +15,8 @@ from urllib.parse import unquote, urlsplit
 
 from replication.regions import addresses
 from rs3gw.alerts import webhook
-from rs3gw.common import clock, confirmation
+from rs3gw.common import clock, confirmation, trust
+from rs3gw.common.connection_errors import sentence_of
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications.core.messages import Message
@@ -87,8 +88,7 @@ def _as_target_failure() -> Iterator[None]:
     except Exception as error:  # noqa: BLE001  (each library has errors of its own)
         if isinstance(error, TimeoutError) or clock.monotonic() > ends_at:
             raise TargetFailed("The target did not answer in time.") from None
-        text = "".join(filter(str.isprintable, str(error)[:500]))
-        raise TargetFailed(text or type(error).__name__) from None
+        raise TargetFailed(sentence_of(error)) from None
 
 
 def _webhook(to: _Endpoint, stack: ExitStack) -> Send:
@@ -124,14 +124,21 @@ def _nats(to: _Endpoint, stack: ExitStack) -> Send:
     from nats.aio.client import Client
     from nats.js.errors import NoStreamResponseError
 
-    runner, client = stack.enter_context(asyncio.Runner()), Client()
+    class TrustingClient(Client):
+        """Has the context for a server that asks for TLS; the option `tls` would demand TLS."""
+
+        @property
+        def ssl_context(self) -> ssl.SSLContext:
+            return trust.context()
+
+    runner, client = stack.enter_context(asyncio.Runner()), TrustingClient()
 
     def run(step: Any) -> None:
         runner.run(asyncio.wait_for(step, TIMEOUT_SECONDS))
 
     async def stop_connecting(error: Exception) -> None:
         if not client.is_connected:
-            raise TargetFailed(str(error) or "The target did not answer in time.")
+            raise TargetFailed(sentence_of(error))
 
     def send(message: Message) -> None:
         headers = {"Nats-Msg-Id": message.message_id}
@@ -157,7 +164,7 @@ def _amqp(to: _Endpoint, stack: ExitStack) -> Send:
         to.user,
         to.secret,
         virtual_host=unquote(to.url.path[1:]) or "/",
-        ssl=to.has_tls and {"server_hostname": to.host, "cert_reqs": ssl.CERT_REQUIRED},
+        ssl=to.has_tls and trust.amqp_options(to.host),
         confirm_publish=True,
     )
     # Not every wait of the library has a time limit, so a timer ends the connection.
@@ -192,13 +199,12 @@ def _redis(to: _Endpoint, stack: ExitStack) -> Send:
     import redis
 
     client = redis.Redis.from_url(
-        f"{to.url.scheme}://{to.checked_address()}{to.url.path}",
+        trust.redis_url(f"{to.url.scheme}://{to.checked_address()}{to.url.path}"),
         username=to.user or None,
         password=to.secret or None,
         socket_timeout=TIMEOUT_SECONDS,
         socket_connect_timeout=TIMEOUT_SECONDS,
         protocol=2,
-        **({"ssl_check_hostname": True} if to.has_tls else {}),
     )
     stack.callback(client.close)
     return lambda one: client.xadd(

@@ -9,7 +9,8 @@ from urllib.error import HTTPError, URLError
 from urllib.parse import urlencode, urlsplit
 from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
 
-from rs3gw.common import clock
+from rs3gw.common import clock, trust
+from rs3gw.common.connection_errors import reason_of
 from rs3gw.common.errors import Rs3gwError
 
 ANSWER_BYTES_MAX = 2**28
@@ -89,8 +90,7 @@ class Client:
                 "Use --timeout to wait longer."
             ) from None
         except (URLError, HTTPException, OSError) as error:
-            reason = getattr(error, "reason", error)
-            raise RemoteError(f"{self.url} cannot be reached: {reason}") from None
+            raise RemoteError(f"{self.url} cannot be reached: {reason_of(error)}.") from None
         if not text or (allows_bytes and not is_json):
             return text or None
         try:
@@ -113,8 +113,10 @@ class Client:
 
 
 def _trust(ca_file: str) -> ssl.SSLContext:
+    if not ca_file:
+        return trust.context()
     try:
-        return ssl.create_default_context(cafile=ca_file or None)
+        return trust.add_to(ssl.create_default_context(cafile=ca_file))
     except OSError as error:
         raise RemoteError(f"The CA file {ca_file} cannot be used: {error}") from None
 

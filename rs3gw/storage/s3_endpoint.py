@@ -22,7 +22,8 @@ from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError, HTTPClientError
 from django.db import OperationalError
 
-from rs3gw.common import clock, confirmation
+from rs3gw.common import clock, confirmation, trust
+from rs3gw.common.connection_errors import reason_of
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage import capabilities
 from rs3gw.storage.core.capabilities import Capabilities
@@ -358,7 +359,7 @@ class S3Endpoint:
         except ClientError as error:
             raise self._failure(str(error), is_refused=300 <= _status(error) < 500) from None
         except (BotoCoreError, HTTPClientError, OSError) as error:
-            raise self._failure(str(error)) from None
+            raise self._failure(reason_of(error)) from None
 
     def _failure(self, reason: str, *, is_refused: bool = False) -> BodyStoreDown:
         """Return the error for clients; operators read the reason in the log."""
@@ -391,6 +392,7 @@ def _client(config: BodyEndpoint) -> Any:
             response_checksum_validation="when_required",
         ),
     )
+    trust.add_to_boto3(client)
     client.meta.events.register("before-call.s3", _require_confirmed)
     return client
 

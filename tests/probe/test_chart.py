@@ -75,6 +75,21 @@ def test_helm_accepts_the_chart_and_its_pods_only_set_what_nodes_know(values):
     assert node["securityContext"]["readOnlyRootFilesystem"]
 
 
+def test_a_private_authority_is_mounted_and_a_new_one_restarts_the_nodes():
+    def annotations(objects):
+        return objects["StatefulSet", "store-rs3gw"]["spec"]["template"]["metadata"]["annotations"]
+
+    pem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
+    objects = render({"caBundle": pem, "settings": {"SSL_CERT_FILE": "/etc/ssl/all.pem"}})
+    pod = pod_of(objects)
+    [node] = pod["containers"]
+    [path] = [Path(v["value"]) for v in node["env"] if v["name"] == "RS3GW_CA_BUNDLE"]
+    [mount] = [m for m in node["volumeMounts"] if m["mountPath"] == str(path.parent)]
+    [volume] = [v for v in pod["volumes"] if v["name"] == mount["name"]]
+    assert objects["ConfigMap", volume["configMap"]["name"]]["data"] == {path.name: pem}
+    assert annotations(objects) != annotations(render({"caBundle": pem * 2}))
+
+
 def test_settings_reach_the_nodes_as_they_are_written():
     [node] = pod_of(render(EXAMPLES["all"]))["containers"]
     found = {variable["name"]: variable.get("value") for variable in node["env"]}

@@ -24,6 +24,10 @@ settings:
 # admin-password, cluster-secret (32 or more random bytes), metrics-token.
 existingSecret: ""
 
+# Private certificate authorities, in PEM form, that all outgoing connections trust in addition to the public ones:
+# --set-file caBundle=ca.crt
+caBundle: ""
+
 # A volume for each node.
 storage:
   size: 100Gi

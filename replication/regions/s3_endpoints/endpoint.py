@@ -31,7 +31,7 @@ from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused
 from replication.regions import addresses
 from replication.regions.s3_endpoints.errors import ignoring, is_absent, translated
-from rs3gw.common import confirmation
+from rs3gw.common import confirmation, trust
 from rs3gw.common.allowed_addresses import refusal_of
 from rs3gw.common.database import wait_for_sync
 
@@ -197,6 +197,7 @@ def _client(access: Access) -> Any:
             proxies={},
         ),
     )
+    trust.add_to_boto3(client)
     _use_paced_connections(client)
     _limit_responses(client)
     host = urlsplit(access.endpoint).hostname or ""

@@ -22,7 +22,8 @@ from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.lanes import UNFINISHED_CODE
 from replication.log.errors import DestinationRefused, EventRefused, KeyClaimed, NotStored
 from replication.log.throttling import Halted
-from rs3gw.common.errors import SealError
+from rs3gw.common.connection_errors import reason_of
+from rs3gw.common.errors import SealError, SettingError
 from rs3gw.storage.errors import BodyBroken, BodyMissing, BodySealed, EntryDamaged
 
 logger = logging.getLogger(__name__)
@@ -142,7 +143,7 @@ def translated(address: str) -> Iterator[None]:
     except ClientError as error:
         raise classify(error, address) from None
     except SSLError as error:
-        reason = f"{address} cannot be trusted: {error}"
+        reason = f"{address} cannot be trusted: {reason_of(error)}."
         raise DestinationRefused(reason, Outcome.UNTRUSTED) from None
     except ParamValidationError as error:
         raise EventRefused(str(error), Cause.NO_REQUEST) from None
@@ -150,9 +151,11 @@ def translated(address: str) -> Iterator[None]:
         cause = getattr(error, "kwargs", {}).get("error")
         if isinstance(cause, Halted | DestinationRefused):
             raise cause from None
-        raise PeerUnreachable(f"{address} does not answer: {error}") from None
+        raise PeerUnreachable(f"{address} does not answer: {reason_of(error)}.") from None
+    except SettingError as error:
+        raise PeerUnreachable(error.message) from None
     except BotoCoreError as error:
-        raise DestinationRefused(f"{address}: {error}", Outcome.FAILED) from None
+        raise DestinationRefused(f"{address}: {reason_of(error)}.", Outcome.FAILED) from None
 
 
 # A retry may succeed after these errors.

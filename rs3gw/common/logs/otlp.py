@@ -1,5 +1,7 @@
 """Sends spans to a collector by OTLP; the variables of OpenTelemetry's SDK configure it."""
 
+import os
+import re
 import secrets
 import threading
 
@@ -11,8 +13,9 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor
 from opentelemetry.sdk.trace.id_generator import IdGenerator
 
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, trust
 from rs3gw.common.logs.spans import Work
+from rs3gw.common.trusting_session import trusting
 
 # A large batch links to only some of its requests.
 LINKS_MAX = 32
@@ -50,7 +53,7 @@ class OtlpExporter:
         # OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES take the place of ours.
         resource = Resource.create(node).merge(OTELResourceDetector().detect())
         self.provider = TracerProvider(id_generator=self._ids, resource=resource)
-        self.provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter()))
+        self.provider.add_span_processor(BatchSpanProcessor(_span_exporter()))
         self._tracer = self.provider.get_tracer("rs3gw")
 
     def export(self, work: Work) -> None:
@@ -69,6 +72,13 @@ class OtlpExporter:
         if work.has_failed:
             span.set_status(trace.StatusCode.ERROR)
         span.end(end_ns)
+
+
+def _span_exporter() -> OTLPSpanExporter:
+    # A credential provider brings its own session.
+    has_provider = any(re.fullmatch(r"OTEL_\w+_CREDENTIAL_PROVIDER", name) for name in os.environ)
+    is_changed = trust.has_additions() and not has_provider
+    return OTLPSpanExporter(session=trusting() if is_changed else None)
 
 
 def _context(trace_id: str, span_id: str) -> trace.SpanContext:

@@ -10,13 +10,13 @@ from typing import Any
 from urllib.parse import urlsplit
 
 import jwt
-import requests
 from django.conf import settings
 from urllib3.exceptions import HTTPError
 
 from cluster.errors import PeerError
 from replication.regions import addresses
 from rs3gw.common import clock
+from rs3gw.common.trusting_session import trusting
 from rs3gw.s3.sts.core.claims import texts
 from rs3gw.s3.sts.core.protocol import StsError
 
@@ -107,9 +107,12 @@ class _Provider:
             addresses.allowed(target.hostname or "", 0, called=url)
         headers = {"Authorization": f"Bearer {bearer}"} if bearer else {}
         deadline, body = clock.monotonic() + TIMEOUT_SECONDS, b""
-        with requests.get(  # noqa: TID251  (the provider is no node)
-            url, headers=headers, timeout=TIMEOUT_SECONDS, allow_redirects=False, stream=True
-        ) as answer:
+        with (
+            trusting() as session,
+            session.get(
+                url, headers=headers, timeout=TIMEOUT_SECONDS, allow_redirects=False, stream=True
+            ) as answer,
+        ):
             if bearer and 400 <= answer.status_code < 500:
                 raise _invalid("the provider refuses WebIdentityAccessToken")
             if answer.status_code != 200:

@@ -48,6 +48,8 @@ CLIENT_LIBRARY = re.compile(
 # Guarded by their caller, only for logins, or not part of a running node.
 HARMLESS_CLIENTS = (
     *("cluster/connections.py", "rs3gw/people/login.py", "rs3gw/s3/sts/provider.py"),
+    *("rs3gw/alerts/mail_backend.py", "rs3gw/common/connection_errors.py"),
+    "rs3gw/common/trusting_session.py",
     *("rs3gw/remote/", "rs3gw/server/devcluster/"),
 )
 

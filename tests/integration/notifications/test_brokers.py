@@ -69,7 +69,7 @@ def test_nats(attempt, tls, request, monkeypatch, scheme):
         async with await nats.connect(f"{scheme}://app:right@127.0.0.1:{server.port}") as client:
             return await question(client.jetstream())
 
-    assert "Connect call failed" in attempt(endpoint=f"{scheme}://127.0.0.1:9")
+    assert "refused" in attempt(endpoint=f"{scheme}://127.0.0.1:9")
     error = attempt(endpoint=f"{scheme}://app@127.0.0.1:{server.port}", secret="wrong")
     assert ("certificate" if files else "Authorization") in error
     monkeypatch.setenv("SSL_CERT_FILE", str(tls.ca))

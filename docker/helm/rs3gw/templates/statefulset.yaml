@@ -16,7 +16,10 @@ spec:
   template:
     metadata:
       labels: {{- include "rs3gw.labels" . | nindent 8 }}
-      {{- with .Values.podAnnotations }}
+      {{- $annotations := deepCopy (.Values.podAnnotations | default dict) }}
+      {{- /* Nodes read the authorities when they start, so other authorities restart them. */}}
+      {{- with .Values.caBundle }}{{ $_ := set $annotations "checksum/ca-bundle" (sha256sum .) }}{{ end }}
+      {{- with $annotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
@@ -57,6 +60,7 @@ spec:
                 "RS3GW_INIT_BUCKETS" (join "," .Values.buckets)
                 "RS3GW_DRAIN_SECONDS" "10s"
                 "RS3GW_LOG_FORMAT" "json" }}
+            {{- if .Values.caBundle }}{{ $_ := set $settings "RS3GW_CA_BUNDLE" "/etc/rs3gw-ca/ca.crt" }}{{ end }}
             {{- range $key, $value := merge (deepCopy .Values.settings) $settings }}
             {{- /* Helm reads whole numbers as floats, and writes large ones as 1e+07. */}}
             {{- if and (kindIs "float64" $value) (eq $value (floor $value)) }}{{ $value = int64 $value }}{{ end }}
@@ -90,7 +94,14 @@ spec:
             - { name: data, mountPath: /var/lib/rs3gw }
             - { name: tmp, mountPath: /tmp }
             - { name: secrets, mountPath: /run/secrets/rs3gw, readOnly: true }
+            {{- if .Values.caBundle }}
+            - { name: ca, mountPath: /etc/rs3gw-ca, readOnly: true }
+            {{- end }}
       volumes:
+        {{- if .Values.caBundle }}
+        - name: ca
+          configMap: { name: {{ $name }}-ca }
+        {{- end }}
         - name: tmp
           emptyDir: {}
         - name: secrets

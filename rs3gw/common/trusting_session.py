@@ -1,0 +1,26 @@
+"""Sessions of `requests` that also trust the authorities of `trust`."""
+
+import ssl
+from typing import Any
+
+import requests
+from requests.adapters import HTTPAdapter
+
+from rs3gw.common import trust
+
+
+class _Adapter(HTTPAdapter):
+    def cert_verify(self, conn: Any, url: str, verify: Any, cert: Any) -> None:
+        """Give a pool our context; `requests` adds its own authorities to it."""
+        super().cert_verify(conn, url, verify, cert)  # type: ignore[no-untyped-call]
+        if not hasattr(conn, "rs3gw_context"):
+            conn.rs3gw_context = trust.add_to(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+            conn.conn_kw["ssl_context"] = conn.rs3gw_context
+
+
+def trusting(session: requests.Session | None = None) -> requests.Session:
+    """Return the session, or a new one, with the operator's authorities added."""
+    session = session or requests.Session()
+    if trust.has_additions():
+        session.mount("https://", _Adapter())
+    return session
