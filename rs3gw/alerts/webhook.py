@@ -42,7 +42,8 @@ def post(url: str, secret: str, body: bytes) -> None:
     try:
         with connect(host, port, is_secure=is_secure) as connection:
             connection.request("POST", target, body, headers)
-            status = connection.getresponse().status
+            with connection.getresponse() as answer:
+                status = answer.status
     except Rs3gwError as error:
         raise ChannelError(error.message) from None
     except (OSError, http.client.HTTPException) as error:

@@ -2,6 +2,7 @@
 
 import errno
 import os
+import re
 import socket
 import ssl
 from collections.abc import Iterator
@@ -37,7 +38,8 @@ def reason_of(error: BaseException) -> str:
     is_tuple = len(error.args) > 1 and str(error) == str(error.args)
     is_bytes = any(isinstance(one, bytes) for one in words)
     text = " ".join(map(printable, words)) if is_tuple or is_bytes else printable(str(error))
-    return text or "the server gave an unexpected answer"
+    # Some libraries quote a server's bytes as Python writes them.
+    return re.sub(r"\bb(['\"])(.*?)\1", r"“\2”", text) or "the server gave an unexpected answer"
 
 
 def sentence_of(error: BaseException) -> str:
@@ -85,6 +87,6 @@ def _known_reason(error: BaseException) -> str:
     if isinstance(error, ssl.SSLError):
         detail = (getattr(error, "reason", "") or "no reason given").lower().replace("_", " ")
         return f"TLS failed ({detail}). Check that this port uses TLS"
-    if isinstance(error, OSError) and error.errno in errno.errorcode:
+    if isinstance(error, OSError) and error.errno and error.errno in errno.errorcode:
         return os.strerror(error.errno).lower()
     return ""

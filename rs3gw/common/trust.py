@@ -73,7 +73,8 @@ def amqp_options(host: str) -> dict[str, Any]:
         )
         text = b"\n".join(found).decode()
         arguments |= {"cafile": system.cafile, "capath": system.capath, "cadata": text}
-    return {"server_hostname": host, "context": arguments}
+    # The library shakes hands itself, once it has set a time limit.
+    return {"server_hostname": host, "context": arguments, "do_handshake_on_connect": False}
 
 
 def redis_url(url: str) -> str:

@@ -50,9 +50,9 @@ class Client:
         self.url = url.rstrip("/")
         self._token = token
         self._timeout_seconds = timeout_seconds
-        self._opener = build_opener(_NoRedirects)
-        if parts.scheme == "https":
-            self._opener.add_handler(HTTPSHandler(context=_trust(ca_file)))
+        # A handler that is added later would come after the default one, and never be asked.
+        secure = [HTTPSHandler(context=_trust(ca_file))] if parts.scheme == "https" else []
+        self._opener = build_opener(_NoRedirects, *secure)
 
     def ask(
         self,

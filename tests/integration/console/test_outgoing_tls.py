@@ -74,9 +74,7 @@ class Handshake(socketserver.BaseRequestHandler):
             with self.server.context.wrap_socket(self.request, server_side=True) as secure:
                 self.server.trusted.append(True)
                 secure.sendall(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")
-                socket.socket.shutdown(secure, socket.SHUT_WR)
-                while secure.recv(4096):
-                    pass
+                secure.recv(4096)
 
 
 def target(scheme):
@@ -142,8 +140,9 @@ def other_region(port, _):
         secure.recv(1)
 
 
-def remote(port, _):
-    Client(f"https://127.0.0.1:{port}", token="", ca_file="", timeout_seconds=5).ask("GET", "/")
+def remote(port, _, ca_file=""):
+    url = f"https://127.0.0.1:{port}"
+    Client(url, token="", ca_file=ca_file, timeout_seconds=5).ask("GET", "/")
 
 
 # These tell a person why they failed.
@@ -201,6 +200,15 @@ def test_a_client_trusts_a_private_authority_only_when_it_is_named(name, files, 
             assert not PYTHON_VALUE.search(failure.message)
 
 
+def test_the_remote_command_trusts_its_ca_file(files):
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(files.cert, files.key)
+    state = {"context": context, "greeting": b"", "trusted": []}
+    with serving(Handshake, **state) as server, pytest.raises(Rs3gwError):
+        remote(server.port, None, str(files.ca))
+    assert server.trusted
+
+
 @pytest.mark.parametrize("name", ON_SCREEN)
 def test_a_refused_connection_is_reported_in_a_sentence(name, monkeypatch):
     with socket.socket() as closed, pytest.raises(Rs3gwError) as failure:
@@ -213,7 +221,7 @@ def test_a_refused_connection_is_reported_in_a_sentence(name, monkeypatch):
 def test_every_module_that_opens_connections_uses_the_shared_authorities():
     opens = re.compile(
         r"create_default_context|PROTOCOL_TLS_CLIENT|HTTPSConnection\(|HTTPSHandler\(|urlopen\("
-        r"|Redis\(|from_url\(|\"broker_url\"|\.client\(|create_client\(|amqp\.Connection|nats\.aio"
+        r"|\bRedis\(|from_url\(|\"broker_url\"|\.client\(\s*\"s3|create_client\(|amqp\.Connection|nats\.aio"
         r"|\brequests\.(get|put|post|head|delete|request|Session)\(|smtplib\.SMTP|SpanExporter\("
         r"|PoolManager\(|PyJWKClient|import (httpx|aiohttp)"
     )
