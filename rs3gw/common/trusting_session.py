@@ -13,9 +13,9 @@ class _Adapter(HTTPAdapter):
     def cert_verify(self, conn: Any, url: str, verify: Any, cert: Any) -> None:
         """Give a pool our context; `requests` adds its own authorities to it."""
         super().cert_verify(conn, url, verify, cert)  # type: ignore[no-untyped-call]
-        if not hasattr(conn, "rs3gw_context"):
-            conn.rs3gw_context = trust.add_to(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
-            conn.conn_kw["ssl_context"] = conn.rs3gw_context
+        if not hasattr(conn, "trusting_context"):
+            conn.trusting_context = trust.add_to(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+            conn.conn_kw["ssl_context"] = conn.trusting_context
 
 
 def trusting(session: requests.Session | None = None) -> requests.Session:
