@@ -2,7 +2,7 @@
 
 A process asks the database at most once a second what is held, and adds what it accepts meanwhile.
 So writes that overlap or arrive within the same second may exceed a quota together. Copies from
-other nodes are never refused.
+other nodes are never refused. Parts of unfinished uploads count on the node that has them.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -10,13 +10,14 @@ from dataclasses import dataclass
 from typing import Literal
 
 from rs3gw.common import clock
+from rs3gw.common.units import format_bytes
 from rs3gw.s3.accounts import cache
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.models import S3User
 from rs3gw.s3.request import S3Request
-from rs3gw.storage import selectors, usage
+from rs3gw.storage import selectors, uploads, usage
 from rs3gw.storage.core.quotas import Amount, Quota, parse_quota
-from rs3gw.storage.models import Bucket
+from rs3gw.storage.models import Bucket, MultipartUpload
 from rs3gw.storage.quota_usage import QuotaUsage
 
 FRESH_SECONDS = 1.0
@@ -44,40 +45,88 @@ def check_request(request: S3Request, key: str = "") -> None:
     Raises:
         S3Error: QuotaExceeded.
     """
-    owner = cache.user(request.bucket.owner)
-    if not request.bucket.quota and not (owner and owner.quota):
-        return
+    if _has_quota(request.bucket):
+        check(request.bucket, key or request.target.key, declared_bytes(request))
+
+
+def declared_bytes(request: S3Request) -> int:
+    """Return the length of a request's content; 0 if its headers do not tell."""
     is_framed = request.declared_sha256.startswith("STREAMING-")
     size = request.headers.get(
         "x-amz-decoded-content-length" if is_framed else "content-length", ""
     )
-    size_bytes = int(size) if size.isdecimal() and len(size) < 19 else 0
-    check(
-        request.bucket, key or request.target.key, size_bytes, is_part="uploadId" in request.query
-    )
+    return int(size) if size.isdecimal() and len(size) < 19 else 0
 
 
-def check(
-    bucket: Bucket, key: str, size_bytes: int, *, objects: int = 1, is_part: bool = False
-) -> None:
-    """Refuse new objects that do not fit. A part of an upload must fit, but does not count yet.
+def check(bucket: Bucket, key: str, size_bytes: int, *, objects: int = 1) -> None:
+    """Refuse new objects that do not fit.
 
     Raises:
         S3Error: QuotaExceeded.
     """
+    for held, added in _admit(bucket, key, Amount(objects, size_bytes)):
+        held.amount += added
+
+
+def check_new_upload(bucket: Bucket, key: str) -> None:
+    """Refuse an upload if not even an empty object would fit; see `check`."""
+    _admit(bucket, key, Amount(1, 0))
+
+
+def check_part(bucket: Bucket, upload: MultipartUpload, number: int, size_bytes: int) -> None:
+    """Refuse a part that does not fit; see `check`. It replaces the part with its number."""
+    if _has_quota(bucket):
+        growth = size_bytes - uploads.bytes_of_parts(upload=upload, number=number)
+        for held, _ in _admit(bucket, upload.key, Amount(1, growth)):
+            # The object that the upload will replace is still there, and the new one is not.
+            held.amount += Amount(0, growth)
+
+
+def check_completion(bucket: Bucket, upload: MultipartUpload, size_bytes: int) -> None:
+    """Refuse an object that does not fit in place of its upload's parts; see `check`."""
+    if _has_quota(bucket):
+        # The figures must include every part that is subtracted here.
+        forget_bucket(bucket)
+        check(bucket, upload.key, size_bytes - uploads.bytes_of_parts(upload=upload))
+
+
+def forget_bucket(bucket: Bucket) -> None:
+    """Have the next write ask the database what a bucket and its account hold."""
+    for kind, name, _, _ in _quotas_of(bucket):
+        _held.pop(_title(kind, name), None)
+
+
+def _has_quota(bucket: Bucket) -> bool:
+    owner = cache.user(bucket.owner)
+    return bool(bucket.quota or (owner and owner.quota))
+
+
+def _title(kind: str, name: str) -> str:
+    return f"The {kind} {name}"
+
+
+def _admit(bucket: Bucket, key: str, amount: Amount) -> list[tuple[_Held, Amount]]:
+    """Return what each quota holds and what a write adds to it, or raise QuotaExceeded."""
     accepted = []
     for kind, name, quota, buckets in _quotas_of(bucket):
-        added, whose = Amount(objects, size_bytes), f"The {kind} {name}"
+        added, whose = amount, _title(kind, name)
         held = _ask(whose, buckets, is_exact=False)
         if quota.problem(held.amount, added):
             held = _ask(whose, buckets, is_exact=True)
             added -= _replaced(bucket, key)
             if problem := quota.problem(held.amount, added):
-                advice = "Delete objects, or ask an administrator for a larger quota."
-                raise S3Error("QuotaExceeded", f"{whose} {problem}. {advice}")
+                raise S3Error("QuotaExceeded", f"{whose} {problem}. {_advice(buckets())}")
         accepted.append((held, added))
-    for held, added in () if is_part else accepted:
-        held.amount += added
+    return accepted
+
+
+def _advice(buckets: Sequence[int]) -> str:
+    if size_bytes := uploads.bytes_of_parts(upload__bucket__in=buckets):
+        return (
+            f"Unfinished multipart uploads take {format_bytes(size_bytes)}. Abort uploads, delete "
+            "objects, or ask an administrator for a larger quota."
+        )
+    return "Delete objects, or ask an administrator for a larger quota."
 
 
 def usage_of(bucket: Bucket) -> list[QuotaUsage]:

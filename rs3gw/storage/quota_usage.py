@@ -1,5 +1,6 @@
 """How much of their quotas buckets and accounts use, for metrics and alerts."""
 
+from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Literal
@@ -7,7 +8,7 @@ from typing import Literal
 from django.db.models import Sum
 
 from rs3gw.storage.core.quotas import Amount, Quota, parse_quota
-from rs3gw.storage.models import BucketUsage
+from rs3gw.storage.models import BucketUsage, UploadPart
 from rs3gw.storage.selectors import SERVED_STATES
 
 # The package that knows accounts adds a function that returns their quotas.
@@ -33,22 +34,40 @@ class QuotaUsage:
 
 
 def all_quotas() -> list[QuotaUsage]:
-    """Return all buckets and accounts that have a quota."""
+    """Return all buckets and accounts that have a quota, with the parts that are on this node."""
     served = BucketUsage.objects.filter(bucket__state__in=SERVED_STATES)
+    limited = list(served.exclude(bucket__quota="").select_related("bucket"))
+    accounts = [pair for read in account_quotas for pair in read().items()]
+    if not limited and not accounts:
+        return []
+    in_bucket, of_account = _bytes_of_parts()
     usages = [
         QuotaUsage(
             kind="bucket",
             name=usage.bucket.name,
             quota=parse_quota(usage.bucket.quota),
-            held=Amount(usage.object_count, usage.size_bytes),
+            held=Amount(usage.object_count, usage.size_bytes + in_bucket[usage.bucket_id]),
         )
-        for usage in served.exclude(bucket__quota="").select_related("bucket")
+        for usage in limited
     ]
-    for name, text in [pair for read in account_quotas for pair in read().items()]:
+    for name, text in accounts:
         held = served.filter(bucket__owner=name).aggregate(
             objects=Sum("object_count", default=0), size_bytes=Sum("size_bytes", default=0)
         )
+        held["size_bytes"] += of_account[name]
         usages.append(
             QuotaUsage(kind="account", name=name, quota=parse_quota(text), held=Amount(**held))
         )
     return usages
+
+
+def _bytes_of_parts() -> tuple[Counter[int], Counter[str]]:
+    """Return the size of unfinished uploads by the id of their bucket, and by its owner."""
+    in_bucket: Counter[int] = Counter()
+    of_account: Counter[str] = Counter()
+    parts = UploadPart.objects.filter(upload__bucket__state__in=SERVED_STATES).order_by()
+    groups = parts.values_list("upload__bucket", "upload__bucket__owner")
+    for bucket_id, owner, size_bytes in groups.annotate(size=Sum("size_bytes")):
+        in_bucket[bucket_id] += size_bytes
+        of_account[owner] += size_bytes
+    return in_bucket, of_account

@@ -7,7 +7,7 @@ from typing import Any
 
 from django.conf import settings
 from django.db import IntegrityError
-from django.db.models import Q
+from django.db.models import Q, Sum
 
 from rs3gw.common import clock, identity, ids
 from rs3gw.storage import commit, rows
@@ -126,6 +126,12 @@ def put_part(*, upload: MultipartUpload, number: int, body: StagedBody) -> Uploa
         return part
 
     return commit.run(change)
+
+
+def bytes_of_parts(**only: object) -> int:
+    """Return the size of this node's parts that match a filter, such as `upload=upload`."""
+    parts = UploadPart.objects.filter(**only)
+    return int(parts.aggregate(size=Sum("size_bytes", default=0))["size"])
 
 
 def choose_parts(

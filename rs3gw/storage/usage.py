@@ -7,7 +7,8 @@ Every change of a bucket adds a row to the index, so a bucket without a new row 
 before `RECOUNT_AFTER`. A row gets its id before its commit, so a count only relies on having seen
 the ids up to the newest one of the previous run.
 
-Quotas need what buckets hold now: `current_usage` adds the rows that are newer than the count.
+Quotas need what buckets hold now: `current_usage` adds the rows that are newer than the count, and
+the parts of unfinished uploads that are on this node.
 """
 
 from collections.abc import Sequence
@@ -17,7 +18,7 @@ from datetime import timedelta
 from django.db.models import Count, F, Min, Q, Sum
 
 from rs3gw.common import clock, database
-from rs3gw.storage import commit
+from rs3gw.storage import commit, uploads
 from rs3gw.storage.core.listing import successor
 from rs3gw.storage.core.quotas import Amount
 from rs3gw.storage.models import Bucket, BucketUsage, ObjectVersion
@@ -144,7 +145,7 @@ def _finish(usage: BucketUsage) -> None:
 
 
 def current_usage(buckets: Sequence[int], *, is_exact: bool = False) -> Amount:
-    """Return what buckets hold together, with the writes since they were counted.
+    """Return what buckets hold together, with later writes than the count and this node's parts.
 
     Objects that were replaced or deleted since then still count, unless `is_exact`: then buckets of
     up to `STEP_ROWS` versions are counted again.
@@ -152,7 +153,7 @@ def current_usage(buckets: Sequence[int], *, is_exact: bool = False) -> Amount:
     if is_exact:
         _recount(buckets)
     counted = {usage.bucket_id: usage for usage in BucketUsage.objects.filter(bucket__in=buckets)}
-    total = Amount()
+    total = Amount(0, uploads.bytes_of_parts(upload__bucket__in=buckets))
     for bucket_id in buckets:
         usage = counted.get(bucket_id)
         if usage is None or not usage.counted_to_id:

@@ -46,7 +46,7 @@ def create(request: S3Request) -> HttpResponse:
         raise WritesHeld(bucket.writes_held_for)
     algorithm, kind = part_checksums.requested(request.headers)
     sealing = encryption.begin(request.headers, bucket)
-    quotas.check(bucket, request.target.key, 0, is_part=True)
+    quotas.check_new_upload(bucket, request.target.key)
     # MinIO's clients send the condition of an upload only here, not with its completion.
     conditions = {name: request.headers[name] for name in WRITE_CONDITIONS & request.headers.keys()}
     if condition := write_condition(conditions):
@@ -94,7 +94,7 @@ def _part_number(request: S3Request) -> int:
 def put_part(request: S3Request) -> HttpResponse:
     part_number = _part_number(request)
     upload = _upload_of(request)
-    quotas.check_request(request)
+    quotas.check_part(request.bucket, upload, part_number, quotas.declared_bytes(request))
     algorithm = upload.checksum_algorithm
     part_checksums.check_declared(request.headers, algorithm)
     sealed = upload.headers.get("encryption", {})
@@ -117,6 +117,7 @@ def copy_part(request: S3Request) -> HttpResponse:
     start, length = 0, source.size_bytes
     if header is not None:
         start, length = parse_part_range(header, source.size_bytes)
+    quotas.check_part(request.bucket, upload, part_number, length)
     algorithms = [upload.checksum_algorithm] if upload.checksum_algorithm else []
     source_key = encryption.data_key(
         source.headers.encryption, request.headers, encryption.COPY_SOURCE_CUSTOMER
@@ -168,7 +169,7 @@ def _complete(
 ) -> Mapping[str, Any]:
     def checksums(parts: tuple[PartInfo, ...]) -> tuple[Mapping[str, str], str]:
         part_checksums.check_size(request.headers, parts)
-        quotas.check(request.bucket, request.target.key, sum(part.size_bytes for part in parts))
+        quotas.check_completion(request.bucket, upload, sum(part.size_bytes for part in parts))
         part_checksums.check_parts(upload.checksum_algorithm, parts, [p.checksums for p in named])
         return part_checksums.of_whole(
             upload.checksum_algorithm, upload.checksum_type, parts, request.headers
@@ -210,6 +211,7 @@ def _completed_xml(request: S3Request, result: Mapping[str, Any]) -> bytes:
 
 def abort(request: S3Request) -> HttpResponse:
     multipart_uploads.abort_upload(upload=_upload_of(request))
+    quotas.forget_bucket(request.bucket)
     return Answer(status=204)
 
 

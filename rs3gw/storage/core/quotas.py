@@ -39,10 +39,13 @@ class Quota:
     def problem(self, used: Amount, added: Amount) -> str:
         """Return why `added` would exceed the quota; "" if it fits."""
         if self.size_bytes and used.size_bytes + added.size_bytes > self.size_bytes:
-            return (
+            state = (
                 f"may hold {format_bytes(self.size_bytes)} and holds "
-                f"{format_bytes(used.size_bytes)}; {format_bytes(added.size_bytes)} more do not fit"
+                f"{format_bytes(used.size_bytes)}"
             )
+            if added.size_bytes <= 0:
+                return state
+            return f"{state}; {format_bytes(added.size_bytes)} more do not fit"
         if self.objects and used.objects + added.objects > self.objects:
             return f"may hold {self.objects} objects and holds {used.objects}"
         return ""

@@ -12,7 +12,7 @@ from replication.log import link_history
 from rs3gw.alerts import measuring
 from rs3gw.s3 import quotas
 from rs3gw.s3.models import S3User
-from rs3gw.storage import usage
+from rs3gw.storage import quota_usage, usage
 from rs3gw.storage.models import Bucket
 from tests.integration.s3.in_process import client_of_views
 from tests.servers import wait_until
@@ -107,6 +107,7 @@ def test_copies_forms_and_parts_are_refused_too(api, s3):
     for call, arguments in (
         (s3.copy_object, {"Bucket": "photos", "Key": "b", "CopySource": source}),
         (s3.upload_part, {**part, "Body": io.BytesIO(b"x" * 401)}),
+        (s3.upload_part_copy, {**part, "CopySource": source}),
     ):
         assert refusal_of(call, **arguments)["Code"] == "QuotaExceeded"
 
@@ -115,13 +116,45 @@ def test_an_upload_in_parts_is_refused_when_it_is_whole(api, s3):
     upload = s3.create_multipart_upload(Bucket="photos", Key="m")["UploadId"]
     part = {"Bucket": "photos", "Key": "m", "UploadId": upload, "PartNumber": 1}
     tag = s3.upload_part(**part, Body=b"x" * 600)["ETag"]
-    patch(api, "buckets/photos", quota_bytes=1000)
     assert fits(s3, "a", 600)
+    patch(api, "buckets/photos", quota_bytes=1000)
     parts = {"Parts": [{"PartNumber": 1, "ETag": tag}]}
     whole = {"Bucket": "photos", "Key": "m", "UploadId": upload, "MultipartUpload": parts}
     assert refusal_of(s3.complete_multipart_upload, **whole)["Code"] == "QuotaExceeded"
     patch(api, "buckets/photos", quota_bytes=None)
     assert s3.complete_multipart_upload(**whole)["Key"] == "m"
+
+
+def begin_upload(s3, key):
+    upload_id = s3.create_multipart_upload(Bucket="photos", Key=key)["UploadId"]
+    return {"Bucket": "photos", "Key": key, "UploadId": upload_id}
+
+
+@pytest.mark.parametrize("limited", ["buckets/photos", "s3-users/root"])
+def test_parts_count_until_their_upload_is_aborted(api, s3, limited):
+    patch(api, limited, quota_bytes=1000)
+    upload = begin_upload(s3, "m")
+    for number in (1, 2, 2):
+        s3.upload_part(**upload, PartNumber=number, Body=b"x" * 400)
+    refusal = refusal_of(s3.upload_part, **upload, PartNumber=3, Body=b"x" * 201)
+    assert "Unfinished multipart uploads take 800 B" in refusal["Message"]
+    assert not fits(s3, "a", 201)
+    usage.measure(seconds_max=60)
+    assert [one.used_ratio for one in quota_usage.all_quotas()] == [0.8]
+    s3.abort_multipart_upload(**upload)
+    assert fits(s3, "a", 1000)
+
+
+def test_a_completed_upload_counts_once(api, s3):
+    patch(api, "buckets/photos", quota_bytes=1000)
+    # The second upload replaces the object of the first.
+    for _ in range(2):
+        upload = begin_upload(s3, "m")
+        tag = s3.upload_part(**upload, PartNumber=1, Body=b"x" * 900)["ETag"]
+        parts = {"Parts": [{"PartNumber": 1, "ETag": tag}]}
+        s3.complete_multipart_upload(**upload, MultipartUpload=parts)
+    assert fits(s3, "a", 100)
+    assert not fits(s3, "b", 1)
 
 
 def test_an_account_has_a_quota_for_all_its_buckets(api, s3):
