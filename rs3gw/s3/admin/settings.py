@@ -23,6 +23,7 @@ from rs3gw.s3.admin.addresses import address, asked_bucket, require_permission
 from rs3gw.s3.admin.rows import crumbs_of
 from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES, bucket_policy_text
 from rs3gw.s3.lifecycle.preview import preview
+from rs3gw.s3.lifecycle.run import run_now
 from rs3gw.s3.lifecycle.versions import rules_of
 
 
@@ -189,6 +190,29 @@ def _save(request: HttpRequest, form: forms.SettingForm, *, is_stale: bool) -> b
     else:
         messages.success(request, f"Saved: {SETTINGS[form.name].title}.")
     return True
+
+
+@page("buckets/lifecycle/run/", "bucket-lifecycle-run")
+@require_POST
+def run_lifecycle(request: HttpRequest) -> HttpResponse:
+    require_permission(request, "storage.change_bucket")
+    bucket, after = asked_bucket(request), request.POST.get("after", "")
+    try:
+        done = run_now(bucket, after=after)
+    except Rs3gwError as error:
+        messages.error(request, error.message)
+    else:
+        after = done.last_key
+        text = (
+            f"Objects deleted: {done.objects:,}. Older versions deleted: {done.older_versions:,}. "
+            f"Uploads aborted: {done.aborted_uploads:,}."
+        )
+        if done.is_complete:
+            messages.success(request, text)
+        else:
+            messages.warning(request, f"{text} More is left: run the rules again to continue.")
+    back_url = address("bucket-settings", bucket=bucket.name, due="1", after=after)
+    return HttpResponseRedirect(back_url)
 
 
 @page("buckets/setting/preview/", "bucket-setting-preview")

@@ -16,6 +16,7 @@ from rs3gw.s3 import setting_documents
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.documents import parse_lifecycle
 from rs3gw.s3.lifecycle.preview import Preview, preview
+from rs3gw.s3.lifecycle.run import RunResult, run_now
 from rs3gw.s3.lifecycle.versions import known_classes
 from rs3gw.s3.setting_documents import PARAMETERS
 from rs3gw.storage import history, selectors
@@ -51,6 +52,25 @@ LifecyclePreviewSerializer = serializer_of(
     is_postponed="Whether deletes wait, because the bucket refuses writes or is being imported.",
     keys="The first keys that are affected.",
     is_complete="Whether all versions and uploads were examined.",
+)
+
+
+class LifecycleRunSerializer(Serializer):
+    after = serializers.CharField(
+        default="",
+        allow_blank=True,
+        trim_whitespace=False,
+        max_length=1024,
+        help_text="The `last_key` of a run that was not complete.",
+    )
+
+
+LifecycleRunResultSerializer = serializer_of(
+    RunResult,
+    "LifecycleRunResult",
+    older_versions="Includes delete markers.",
+    is_complete="False if the time of one request was not enough.",
+    last_key="Where a run that is not complete has stopped.",
 )
 
 
@@ -92,6 +112,17 @@ class LifecyclePreviewView(APIView):
         bucket, body = selectors.get_bucket(name), data["document"].encode()
         rules = parse_lifecycle(body, new_id=secrets.token_hex, classes=known_classes(bucket))
         return preview(bucket, rules)
+
+
+class LifecycleRunView(APIView):
+    """A run of a bucket's lifecycle rules outside the schedule."""
+
+    @operation(
+        "buckets_lifecycle_run", body=LifecycleRunSerializer, answer=LifecycleRunResultSerializer
+    )
+    def post(self, request: Request, data: Data, name: str) -> RunResult:
+        """Delete and abort now what the saved rules ask for, for about 20 seconds at most."""
+        return run_now(selectors.get_bucket(name), after=data["after"])
 
 
 class BucketHistoryView(APIView):

@@ -26,6 +26,7 @@ urlpatterns = [
     re_path(rf"{_BUCKET}/settings/?$", settings.SettingsView.as_view()),
     re_path(rf"{_BUCKET}/settings/(?P<setting>[^/]+)/?$", settings.SettingView.as_view()),
     re_path(rf"{_BUCKET}/lifecycle/preview/?$", settings.LifecyclePreviewView.as_view()),
+    re_path(rf"{_BUCKET}/lifecycle/run/?$", settings.LifecycleRunView.as_view()),
     re_path(rf"{_BUCKET}/versions/?$", objects.VersionsView.as_view()),
     re_path(rf"{_BUCKET}/object/?$", objects.ObjectView.as_view()),
     re_path(rf"{_BUCKET}/object/content/?$", objects.ContentView.as_view()),

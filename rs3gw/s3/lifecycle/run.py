@@ -3,13 +3,14 @@
 A run does a limited amount of work and stores where it stopped; the next run continues there.
 Deletes are replicated like those of clients, so one node of a region does them: the first by name
 of those that are reachable. Each node aborts its own uploads, which the others do not know.
+An operator can also run the rules of one bucket at once, on any node.
 """
 
 import contextlib
 import json
 import logging
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass
 from datetime import datetime
 from pathlib import Path
@@ -19,21 +20,25 @@ from django.conf import settings
 from cluster import conf as cluster_conf
 from cluster import selectors as cluster_selectors
 from replication.log import consistency, multipart_uploads, object_writes
-from replication.log.errors import WriteRefused
+from replication.log.errors import WriteRefused, WritesHeld
 from replication.regions.importing.imports import is_exact_import_open
 from rs3gw.common import clock, confirmation
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.notifications import capture
 from rs3gw.s3.core import object_lock
+from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.rules import Deletion, DeletionKind, LifecycleRule, decide_upload
 from rs3gw.s3.lifecycle.versions import PAGE_ROWS, history_rules, rules_of, versions_for
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchUpload
-from rs3gw.storage.models import Bucket
+from rs3gw.storage.models import Bucket, MultipartUpload
 
 logger = logging.getLogger(__name__)
 KEYS_A_RUN_MAX = 1_000_000
 SECONDS_A_RUN_MAX = 600.0
+# The caller waits. What is left after this time needs another call.
+SECONDS_NOW_MAX = 20.0
 _running = threading.Lock()
 
 
@@ -43,6 +48,17 @@ class Position:
 
     bucket: str = ""
     key: str = ""
+
+
+@dataclass(slots=True)
+class RunResult:
+    """What a run of lifecycle rules has done."""
+
+    objects: int = 0
+    older_versions: int = 0
+    aborted_uploads: int = 0
+    is_complete: bool = True
+    last_key: str = ""
 
 
 class _Changed(Rs3gwError):
@@ -67,6 +83,33 @@ def run() -> None:
             _save(walk.position)
     finally:
         _running.release()
+
+
+def run_now(bucket: Bucket, *, after: str = "") -> RunResult:
+    """Delete and abort what a bucket's saved rules ask for, beginning after a key.
+
+    Raises:
+        NodeUnconfirmed, WriteRefused: This node cannot delete now.
+        S3Error: The bucket's versions are being imported.
+    """
+    confirmation.require_confirmed()
+    if bucket.writes_held_for:
+        raise WritesHeld(bucket.writes_held_for)
+    if is_exact_import_open(bucket.name):
+        raise S3Error(
+            "InvalidRequest",
+            f"The versions of {bucket.name} are being imported. Finish the import, then run its "
+            "lifecycle rules.",
+        )
+    deadline = clock.monotonic() + SECONDS_NOW_MAX
+    walk = Walk(
+        now=clock.utcnow(),
+        day_seconds=settings.RS3GW_LIFECYCLE_DAY_SECONDS,
+        start=Position(bucket.name, after),
+        is_late=lambda: clock.monotonic() > deadline,
+    )
+    with capture.caused_by(lambda: capture.LIFECYCLE):
+        return walk.run_bucket(bucket)
 
 
 def is_acting() -> bool:
@@ -115,6 +158,7 @@ class Walk:
         self._day_seconds = day_seconds
         self._keys_left = keys_max
         self._is_late = is_late
+        self._result = RunResult()
 
     def run(self, *, is_acting: bool) -> None:
         """Abort this node's old uploads, and delete expired versions if it `is_acting`."""
@@ -128,7 +172,7 @@ class Walk:
             if bucket.name != self.position.bucket:
                 self.position = Position(bucket.name)
             try:
-                self._abort_uploads(bucket, rules)
+                self._abort_uploads(bucket, rules, selectors.list_uploads)
                 may_delete = is_acting and not bucket.writes_held_for
                 if may_delete and not self._walk_bucket(bucket, rules):
                     return
@@ -137,13 +181,25 @@ class Walk:
                 return
         self.position = Position()
 
+    def run_bucket(self, bucket: Bucket) -> RunResult:
+        """Apply the saved rules of one bucket, also to the uploads of other nodes."""
+        rules, result = rules_of(bucket), self._result
+        result.is_complete = self._walk_bucket(bucket, rules) and self._abort_uploads(
+            bucket, rules, multipart_uploads.gather_uploads
+        )
+        result.last_key = "" if result.is_complete else self.position.key
+        return result
+
     def _walk_bucket(self, bucket: Bucket, rules: tuple[LifecycleRule, ...]) -> bool:
         """Apply the rules to each key; return False when the time of this run is over."""
         deleting = [rule for rule in rules if rule.is_enabled and _deletes(rule)]
         if not deleting:
             return True
+        deleted_before = self._result.older_versions
         for group in versions_for(bucket, deleting, self._now, after=self.position.key):
-            if group.is_first and (self._keys_left <= 0 or self._is_late()):
+            # A key may be left half done if that is progress: deleted versions are not read again.
+            may_stop = group.is_first or self._result.older_versions > deleted_before
+            if (group.is_first and self._keys_left <= 0) or (may_stop and self._is_late()):
                 return False
             self._keys_left -= group.is_first
             by_id = {entry.version_id: entry for entry in group.entries}
@@ -151,6 +207,7 @@ class Walk:
                 self._delete(bucket, by_id[deletion.version_id], deletion)
             if group.is_last:
                 self.position = Position(bucket.name, group.key)
+                deleted_before = self._result.older_versions
         return True
 
     def _delete(self, bucket: Bucket, entry: Entry, deletion: Deletion) -> None:
@@ -167,6 +224,9 @@ class Walk:
             raise
         except Rs3gwError as error:
             logger.info("rule %r could not delete %r: %s", deletion.rule_id, entry.key, error)
+        else:
+            self._result.objects += is_current
+            self._result.older_versions += not is_current
 
     def _unless_changed(self, entry: Entry, *, is_current: bool) -> Callable[[Entry | None], None]:
         def condition(current: Entry | None) -> None:
@@ -177,11 +237,17 @@ class Walk:
 
         return condition
 
-    def _abort_uploads(self, bucket: Bucket, rules: tuple[LifecycleRule, ...]) -> None:
+    def _abort_uploads(
+        self,
+        bucket: Bucket,
+        rules: tuple[LifecycleRule, ...],
+        list_uploads: Callable[..., Sequence[MultipartUpload]],
+    ) -> bool:
+        """Abort the old ones of the listed uploads; return False when the time is over."""
         key_marker = id_marker = ""
         while any(rule.is_enabled and rule.abort_days is not None for rule in rules):
-            uploads = selectors.list_uploads(
-                bucket, key_marker=key_marker, id_marker=id_marker, limit=PAGE_ROWS
+            uploads = list_uploads(
+                bucket, prefix="", key_marker=key_marker, id_marker=id_marker, limit=PAGE_ROWS
             )
             for upload in uploads[:PAGE_ROWS]:
                 if decide_upload(
@@ -194,9 +260,13 @@ class Walk:
                     # It may have been completed or aborted meanwhile.
                     with contextlib.suppress(NoSuchUpload):
                         multipart_uploads.abort_upload(upload=upload)
+                        self._result.aborted_uploads += 1
+                    if self._is_late():
+                        return False
             if len(uploads) <= PAGE_ROWS or self._is_late():
-                return
+                return len(uploads) <= PAGE_ROWS
             key_marker, id_marker = uploads[PAGE_ROWS - 1].key, uploads[PAGE_ROWS - 1].upload_id
+        return True
 
 
 def _deletes(rule: LifecycleRule) -> bool:

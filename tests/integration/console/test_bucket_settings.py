@@ -133,6 +133,40 @@ def test_the_preview_counts_transitions_and_uploads(console, s3, monkeypatch):
         assert [due[name] for name in names] == expected
 
 
+def test_a_buckets_rules_are_run_on_request(console, s3, monkeypatch):
+    for key in ("logs/a", "logs/b", "other"):
+        s3.put_object(Bucket="photos", Key=key, Body=b"x")
+    s3.create_multipart_upload(Bucket="photos", Key="logs/unfinished")
+    rule = {
+        "Status": "Enabled",
+        "Filter": {"Prefix": "logs/"},
+        "Expiration": {"Days": 1},
+        "AbortIncompleteMultipartUpload": {"DaysAfterInitiation": 1},
+    }
+    s3.put_bucket_lifecycle_configuration(Bucket="photos", LifecycleConfiguration={"Rules": [rule]})
+
+    def run(**asked):
+        done = console.post("/api/buckets/photos/lifecycle/run/", asked).json()
+        return done["objects"], done["aborted_uploads"], done["is_complete"]
+
+    assert run() == (0, 0, True)
+    later = clock.utcnow() + timedelta(days=3)
+    with monkeypatch.context() as patched:
+        patched.setattr(clock, "utcnow", lambda: later)
+        with monkeypatch.context() as hurried:
+            hurried.setattr("rs3gw.s3.lifecycle.run.SECONDS_NOW_MAX", -1)
+            assert run() == (0, 0, False)
+        assert run(after="logs/a") == (1, 1, True)
+        assert "Delete what has expired now" in console.get(PAGE + "&due=1").text
+        page = console.post("/admin/buckets/lifecycle/run/?bucket=photos", follow=True).text
+        assert "Objects deleted: 1." in page and "Delete what has expired now" not in page
+    assert [one["Key"] for one in s3.list_objects_v2(Bucket="photos")["Contents"]] == ["other"]
+    Bucket.objects.filter(name="photos").update(writes_held_for="eu-west-1")
+    cache.forget()
+    refused = console.post("/api/buckets/photos/lifecycle/run/", {})
+    assert refused.status_code >= 400 and "eu-west-1" in refused.text
+
+
 def test_templates_add_to_a_policy_that_is_checked(console, s3):
     for name in BUCKET_TEMPLATES:
         text = console.get(f"{FORM}policy&template={name}").context["form"].initial["text"]
