@@ -7,13 +7,13 @@ from django.db import OperationalError
 from django.http import HttpResponse
 from django.http.response import HttpResponseBase
 
-from rs3gw.s3 import bucket_settings
+from rs3gw.s3 import bucket_settings, log_lines
 from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.settings import put_json_setting
-from rs3gw.s3.core import cors_rules
+from rs3gw.s3.core import cors_rules, log_names
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects import history_reads
-from rs3gw.s3.request import S3Request, wire_text
+from rs3gw.s3.request import Access, S3Request, wire_text
 from rs3gw.s3.response import Answer, add_headers, xml_answer
 from rs3gw.storage import selectors
 
@@ -42,10 +42,14 @@ def preflight(request: S3Request) -> HttpResponse:
     bucket = snapshot[0] if snapshot else selectors.find_bucket(request.target.bucket)
     if bucket is None:
         raise S3Error("AccessForbidden", "CORSResponse: Bucket not found")
+    config = bucket_settings.of(bucket)
+    if log_lines.SETTING in config.texts:
+        key = request.target.key
+        request.accesses = [Access(bucket, log_names.PREFLIGHT, key, is_request=True)]
     method = request.headers.get("access-control-request-method", "")
     if not method:
         raise S3Error("BadRequest", "Invalid Access-Control-Request-Method: it must be given.")
-    rules = bucket_settings.of(bucket).cors
+    rules = config.cors
     if not rules:
         raise S3Error("AccessForbidden", "CORSResponse: CORS is not enabled for this bucket.")
     answer = _cors_headers(request, rules, method, _requested_headers(request))

@@ -1,7 +1,7 @@
 """An S3 request: its names decoded once, and the bucket and version that it names."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -84,6 +84,24 @@ ANONYMOUS = Identity(
 )
 
 
+class Access(NamedTuple):
+    """What a request has done in a bucket: one line of that bucket's access log.
+
+    Attributes:
+        name: Of the operation, from `log_names`.
+        outcome: Status and error code; None for those of the request.
+        is_request: Whether the line stands for the HTTP request, not for one of its steps.
+    """
+
+    bucket: Bucket
+    name: str
+    key: str
+    version_id: str | None = None
+    size_bytes: int | None = None
+    outcome: tuple[int, str] | None = None
+    is_request: bool = False
+
+
 @dataclass(eq=False)
 class S3Request:
     """One request.
@@ -97,6 +115,9 @@ class S3Request:
         as_of: The past time at which the bucket is shown, if its name has one.
         served_from: The other region that has the object, if it has not arrived here.
         source_headers: Name that region in the answer, or one that did not answer.
+        accesses: Further lines for access logs; only of buckets that have one.
+        form_key: The key that a form names, for the access log.
+        stored_bytes: The size of what a copy, form or completion has stored, for the access log.
         query: Parameters by name; of several with one name, the last.
         declared_sha256: The `x-amz-content-sha256` of the request; "" without one.
         outer: The form or archive upload in whose body this PutObject came.
@@ -117,6 +138,9 @@ class S3Request:
     as_of: datetime | None = None
     served_from: str = ""
     source_headers: dict[str, str] = field(default_factory=dict)
+    accesses: Sequence[Access] = ()
+    form_key: str = ""
+    stored_bytes: int | None = None
     _versions: dict[tuple[int, str, str | None], Entry | None] = field(default_factory=dict)
     outer: "S3Request | None" = field(default=None, init=False)
     document: tuple[bytes, Document] | None = field(default=None, init=False)

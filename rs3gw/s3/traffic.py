@@ -2,11 +2,9 @@
 
 import json
 import logging
-import re
 import secrets
 from collections import defaultdict
 from functools import cache
-from urllib.parse import quote
 
 from django.db import DatabaseError
 from django.http import HttpResponse
@@ -14,13 +12,14 @@ from django.http.response import HttpResponseBase
 
 from replication.log import bucket_writes
 from replication.log.errors import WriteIndeterminate
-from rs3gw.common import clock, identity
+from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3 import authorization, bucket_settings, metrics, quotas
+from rs3gw.s3 import authorization, bucket_settings, log_lines, metrics, quotas
 from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.settings import put_json_setting
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.log_lines import SETTING
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import Answer, xml_answer
@@ -29,15 +28,7 @@ from rs3gw.storage.models import Bucket
 from rs3gw.usage import spool
 
 logger = logging.getLogger(__name__)
-SETTING = "logging"
 PREFIX_BYTES_MAX = 900
-_SECRET_PARAMETER = re.compile("signature|token|customer-key", re.IGNORECASE)
-_RESOURCES = {"partNumber": "PART", "uploadId": "UPLOAD", "delete": "MULTI_OBJECT_DELETE"} | {
-    name: name.upper()
-    for name in ("acl", "cors", "encryption", "lifecycle", "location", "logging", "policy",
-                 "replication", "retention", "tagging", "uploads", "versioning", "versions")
-}  # fmt: skip
-_PRINTABLE = " !#$%&'()*+,/:;<=>?@[]^{|}"
 # Looking up the counter of some labels takes longer than counting.
 _requests = cache(metrics.REQUESTS.labels)
 _seconds = cache(metrics.SECONDS.labels)
@@ -48,6 +39,8 @@ def count(request: S3Request, operation: str, response: HttpResponseBase, second
     _requests(operation, response.status_code).inc()
     _seconds(operation).observe(seconds)
     bucket = vars(request).get("bucket")
+    if request.accesses:
+        spool.log(log_lines.lines_of(request, request.accesses, response, seconds))
     if bucket is None:
         return
     bytes_in = bytes_out = 0
@@ -62,55 +55,11 @@ def count(request: S3Request, operation: str, response: HttpResponseBase, second
         is_logged = SETTING in request.settings.texts
     except DatabaseError:
         is_logged = False
-    line = _line(request, response.status_code, bytes_in, bytes_out, seconds) if is_logged else ""
+    if is_logged:
+        access = log_lines.own_access(request, operation, response, bytes_in)
+        spool.log(log_lines.lines_of(request, [access], response, seconds))
     caller = request.caller
-    spool.count(bucket.name, caller.user_id or caller.owner, bytes_in, bytes_out, line)
-
-
-def _line(request: S3Request, status: int, bytes_in: int, bytes_out: int, seconds: float) -> str:
-    """Return a line with the fields of Amazon's format; "-" for what is unknown."""
-    headers, key, caller = request.headers, request.target.key, request.caller
-    query = "&".join(
-        f"{_escaped(name)}={'hidden' if _SECRET_PARAMETER.search(name) else _escaped(value)}"
-        for name, value in request.query.items()
-    )
-    named = [_RESOURCES[name] for name in _RESOURCES if name in request.query]
-    method = "COPY" if "x-amz-copy-source" in headers else request.method
-    fields = (
-        request.bucket.owner,
-        request.bucket.name,
-        f"[{clock.utcnow():%d/%b/%Y:%H:%M:%S} +0000]",
-        _escaped(request.client.address),
-        caller.user_id or caller.owner,
-        request.request_id,
-        f"REST.{method}.{named[0] if named else 'OBJECT' if key else 'BUCKET'}",
-        _escaped(key),
-        _quoted(f"{request.method} {request.raw_path}{'?' if query else ''}{query} HTTP/1.1"),
-        status,
-        request.error_code,
-        bytes_out,
-        key and status == 200 and (bytes_in or bytes_out),
-        str(round(seconds * 1000)),
-        "",
-        _quoted(headers.get("referer", "-").partition("?")[0]),
-        _quoted(headers.get("user-agent", "-")),
-        _escaped(request.query.get("versionId", "")),
-        identity.load().node_id,
-        caller.access_key_id and ("SigV4" if caller.claim.scope else "SigV2"),
-        "",
-        caller.access_key_id and ("AuthHeader" if "authorization" in headers else "QueryString"),
-        _escaped(headers.get("host", "")),
-        *[""] * 3,
-    )
-    return " ".join(str(field or "-") for field in fields) + "\n"
-
-
-def _escaped(text: str) -> str:
-    return quote(text[:1024], safe="/:", errors="replace")
-
-
-def _quoted(text: str) -> str:
-    return f'"{quote(text[:4096], safe=_PRINTABLE, errors="replace")}"'
+    spool.count(bucket.name, caller.user_id or caller.owner, bytes_in, bytes_out)
 
 
 def target_of(bucket: Bucket) -> dict[str, str]:

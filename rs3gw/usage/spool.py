@@ -12,6 +12,7 @@ import threading
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -24,27 +25,55 @@ TRAFFIC, ACCESS_LOGS = "traffic", "access-logs"
 FLUSH_SECONDS = 5.0
 FILES_MAX = 5000
 TAKEN_BYTES_MAX = 32 * 2**20
+# Of the lines that one process holds between two files.
+HELD_BYTES_MAX = 64 * 2**20
 
 _lock = threading.Lock()
 _counts: dict[tuple[str, str], list[int]] = {}
-_lines: list[tuple[str, str]] = []
 
 
-def count(bucket: str, user: str, bytes_in: int, bytes_out: int, log_line: str = "") -> None:
+@dataclass
+class _Lines:
+    """Lines with the names of their buckets, and how many did not fit."""
+
+    held: list[tuple[str, str]] = field(default_factory=list)
+    size_bytes: int = 0
+    dropped: int = 0
+
+
+_lines = _Lines()
+
+
+def count(bucket: str, user: str, bytes_in: int, bytes_out: int) -> None:
     """Count one request; `user` is "" for an anonymous one."""
     with _lock:
         sums = _counts.get((bucket, user))
         if sums is None:
-            if not _counts:
-                timer = threading.Timer(FLUSH_SECONDS, flush)
-                timer.daemon = True
-                timer.start()
+            _flush_later()
             sums = _counts[bucket, user] = [0, 0, 0]
         sums[0] += 1
         sums[1] += bytes_in
         sums[2] += bytes_out
-        if log_line:
-            _lines.append((bucket, log_line))
+
+
+def log(lines: list[tuple[str, str]]) -> None:
+    """Keep access log lines, each with the name of its bucket."""
+    size_bytes = sum(len(line) for _, line in lines)
+    with _lock:
+        _flush_later()
+        if _lines.size_bytes + size_bytes > HELD_BYTES_MAX:
+            _lines.dropped += len(lines)
+        else:
+            _lines.held += lines
+            _lines.size_bytes += size_bytes
+
+
+def _flush_later() -> None:
+    """Start the timer, unless it runs for something that is held already."""
+    if not (_counts or _lines.held or _lines.dropped):
+        timer = threading.Timer(FLUSH_SECONDS, flush)
+        timer.daemon = True
+        timer.start()
 
 
 @atexit.register
@@ -52,9 +81,12 @@ def flush() -> None:
     """Write what this process has counted to files."""
     day = clock.utcnow().date().isoformat()
     with _lock:
-        counts, lines = [(day, *names, *sums) for names, sums in _counts.items()], _lines.copy()
+        counts = [(day, *names, *sums) for names, sums in _counts.items()]
+        lines, dropped = _lines.held, _lines.dropped
         _counts.clear()
-        _lines.clear()
+        _lines.held, _lines.size_bytes, _lines.dropped = [], 0, 0
+    if dropped:
+        logger.warning("%d access log lines were dropped: too many in a few seconds", dropped)
     put(TRAFFIC, counts)
     put(ACCESS_LOGS, lines)
 

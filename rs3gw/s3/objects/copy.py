@@ -6,8 +6,8 @@ from urllib.parse import unquote_to_bytes
 from django.http import HttpResponse
 
 from replication.log import bodies, consistency, object_writes
-from rs3gw.s3 import authorization, encryption, quotas
-from rs3gw.s3.core import names, xml
+from rs3gw.s3 import authorization, encryption, log_lines, quotas
+from rs3gw.s3.core import log_names, names, xml
 from rs3gw.s3.core.conditions import check_read
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.versions import describe_expiration
@@ -15,7 +15,7 @@ from rs3gw.s3.objects import history_reads
 from rs3gw.s3.objects.core import part_checksums
 from rs3gw.s3.objects.headers import describe_version, new_headers, request_tags
 from rs3gw.s3.objects.put import write_condition
-from rs3gw.s3.request import S3Request, checked_version
+from rs3gw.s3.request import Access, S3Request, checked_version
 from rs3gw.s3.response import iso, xml_answer
 from rs3gw.storage import blobs, history, selectors
 from rs3gw.storage.core.names import PAST_MARK
@@ -44,6 +44,9 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
     bucket_name, key, version_id = _source_address(request, plus=" ")
     snapshot = history_reads.resolve(bucket_name) if PAST_MARK in bucket_name else None
     bucket = snapshot[0] if snapshot else selectors.get_bucket(bucket_name)
+    is_logged = log_lines.is_logged(bucket)
+    if is_logged:
+        _log_source(request, bucket, key, version_id)
     if snapshot:
         version_id = history_reads.version_at(
             request, authorization.Target(bucket, key, version_id), snapshot[1]
@@ -53,6 +56,8 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
         # Some clients, such as minio-js, do not encode a plus in a key.
         _, key, version_id = _source_address(request, plus="+")
         current = request.find_version(bucket, key, version_id)
+    if is_logged and current is not None and not current.is_delete_marker:
+        _log_source(request, bucket, key, version_id, current.size_bytes)
     authorization.require_source(request, authorization.Target(bucket, key, version_id), current)
     if snapshot:
         history.check_moment(*snapshot)
@@ -72,6 +77,18 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
     if not is_sent:
         raise S3Error("PreconditionFailed", "The conditions on the copy source do not hold.")
     return bucket, entry
+
+
+def _log_source(
+    request: S3Request,
+    bucket: Bucket,
+    key: str,
+    version_id: str | None,
+    size_bytes: int | None = None,
+) -> None:
+    """Give the source its one line, which gets the outcome of the copy, a refusal too."""
+    name = log_names.SOURCE_NAMES[request.operation]
+    request.accesses = [Access(bucket, name, key, version_id, size_bytes)]
 
 
 def describe_source(response: HttpResponse, bucket: Bucket, source: Entry) -> None:
@@ -147,6 +164,7 @@ def copy_object(request: S3Request) -> HttpResponse:
     quotas.check(bucket, request.target.key, source.size_bytes)
     consistency.preflight(bucket)
     entry = _store_copy(request, source, headers, sealing)
+    request.stored_bytes = entry.size_bytes
     body = xml.document(
         "CopyObjectResult",
         xml.tags(LastModified=iso(entry.last_modified), ETag=f'"{entry.etag}"'),

@@ -14,18 +14,18 @@ from replication.repair import read_repair
 from rs3gw.common import clock
 from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3 import authorization
+from rs3gw.s3 import authorization, log_lines
 from rs3gw.s3.body import read_document
-from rs3gw.s3.core import names, object_lock, xml
+from rs3gw.s3.core import log_names, names, object_lock, xml
 from rs3gw.s3.core.conditions import (
     DELETE_CONDITIONS,
     UNCONDITIONAL,
     DeleteConditions,
     check_delete,
 )
-from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.core.errors import S3Error, status_of
 from rs3gw.s3.objects.attributes import wants_bypass
-from rs3gw.s3.request import S3Request, checked_version
+from rs3gw.s3.request import Access, S3Request, checked_version
 from rs3gw.s3.response import Answer, xml_answer
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey, StorageBusy
@@ -104,6 +104,8 @@ def delete_objects(request: S3Request) -> HttpResponse:
         deletes = _delete_all(request, items)
     finally:
         _turns.release()
+    if log_lines.SETTING in request.settings.texts:
+        request.accesses = [_access(request, delete) for delete in deletes]
     shown = [one for one in deletes if not is_quiet or isinstance(one.result, Rs3gwError)]
     return xml_answer(xml.document("DeleteResult", *map(_result_xml, shown)))
 
@@ -152,6 +154,13 @@ def _prepare(request: S3Request, item: xml.DeleteItem) -> Delete:
     except Rs3gwError as error:
         delete.result = error
     return delete
+
+
+def _access(request: S3Request, delete: Delete) -> Access:
+    result = delete.result
+    outcome = (status_of(result), result.code) if isinstance(result, Rs3gwError) else (204, "")
+    name = log_names.DELETED_KEY
+    return Access(request.bucket, name, delete.key, delete.version_id, outcome=outcome)
 
 
 def _result_xml(delete: Delete) -> str:

@@ -65,6 +65,7 @@ def post_object(request: S3Request) -> HttpResponse:
             "Bucket POST must contain a field named 'key'. If it is specified, please check the "
             "order of the fields.",
         )
+    request.form_key = fields["key"]
     if not form.has_file:
         raise S3Error("InvalidArgument", "POST requires exactly one file upload per request.")
     request.caller = authentication.authenticate_form(fields)
@@ -88,6 +89,7 @@ def post_object(request: S3Request) -> HttpResponse:
     entry = object_writes.put_object(
         bucket=bucket, key=write.target.key, body=body, headers=headers
     )
+    request.stored_bytes = entry.size_bytes
     response = _answer(request, fields, entry)
     response["ETag"] = f'"{entry.etag}"'
     response["Location"] = response.get("Location", request.url_of(entry.key))

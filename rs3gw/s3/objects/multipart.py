@@ -127,6 +127,7 @@ def copy_part(request: S3Request) -> HttpResponse:
     chunks = bodies.open_body(source, start, length, key=source_key)
     body = blobs.stage(chunks, algorithms=algorithms, key=key)
     part = uploads.put_part(upload=upload, number=part_number, body=body)
+    request.stored_bytes = length
     result = xml.tags(LastModified=iso(part.uploaded_at), ETag=f'"{part.etag}"')
     response = xml_answer(xml.document("CopyPartResult", result, xml.checksum_tags(part.checksums)))
     describe_source(response, source_bucket, source)
@@ -190,6 +191,7 @@ def _complete(
             condition=write_condition({**uploads.conditions_in(upload.headers), **request.headers}),
         ),
     )
+    request.stored_bytes = entry.size_bytes
     return {
         "etag": entry.etag,
         "version_id": entry.version_id,

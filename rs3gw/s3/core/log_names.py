@@ -1,0 +1,43 @@
+"""The name of each operation in server access logs, made from the table of routes."""
+
+import re
+
+from rs3gw.s3.core import routes
+
+DELETED_KEY = "BATCH.DELETE.OBJECT"
+PREFLIGHT = "REST.OPTIONS.PREFLIGHT"
+# Amazon names a sub-resource by its words in capitals, except for these.
+_OF_BUCKETS = {
+    "": "BUCKET",
+    "delete": "MULTI_OBJECT_DELETE",
+    "logging": "LOGGING_STATUS",
+    "object-lock": "OBJECT_LOCK_CONFIGURATION",
+    "policy": "BUCKETPOLICY",
+    "versions": "BUCKETVERSIONS",
+}
+_OF_OBJECTS = {
+    "": "OBJECT",
+    "attributes": "OBJECT_ATTRIBUTES",
+    "partNumber": "OBJECT",
+    "partNumber,uploadId": "PART",
+    "tagging": "OBJECT_TAGGING",
+    "uploadId": "UPLOAD",
+}
+_BETWEEN_WORDS = re.compile("[-,]|(?=[A-Z])")
+
+
+def _names() -> dict[str, str]:
+    names = {operation: f"REST.{method}.SERVICE" for method, operation in routes.SERVICE.items()}
+    for table, irregular in ((routes.BUCKET, _OF_BUCKETS), (routes.OBJECT, _OF_OBJECTS)):
+        for (method, chosen), operation in table.items():
+            resource = irregular.get(chosen) or _BETWEEN_WORDS.sub("_", chosen).upper()
+            names[operation] = f"REST.{method}.{resource}"
+            if operation in routes.COPIES:
+                names[routes.COPIES[operation]] = f"REST.COPY.{resource}"
+    # A form is sent to the bucket, but stores an object.
+    return names | {"PostObject": "REST.POST.OBJECT"}
+
+
+NAMES = _names()
+# What a copy is called in the log of the bucket that it reads from.
+SOURCE_NAMES = {operation: f"{NAMES[operation]}_GET" for operation in routes.COPIES.values()}

@@ -1,0 +1,118 @@
+"""The lines that a request leaves in server access logs, with the fields of Amazon's format."""
+
+import re
+from collections.abc import Iterable
+from urllib.parse import quote
+
+from django.http.response import HttpResponseBase
+
+from rs3gw.common import clock, identity
+from rs3gw.s3 import bucket_settings
+from rs3gw.s3.core import log_names
+from rs3gw.s3.request import Access, S3Request
+from rs3gw.storage.models import Bucket
+
+SETTING = "logging"
+_SECRET_PARAMETER = re.compile("signature|token|customer-key", re.IGNORECASE)
+_PRINTABLE = " !#$%&'()*+,/:;<=>?@[]^{|}"
+
+
+def is_logged(bucket: Bucket) -> bool:
+    return SETTING in bucket_settings.of(bucket).texts
+
+
+def own_access(
+    request: S3Request, operation: str, response: HttpResponseBase, bytes_in: int
+) -> Access:
+    """Return what an answered request has done in the bucket that it was sent to."""
+    return Access(
+        request.bucket,
+        log_names.NAMES[operation],
+        request.form_key or request.target.key,
+        request.query.get("versionId"),
+        _object_size(request, operation, response, bytes_in),
+        is_request=True,
+    )
+
+
+def _object_size(
+    request: S3Request, operation: str, response: HttpResponseBase, bytes_in: int
+) -> int | None:
+    """Return the size of the whole object or part that was read or written."""
+    if request.error_code:
+        return None
+    if operation in ("GetObject", "HeadObject"):
+        size = response.get("Content-Range", "").partition("/")[2] or response.get("Content-Length")
+        return int(size) if size else None
+    return bytes_in if operation in ("PutObject", "UploadPart") else request.stored_bytes
+
+
+def lines_of(
+    request: S3Request, accesses: Iterable[Access], response: HttpResponseBase, seconds: float
+) -> list[tuple[str, str]]:
+    """Return the name of the bucket and the line for each access; "-" for what is unknown."""
+    headers, caller = request.headers, request.caller
+    sender = _joined(
+        f"[{clock.utcnow():%d/%b/%Y:%H:%M:%S} +0000]",
+        _escaped(request.client.address),
+        caller.user_id or caller.owner,
+        request.request_id,
+    )
+    connection = _joined(
+        identity.load().node_id,
+        caller.access_key_id and ("SigV4" if caller.claim.scope else "SigV2"),
+        "",
+        caller.access_key_id and ("AuthHeader" if "authorization" in headers else "QueryString"),
+        _escaped(headers.get("host", "")),
+        *[""] * 3,
+    )
+    lines = []
+    for access in accesses:
+        status, error_code = access.outcome or (response.status_code, request.error_code)
+        is_request = access.is_request
+        line = _joined(
+            access.bucket.owner,
+            access.bucket.name,
+            sender,
+            access.name,
+            _escaped(access.key),
+            is_request and _request_line(request),
+            status,
+            error_code,
+            is_request and _bytes_sent(request, response),
+            access.size_bytes is not None and str(access.size_bytes),
+            is_request and str(round(seconds * 1000)),
+            "",
+            is_request and _quoted(headers.get("referer", "-").partition("?")[0]),
+            is_request and _quoted(headers.get("user-agent", "-")),
+            _escaped(access.version_id or ""),
+            connection,
+        )
+        lines.append((access.bucket.name, f"{line}\n"))
+    return lines
+
+
+def _request_line(request: S3Request) -> str:
+    query = "&".join(
+        f"{_escaped(name)}={'hidden' if _SECRET_PARAMETER.search(name) else _escaped(value)}"
+        for name, value in request.query.items()
+    )
+    return _quoted(f"{request.method} {request.raw_path}{'?' if query else ''}{query} HTTP/1.1")
+
+
+def _bytes_sent(request: S3Request, response: HttpResponseBase) -> int:
+    if request.method == "HEAD":
+        return 0
+    return int(response.get("Content-Length") or len(getattr(response, "content", b"")))
+
+
+def _joined(*fields: object) -> str:
+    return " ".join(str(field or "-") for field in fields)
+
+
+def _escaped(text: str) -> str:
+    return quote(text[:1024], safe="/:", errors="replace")
+
+
+def _quoted(text: str) -> str:
+    return f'"{quote(text[:4096], safe=_PRINTABLE, errors="replace")}"'
