@@ -25,7 +25,7 @@ def for_copy(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
 
     Other events are returned as they are. None means that it stays in this region.
     """
-    setting = _setting_of(event)
+    setting = setting_of(event)
     if setting not in ("policy", "acl"):
         return event
     rules = _with_others(rule)
@@ -72,7 +72,7 @@ def may_have_opened(rule: Rule) -> bool:
 
 def with_name_of_copy(event: ReplicationEvent) -> ReplicationEvent:
     """Put the copy's name into an arriving policy; an earlier release sends the source's."""
-    if event.kind not in _DELETE_KINDS or _setting_of(event) != "policy":
+    if event.kind not in _DELETE_KINDS or setting_of(event) != "policy":
         return event
     field = SETTING_NAMES[event.kind][1]
     text = fit_from_unknown_source(str(event.payload[field]), event.bucket)
@@ -90,7 +90,7 @@ def notes(rule: Rule) -> tuple[str, ...]:
     return fit(text, _renaming(_with_others(rule))).notes
 
 
-def _setting_of(event: ReplicationEvent) -> str:
+def setting_of(event: ReplicationEvent) -> str:
     """Return the bucket setting that an event changes; copy jobs send a policy by that name."""
     if event.kind not in SETTING_NAMES:
         return ""

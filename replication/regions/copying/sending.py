@@ -15,7 +15,6 @@ from replication.log.entries import OBJECT_KINDS
 from replication.log.senders import Parcel, Sender
 from replication.models import CopyJob, CopyKind, DestinationKind, Lane
 from replication.regions import resending
-from replication.regions.core.refusals import SETTINGS_STAY
 from rs3gw.common import clock
 
 BATCH_EVENTS_MAX = 200
@@ -51,7 +50,7 @@ def send(turn: Turn[CopyJob], sender: Sender, parcels: Sequence[Parcel]) -> dict
             for parcel, (code, reason) in zip(batch, _send_batch(turn, sender, batch), strict=True):
                 key = parcel.event.key
                 if code in DELIVERED_CODES and code not in REFUSED_CODES:
-                    if reason and not reason.startswith(SETTINGS_STAY):
+                    if reason:
                         # The region accepted the event, and set it aside.
                         turn.set_error(f"In {turn.job.region}, {key} is {reason}.")
                 elif code in REFUSED_CODES or attempt == ATTEMPTS:

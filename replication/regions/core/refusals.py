@@ -12,6 +12,7 @@ from replication.core import failures
 from replication.core.failures import Cause
 
 SLOTS = 100
+# This is no failure: the sender's setting has no effect here, and nobody must act.
 SETTINGS_STAY = "settings_stay"
 # The gate's message for a delete that the sender need not repeat: history is there to outlast it.
 KEPT_BY_HISTORY = "the bucket's history protects it"

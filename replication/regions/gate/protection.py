@@ -1,6 +1,6 @@
 """Keeps the versions that a lock or a bucket's history protects from changes of other regions."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 
 from django.conf import settings
@@ -9,6 +9,7 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failures import Cause
 from replication.log import entries
 from replication.models import AppliedActor
+from replication.regions.core.refusals import KEPT_BY_HISTORY
 from replication.regions.gate.core import locks
 from replication.regions.gate.core.refusal import Refusal
 from rs3gw.common import clock, database
@@ -95,14 +96,14 @@ def _after_bypass(old: Entry, change: Entry) -> Entry:
     is_delete = change.is_tombstone and not is_away(change.placing)
     if not is_delete or not locks.is_retained(lock, _now()) or locks.is_final(lock, _now()):
         return old
-    if _is_kept_here(old, RETENTION, next(_attributes(old, RETENTION), None)):
+    if _is_kept_here(old, RETENTION, _attribute(old, RETENTION)):
         return old
     return replace(old, headers=replace(old.headers, lock={"hold": lock.get("hold", "")}))
 
 
 def _may_pass_lock_on(old: Entry, new: Entry) -> bool:
     """Return whether a lock is as safe under a new dot. A hold there cannot name its region."""
-    hold = next(_attributes(old, LEGAL_HOLD), None)
+    hold = _attribute(old, LEGAL_HOLD)
     is_held_here = locks.is_held(old.headers.lock) and _is_kept_here(old, LEGAL_HOLD, hold)
     return not is_held_here and not attributes.read(VersionDot(new.actor, new.seq))
 
@@ -110,7 +111,7 @@ def _may_pass_lock_on(old: Entry, new: Entry) -> bool:
 def _with_lock_of(old: Entry, event: ReplicationEvent) -> ReplicationEvent:
     headers, now = event.payload.get("headers", {}), _now()
     lock = locks.strictest(old.headers.lock, headers.get("lock", {}), now)
-    retention = next(_attributes(old, RETENTION), None)
+    retention = _attribute(old, RETENTION)
     if locks.is_retained(old.headers.lock, now) and _is_kept_here(old, RETENTION, retention):
         lock[locks.KEPT_BY] = settings.RS3GW_REGION
     return replace(event, payload={**event.payload, "headers": {**headers, "lock": lock}})
@@ -145,7 +146,7 @@ def _refusal(old: Entry, change: Entry, protection: str) -> Refusal:
         return Refusal("parked", Cause.LOCKED, f"{message}. {_NEEDS_VERSIONING}")
     if protection == _HISTORY:
         # Keeping what the source deletes is the purpose of history, so the sender need not act.
-        return Refusal("superseded", Cause.LOCKED, message)
+        return Refusal("superseded", Cause.LOCKED, KEPT_BY_HISTORY)
     # The end of any other lock may still be on its way, from another node of the sender.
     code = "parked" if locks.is_final(old.headers.lock, _now()) else "retry"
     return Refusal(code, Cause.LOCKED, message)
@@ -156,7 +157,7 @@ def _check_attribute(event: ReplicationEvent, bucket: Bucket) -> ReplicationEven
     entry = _version_at(bucket, event.key, version)
     if entry is None:
         # The event names its version by the dot, and the gate has admitted it to one bucket only.
-        return event if _stored(version) is None else Refusal("superseded")
+        return Refusal("superseded") if _is_stored(version) else event
     checked = _checked_lock(entry, attribute)
     if checked is None:
         what = "legal hold" if attribute.name == LEGAL_HOLD else "retention"
@@ -177,7 +178,7 @@ def _checked_lock(entry: Entry, change: Attribute) -> Attribute | None:
     lock, now, own = entry.headers.lock, _now(), settings.RS3GW_REGION
     if change.name not in (RETENTION, LEGAL_HOLD) or not locks.is_in_force(change.name, lock, now):
         return change
-    current = next(_attributes(entry, change.name), None)
+    current = _attribute(entry, change.name)
     if current is not None and not supersedes(change, current):
         return change
     is_final = change.name == RETENTION and locks.is_final(lock, now)
@@ -200,8 +201,9 @@ def _is_kept_here(entry: Entry, name: str, current: Attribute | None) -> bool:
     return not AppliedActor.objects.filter(actor=actor, is_remote=True).exists()
 
 
-def _attributes(entry: Entry, name: str) -> Iterator[Attribute]:
-    return (one for one in attributes.read(VersionDot(entry.actor, entry.seq)) if one.name == name)
+def _attribute(entry: Entry, name: str) -> Attribute | None:
+    changed = attributes.read(VersionDot(entry.actor, entry.seq))
+    return next((one for one in changed if one.name == name), None)
 
 
 def _version_at(bucket: Bucket, key: str, version: VersionDot) -> Entry | None:
@@ -212,9 +214,8 @@ def _version_at(bucket: Bucket, key: str, version: VersionDot) -> Entry | None:
     return next(iter(rows.read_entries(found)), None) if found else None
 
 
-def _stored(version: VersionDot) -> Entry | None:
-    row = database.fetch_one(_BY_DOT, (version.actor, version.seq))
-    return None if row is None else next(iter(rows.read_entries([row[0]])), None)
+def _is_stored(version: VersionDot) -> bool:
+    return database.fetch_one(_BY_DOT, (version.actor, version.seq)) is not None
 
 
 def _needed(bucket: Bucket, key: str) -> set[str]:

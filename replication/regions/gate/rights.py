@@ -14,11 +14,12 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failures import Cause
 from replication.log import entries
 from replication.regions import copy_policies
+from replication.regions.core.refusals import SETTINGS_STAY
 from replication.regions.gate import s3_rules
 from replication.regions.gate.buckets import Admitted
 from replication.regions.gate.core.admission import Way
 from replication.regions.gate.core.locks import KEPT_BY
-from replication.regions.gate.core.refusal import SETTINGS_STAY, Refusal
+from replication.regions.gate.core.refusal import Refusal
 from rs3gw.common import clock, hlc
 from rs3gw.storage.core.attributes import ACL, LEGAL_HOLD, RETENTION
 from rs3gw.storage.core.siblings import NULL_VERSION
@@ -31,7 +32,6 @@ ACCESS_SETTINGS = {
     "public_access_block": "public access block",
     "object_lock": "Object Lock configuration",
 }
-_POLICY_KINDS = frozenset({EventKind.PUT_BUCKET_POLICY, EventKind.DELETE_BUCKET_POLICY})
 _DELETE_KINDS = entries.OBJECT_KINDS - {EventKind.PUT_OBJECT}
 _LOCK_KINDS = frozenset({EventKind.PUT_OBJECT_RETENTION, EventKind.PUT_OBJECT_LEGAL_HOLD})
 _LOCK_WITHOUT_DEFAULT = (
@@ -55,7 +55,7 @@ def check(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Ref
 def _check_bucket_change(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:
     if event.kind == EventKind.CREATE_BUCKET:
         return event if admitted.way is Way.SAME_BUCKET else Refusal("duplicate")
-    name = "policy" if event.kind in _POLICY_KINDS else str(event.payload.get("name", ""))
+    name = copy_policies.setting_of(event)
     if name == "object_lock" and "text" in event.payload and _needs_object_lock(admitted):
         return replace(event, payload={**event.payload, "text": _LOCK_WITHOUT_DEFAULT})
     if name in ACCESS_SETTINGS:

@@ -16,7 +16,6 @@ from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
 SCOPE = "refusal"
-CAUSES = frozenset(RefusalCause.values)
 _UNSTORED_MAX = 1000
 # Changes that this process has refused since it last stored their refusal.
 _unstored: dict[tuple[str, int], int] = {}

@@ -2,9 +2,6 @@
 
 from dataclasses import dataclass
 
-# This is no failure: the sender's setting has no effect here, and nobody must act.
-SETTINGS_STAY = "settings_stay"
-
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
