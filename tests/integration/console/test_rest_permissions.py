@@ -1,0 +1,93 @@
+"""Who may call each REST operation: compared with `tests/vectors/rest-permissions.txt`."""
+
+import re
+from pathlib import Path
+
+import pytest
+from django.contrib.auth.models import AnonymousUser, User
+from django.test import RequestFactory
+from django.urls import get_resolver, resolve
+from rest_framework.request import Request
+
+from rs3gw.people import services
+from rs3gw.people.access import RolePermission
+from rs3gw.people.core.roles import Role
+from rs3gw.people.models import ApiToken
+
+TABLE = Path(__file__).parents[2] / "vectors" / "rest-permissions.txt"
+METHODS = ("get", "post", "put", "patch", "delete")
+
+
+def operations(patterns=None, prefix="/"):
+    """Yield method and path of each REST operation; parameters read `{}`."""
+    for pattern in get_resolver().url_patterns if patterns is None else patterns:
+        route = prefix + str(pattern.pattern).removeprefix("^")
+        if hasattr(pattern, "url_patterns"):
+            yield from operations(pattern.url_patterns, route)
+        elif view := getattr(pattern.callback, "cls", None):
+            path = re.sub(r"\(\?P<\w+>[^)]*\)|<[^>]*>", "{}", route).rstrip("/?$")
+            served = getattr(pattern.callback, "actions", None) or dir(view)
+            for method in METHODS:
+                if method in served and method in view.http_method_names:
+                    yield method.upper(), path
+
+
+def view_at(path):
+    """Return the view that serves a path, set up as for a request."""
+    callback = resolve(path.replace("{}", "1")).func
+    view = callback.cls(**callback.initkwargs)
+    for method, action in getattr(callback, "actions", {}).items():
+        setattr(view, method, getattr(view, action))
+    return view
+
+
+def is_allowed(view, method, path, user, token_role=None):
+    request = Request(RequestFactory().generic(method, path.replace("{}", "1")))
+    request.user, request.auth = user, token_role and ApiToken(role=token_role)
+    return all(check.has_permission(request, view) for check in view.get_permissions())
+
+
+class PermissionRecorder:
+    """A member of staff who has every permission, and remembers which were asked for."""
+
+    is_active = is_staff = True
+
+    def __init__(self):
+        self.asked = []
+
+    def has_perm(self, name):
+        self.asked.append(name)
+        return True
+
+
+@pytest.fixture
+def callers(node):
+    """Callers from the least to the most trusted. Staff have a login and no permission."""
+    return {
+        "anonymous": AnonymousUser(),
+        "not-staff": User.objects.create_user("not-staff"),
+        "staff": User.objects.create_user("staff", is_staff=True),
+        **{role.value: services.make_person(username=role, role=role) for role in Role},
+    }
+
+
+def table_row(method, path, callers):
+    """Return the operation's line of the table, from what the permission checks decide."""
+    view, recorder = view_at(path), PermissionRecorder()
+    people = {name: is_allowed(view, method, path, user) for name, user in callers.items()}
+    tokens = {role: is_allowed(view, method, path, callers["admin"], role) for role in Role}
+    for decisions in (people, tokens):
+        assert list(decisions.values()) == sorted(decisions.values()), (method, path)
+    for person in Role:
+        for token in Role:
+            both = people[person] and tokens[token]
+            assert is_allowed(view, method, path, callers[person], token) == both, (method, path)
+    is_allowed(view, method, path, recorder)
+    lowest = [next((name for name in one if one[name]), "nobody") for one in (people, tokens)]
+    return " ".join([method, path, *lowest, *(recorder.asked or ["-"])])
+
+
+def test_operations_allow_the_callers_in_the_table(callers):
+    rows = [row for row in TABLE.read_text().splitlines() if not row.startswith("#")]
+
+    assert [table_row(*row.split()[:2], callers) for row in rows] == rows
