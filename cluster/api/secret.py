@@ -5,6 +5,7 @@ from rest_framework.views import APIView
 
 from cluster.services import secret_rotation
 from cluster.services.secret_rotation import MemberUse, Progress
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import operation, serializer_of
 
 MemberUseSerializer = serializer_of(
@@ -20,6 +21,9 @@ SecretRotationSerializer = serializer_of(
 
 
 class SecretView(APIView):
+    # The cluster secret decides who is a member, as a join token does.
+    access = Access(read=ANY_LOGIN, change="cluster.change_jointoken")
+
     @operation("cluster_secret_retrieve", answer=SecretRotationSerializer)
     def get(self, request: Request) -> object:
         """Return which member signs with which secret."""

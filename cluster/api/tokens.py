@@ -9,6 +9,7 @@ from rest_framework.views import APIView
 
 from cluster.models import JoinToken
 from cluster.services import tokens
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, operation
 
 DAY_SECONDS = 86_400
@@ -72,6 +73,8 @@ class MadeJoinTokenSerializer(JoinTokenSerializer):
 
 
 class JoinTokensView(APIView):
+    access = Access(read=ANY_LOGIN, change="cluster.change_jointoken")
+
     @operation("cluster_join_tokens_list", answer=JoinTokensSerializer)
     def get(self, request: Request) -> object:
         """Return all tokens, and the nodes that wait with them."""
@@ -99,6 +102,8 @@ class JoinTokensView(APIView):
 
 
 class ApproveView(APIView):
+    access = Access(change="cluster.change_jointoken")
+
     @operation("cluster_join_tokens_approve", answer=JoinTokenSerializer)
     def post(self, request: Request, token_id: str) -> JoinToken:
         """Let in the node that waits with this token."""
@@ -106,6 +111,8 @@ class ApproveView(APIView):
 
 
 class RefuseView(APIView):
+    access = Access(change="cluster.change_jointoken")
+
     @operation("cluster_join_tokens_refuse", answer=JoinTokenSerializer)
     def post(self, request: Request, token_id: str) -> JoinToken:
         """Refuse the node that waits with this token."""
@@ -113,6 +120,8 @@ class RefuseView(APIView):
 
 
 class RevokeView(APIView):
+    access = Access(change="cluster.change_jointoken")
+
     @operation("cluster_join_tokens_revoke", answer=JoinTokenSerializer)
     def post(self, request: Request, token_id: str) -> JoinToken:
         """Revoke a token on every member."""

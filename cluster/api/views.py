@@ -22,10 +22,13 @@ from cluster.core.node import NodeInfo
 from cluster.models import LeaveRun
 from cluster.services import leaving, reachability
 from cluster.services.errors import ClusterConflict
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import operation
 
 
 class NodesView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("cluster_nodes_list", answer=NodesSerializer)
     def get(self, request: Request) -> object:
         """Return the nodes that have not left, as the answering node knows them."""
@@ -33,6 +36,8 @@ class NodesView(APIView):
 
 
 class MatrixView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("cluster_matrix_retrieve", answer=MatrixSerializer)
     def get(self, request: Request) -> object:
         """Return which nodes hear and reach each other, as reported to the answering node."""
@@ -41,6 +46,8 @@ class MatrixView(APIView):
 
 
 class NodeView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("cluster_nodes_retrieve", answer=NodeDetailSerializer)
     def get(self, request: Request, node_id: str) -> Response:
         """Return a node and the latest changes of its state."""
@@ -50,6 +57,8 @@ class NodeView(APIView):
 
 
 class NodeLeaveView(APIView):
+    access = Access(read=ANY_LOGIN, change="cluster.change_node")
+
     @operation("cluster_nodes_leave_retrieve", answer=LeaveRunSerializer)
     def get(self, request: Request, node_id: str) -> object:
         """Return the progress of the answering node's latest leave."""

@@ -5,8 +5,10 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from rs3gw.backup import confirming
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.web.api_paths import api_path
+from rs3gw.people.core.roles import CONFIRM_NODE
 
 serializer_of(
     confirming.Effects,
@@ -43,6 +45,8 @@ class ConfirmSerializer(Serializer):
 
 
 class ConfirmationView(APIView):
+    access = Access(read=ANY_LOGIN, change=CONFIRM_NODE)
+
     @operation("confirmation", answer=StatusSerializer)
     def get(self, request: Request) -> confirming.Status:
         """Show whether this node is confirmed, and what a confirmation would start."""

@@ -12,6 +12,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.common.web.api_paths import api_path
 from rs3gw.config import services
@@ -88,6 +89,7 @@ class PlanSerializer(Serializer):
 
 
 class ConfigView(APIView):
+    access = Access(read=ANY_LOGIN)
     renderer_classes = (JSONRenderer, YamlRenderer)
 
     @extend_schema(responses=OpenApiTypes.OBJECT, operation_id="config_export")
@@ -97,6 +99,8 @@ class ConfigView(APIView):
 
 
 class PlanView(APIView):
+    access = Access(change="storage.view_bucket")
+
     @operation("config_plan", body=WantedSerializer, answer=PlanSerializer)
     def post(self, request: Request, data: Data) -> Plan:
         """Show what a configuration would change, without changing anything."""
@@ -104,6 +108,9 @@ class PlanView(APIView):
 
 
 class ApplyView(APIView):
+    # Each change in the file also needs the permission of its section.
+    access = Access(change="storage.change_bucket")
+
     @operation("config_apply", body=ApplySerializer, answer=PlanSerializer)
     def post(self, request: Request, data: Data) -> Plan:
         """Apply a configuration, and return the changes."""

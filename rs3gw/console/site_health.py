@@ -16,6 +16,7 @@ from replication.regions.core.failover import DRILL_PREFIX
 from replication.regions.insight import freshness
 from rs3gw.common import confirmation
 from rs3gw.common.cache import cached
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import operation, serializer_of
 from rs3gw.console.health import why_not_ready
 from rs3gw.storage import disk_reserve, selectors
@@ -103,6 +104,8 @@ def check(request: HttpRequest, name: str = "") -> HttpResponse:
 
 
 class SiteHealthView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("cluster_bucket_health", answer=serializer_of(SiteHealth))
     def get(self, request: Request) -> SiteHealth:
         """Return whether each bucket is fresh and writable in this region, and why not."""

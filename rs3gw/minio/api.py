@@ -3,6 +3,7 @@
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from rs3gw.common.web.api_access import Access
 from rs3gw.common.web.api_operations import Data, operation, serializer_of
 from rs3gw.common.web.api_paths import api_path
 from rs3gw.minio import services
@@ -14,6 +15,8 @@ ReportSerializer = serializer_of(Report, "MinioReport")
 
 
 class PlanView(APIView):
+    access = Access(change="s3.change_accesskey")
+
     @operation("minio_plan", body=MinioOrderSerializer, answer=ReportSerializer)
     def post(self, request: Request, data: Data) -> Report:
         """Show what an import from MinIO would create and what does not fit; change nothing."""
@@ -21,6 +24,8 @@ class PlanView(APIView):
 
 
 class ImportView(APIView):
+    access = Access(change="s3.change_accesskey")
+
     @operation("minio_import", body=MinioOrderSerializer, answer=ReportSerializer)
     def post(self, request: Request, data: Data) -> Report:
         """Create MinIO's buckets, users, groups and policies, and start to copy its objects."""

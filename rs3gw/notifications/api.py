@@ -7,6 +7,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, operation, serializer_of
 from rs3gw.common.web.api_paths import api_path
 from rs3gw.notifications import status, targets
@@ -60,6 +61,8 @@ class NotificationTargetSerializer(serializers.Serializer[Any]):
 
 
 class TargetsView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("notification_targets_list", answer=serializer_of(NotificationTargets))
     def get(self, request: Request) -> NotificationTargets:
         """Return all targets of bucket notifications."""
@@ -67,6 +70,8 @@ class TargetsView(APIView):
 
 
 class TargetView(APIView):
+    access = Access(read=ANY_LOGIN, change="notifications.change_notificationtarget")
+
     @operation("notification_targets_read", answer=StatusSerializer)
     def get(self, request: Request, name: str) -> TargetStatus:
         """Return a target with its lag."""
@@ -89,6 +94,8 @@ class TargetView(APIView):
 
 
 class TestView(APIView):
+    access = Access(change="notifications.change_notificationtarget")
+
     @operation("notification_targets_test", status=204)
     def post(self, request: Request, name: str) -> None:
         """Send a test message and wait until the target accepts it."""
@@ -96,6 +103,8 @@ class TestView(APIView):
 
 
 class SkipView(APIView):
+    access = Access(change="notifications.change_notificationtarget")
+
     @operation("notification_targets_skip", status=204)
     def post(self, request: Request, name: str) -> None:
         """Give up the oldest event of a failing target."""

@@ -13,15 +13,15 @@ from rest_framework.authentication import BaseAuthentication, get_authorization_
 from rest_framework.permissions import SAFE_METHODS, BasePermission
 from rest_framework.request import Request
 
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.people import services
-from rs3gw.people.core.roles import Role, is_allowed, right_for
+from rs3gw.people.core.roles import Role, is_allowed
 from rs3gw.people.models import ApiToken
 
 if TYPE_CHECKING:
     # Django REST framework imports this module while it makes its own views.
     from rest_framework.views import APIView
 
-API_PREFIX = "/api/"
 RECENT_SECONDS = 60
 _RECENT_KEY = secrets.token_bytes(32)
 
@@ -89,15 +89,36 @@ def _check_password(request: Request, name: str, password: str) -> User:
 
 
 class RolePermission(BasePermission):
-    """Staff may read. Changes need the same permission as in the admin."""
+    """Admits staff who have the permission that the view declares as its `access`."""
 
     def has_permission(self, request: Request, view: "APIView") -> bool:
         user = request.user
         if not user or not user.is_active or not user.is_staff:
             return False
-        is_change = request.method not in SAFE_METHODS
-        right = right_for(request.path.removeprefix(API_PREFIX), is_change=is_change)
-        if right:
+        method = (request.method or "").lower()
+        if method not in view.http_method_names or not hasattr(view, method):
+            # No operation can run: the response is 405.
+            return True
+        right = declared_permission(view, method)
+        if not right:
+            self.message = (
+                f"{type(view).__name__} does not declare who may call it, so nobody may. "
+                "Report this as a bug."
+            )
+            return False
+        if right != ANY_LOGIN:
             return has_right(request, right)
         token = request.auth
-        return not (is_change and isinstance(token, ApiToken) and token.role != Role.ADMIN)
+        is_limited = isinstance(token, ApiToken) and token.role != Role.ADMIN
+        return request.method in SAFE_METHODS or not is_limited
+
+
+def declared_permission(view: "APIView", method: str) -> str:
+    """Return the permission that a view declares for an HTTP method; "" if it declares none."""
+    access: Access | None = getattr(view, "access", None)
+    if access is None:
+        return ""
+    if method.upper() == "OPTIONS":
+        # It only describes the view, as the OpenAPI document does.
+        return access.read or ANY_LOGIN
+    return access.read if method.upper() in SAFE_METHODS else access.change

@@ -13,6 +13,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from rs3gw.common import clock
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.usage.report import Report
 
 
@@ -61,6 +62,8 @@ def _report_and_step(request: Request) -> tuple[Report, str]:
 class UsageView(APIView):
     """Usage of the whole region."""
 
+    access = Access(read=ANY_LOGIN)
+
     @extend_schema(
         operation_id="usage_list",
         parameters=[UsageQuerySerializer],
@@ -74,6 +77,8 @@ class UsageView(APIView):
 
 class UsageCsvView(APIView):
     """Usage of the whole region, for spreadsheets."""
+
+    access = Access(read=ANY_LOGIN)
 
     @extend_schema(
         operation_id="usage_csv",

@@ -10,6 +10,7 @@ from replication.log.bandwidth import LIFT_SECONDS_DEFAULT, LIFT_SECONDS_MAX, No
 from replication.log.bucket_owners import is_limit_of_former_owner
 from replication.models import BandwidthLimit
 from rs3gw.common import clock
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
 
 SCOPES = "node, region, bucket or rule."
@@ -85,6 +86,8 @@ class LiftSerializer(Serializer):
 class BandwidthView(APIView):
     """Bandwidth between regions."""
 
+    access = Access(read=ANY_LOGIN, change="replication.change_bandwidthlimit")
+
     @operation("bandwidth_read", answer=BandwidthSerializer)
     def get(self, request: Request) -> object:
         """Return this node's current bandwidth, and every limit."""
@@ -103,6 +106,8 @@ class BandwidthView(APIView):
 
 class LiftView(APIView):
     """Lifted limits."""
+
+    access = Access(change="replication.change_bandwidthlimit")
 
     @operation("bandwidth_lift", body=LiftSerializer, answer=LimitSerializer)
     def post(self, request: Request, data: Data) -> object:

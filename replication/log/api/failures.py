@@ -6,6 +6,7 @@ from rest_framework.views import APIView
 
 from replication.log import operator_actions
 from replication.log.failures import failures
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 
 
@@ -70,6 +71,8 @@ class CountSerializer(Serializer):
 class FailuresView(APIView):
     """Changes that the answering node cannot deliver."""
 
+    access = Access(read=ANY_LOGIN)
+
     @operation("failures_list", answer=FailuresSerializer)
     def get(self, request: Request) -> object:
         """Return what is not delivered: where, since when, why, and what to do."""
@@ -79,6 +82,8 @@ class FailuresView(APIView):
 class RetryFailuresView(APIView):
     """Retry changes that failed for one reason."""
 
+    access = Access(change="replication.change_delivery")
+
     @operation("failures_retry", body=RetrySerializer, answer=CountSerializer)
     def post(self, request: Request, data: Data) -> object:
         """Send these changes again now."""
@@ -87,6 +92,8 @@ class RetryFailuresView(APIView):
 
 class SkipFailuresView(APIView):
     """Skip changes that failed for one reason."""
+
+    access = Access(change="replication.change_delivery")
 
     @operation("failures_skip", body=GiveUpSerializer, answer=CountSerializer)
     def post(self, request: Request, data: Data) -> object:

@@ -14,6 +14,7 @@ from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.errors import ControlError
 from replication.log.selectors import LaneStatus
 from replication.models import Delivery, Lane, ReplicationEventRecord
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import ModelSerializer, Serializer
 
 
@@ -139,6 +140,7 @@ class SkipSerializer(Serializer):
 class LaneViewSet(ReadOnlyViewSet):
     """Lanes: the queues of changes to each destination."""
 
+    access = Access(read=ANY_LOGIN, change="replication.change_lane")
     queryset = Lane.objects.all()
     serializer_class = LaneSerializer
     filterset_fields = ["destination_kind", "destination", "state", "shard"]
@@ -180,6 +182,7 @@ class LaneViewSet(ReadOnlyViewSet):
 class DeliveryViewSet(ReadOnlyViewSet):
     """Events that wait to be sent again, are parked, or were settled later."""
 
+    access = Access(read=ANY_LOGIN, change="replication.change_delivery")
     queryset = Delivery.objects.select_related("lane", "event")
     serializer_class = DeliverySerializer
     pagination_class = NewestFirst
@@ -214,6 +217,7 @@ class DeliveryViewSet(ReadOnlyViewSet):
 class EventViewSet(ReadOnlyViewSet):
     """The event log of this node, the newest first. It cannot be changed."""
 
+    access = Access(read=ANY_LOGIN)
     queryset = ReplicationEventRecord.objects.all()
     serializer_class = EventSerializer
     pagination_class = NewestFirst

@@ -11,6 +11,7 @@ from replication.log.links import breaker_of
 from replication.log.operator_actions import FORCE_SECONDS_DEFAULT, FORCE_SECONDS_MAX
 from replication.models import LinkTraffic, PeerLink
 from rs3gw.common import clock
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
 
 
@@ -78,6 +79,8 @@ class ForceSerializer(Serializer):
 
 class LinksView(APIView):
     """The links of the answering node."""
+
+    access = Access(read=ANY_LOGIN, change="replication.change_peerlink")
 
     @operation("cluster_links_list", answer=LinksSerializer)
     def get(self, request: Request) -> object:

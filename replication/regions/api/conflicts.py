@@ -18,6 +18,7 @@ from replication.log.errors import ControlError
 from replication.regions import conflicts
 from replication.regions.conflicts import MANY_MAX, Texts
 from replication.regions.core.conflict_choices import Line
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import (
     Data,
     ModelSerializer,
@@ -136,9 +137,14 @@ DifferenceSerializer = serializer_of(
 )
 
 
+# Viewers do not see the content of objects.
+CONTENT_ACCESS = Access(read="storage.change_objectversion")
+
+
 class ConflictViewSet(ReadOnlyViewSet):
     """Concurrent writes of one key, with all values that were written."""
 
+    access = Access(read=ANY_LOGIN, change="storage.change_conflictrecord")
     queryset = ConflictRecord.objects.select_related("bucket").prefetch_related("values__record")
     serializer_class = ConflictSerializer
     pagination_class = NewestFirst
@@ -204,7 +210,13 @@ class ConflictViewSet(ReadOnlyViewSet):
         responses=DifferenceSerializer,
         filters=False,
     )
-    @action(detail=True, methods=["get"], pagination_class=None, filter_backends=[])
+    @action(
+        detail=True,
+        methods=["get"],
+        pagination_class=None,
+        filter_backends=[],
+        access=CONTENT_ACCESS,
+    )
     def difference(self, request: Request, identity: str) -> Response:
         """Compare two of the writes line by line, when both are small texts."""
         record = self.get_object()
@@ -219,7 +231,13 @@ class ConflictViewSet(ReadOnlyViewSet):
         responses={(200, "application/octet-stream"): OpenApiTypes.BINARY},
         filters=False,
     )
-    @action(detail=True, methods=["get"], pagination_class=None, filter_backends=[])
+    @action(
+        detail=True,
+        methods=["get"],
+        pagination_class=None,
+        filter_backends=[],
+        access=CONTENT_ACCESS,
+    )
     def content(self, request: Request, identity: str) -> HttpResponseBase:
         """Download the content of one of the writes."""
         value = conflicts.find_value(self.get_object(), request.query_params.get("write", ""))

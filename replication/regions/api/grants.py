@@ -9,6 +9,7 @@ from rest_framework.views import APIView
 from replication.models import ReplicationGrant
 from replication.regions import grant_rows
 from replication.regions.grants import services
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
 from rs3gw.common.web.api_paths import api_path
 
@@ -85,6 +86,8 @@ class RevokedSerializer(Serializer):
 
 
 class GrantsView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("grants_list", query=GrantsQuerySerializer, answer=GrantsSerializer)
     def get(self, request: Request, data: Data) -> object:
         """List the regions and endpoints that accounts may replicate to."""
@@ -92,6 +95,8 @@ class GrantsView(APIView):
 
 
 class GrantView(APIView):
+    access = Access(read=ANY_LOGIN, change="replication.change_replicationgrant")
+
     @operation("grants_read", answer=GrantSerializer)
     def get(self, request: Request, region: str, account: str) -> object:
         """Return a grant."""
@@ -110,6 +115,8 @@ class GrantView(APIView):
 
 
 class RevokeView(APIView):
+    access = Access(change="replication.change_replicationgrant")
+
     @operation("grants_revoke", body=RevokeSerializer, answer=RevokedSerializer)
     def post(self, request: Request, data: Data, region: str, account: str) -> object:
         """Revoke a grant, and choose what happens to the rules that the account has made."""

@@ -13,6 +13,7 @@ from replication.models import CopyJob, CopyKind
 from replication.regions.api.jobs import CopyJobSerializer
 from replication.regions.core.imports import Options, Phase
 from replication.regions.importing import imports
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 
 
@@ -63,6 +64,7 @@ class ImportSerializer(CopyJobSerializer):
 class ImportViewSet(mixins.CreateModelMixin, JobViewSet):
     """Imports of buckets from other S3 servers."""
 
+    access = Access(read=ANY_LOGIN, change="replication.change_copyjob")
     queryset = CopyJob.objects.filter(kind=CopyKind.IMPORT)
     serializer_class = ImportSerializer
     lookup_field = "bucket"

@@ -18,6 +18,7 @@ from replication.regions.insight.preview import Preview, Trial
 from replication.regions.insight.rule_draft import Calls, S3Call, preview_draft
 from replication.regions.region_writes import checked_rule
 from rs3gw.common import clock, hlc
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 
 LeavingSerializer = serializer_of(
@@ -72,6 +73,8 @@ class PreviewedRuleSerializer(RuleSerializer):
 
 
 class RulePreviewView(APIView):
+    access = Access(change="replication.view_bucketreplicationconfig")
+
     @operation("rules_preview", body=PreviewedRuleSerializer, answer=DraftSerializer)
     def post(self, request: Request, data: Data) -> object:
         """Count what the rule would send, and show samples with the reason; nothing is saved."""
@@ -139,6 +142,8 @@ class SyncSerializer(Serializer):
 
 
 class SyncView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("cluster_sync", answer=SyncSerializer)
     def get(self, request: Request) -> object:
         """Show which destinations are in sync, judged by backlog, comparison and a test object.
@@ -171,6 +176,8 @@ class TopologySerializer(Serializer):
 
 
 class TopologyView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("topology", answer=TopologySerializer)
     def get(self, request: Request) -> object:
         """Return the rules that are known, and what is missing or would go wrong."""
@@ -178,6 +185,8 @@ class TopologyView(APIView):
 
 
 class OutageView(APIView):
+    access = Access(change="cluster.view_node")
+
     @operation("outage_simulate", body=OutageQuestionSerializer, answer=OutageAnswerSerializer)
     def post(self, request: Request, data: Data) -> object:
         """Simulate an outage: which buckets refuse writes, and which objects lose copies."""

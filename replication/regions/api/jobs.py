@@ -13,6 +13,7 @@ from replication.jobs.turns import kinds
 from replication.log import job_owners
 from replication.models import CopyJob, CopyKind, DeleteHold, HoldState
 from replication.regions import held_deletes
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
 
 
@@ -96,6 +97,7 @@ class OrderSerializer(Serializer):
 class CopyJobViewSet(mixins.CreateModelMixin, JobViewSet):
     """Jobs of the region. Any node can show and control them."""
 
+    access = Access(read=ANY_LOGIN, change="replication.change_copyjob")
     queryset = CopyJob.objects.all()
     serializer_class = CopyJobSerializer
     lookup_field = "name"
@@ -135,6 +137,7 @@ class DeleteHoldSerializer(ModelSerializer):
 class DeleteHoldViewSet(ChangedByServices):
     """Deletes from other regions above the safety limit. Any node can release or reject them."""
 
+    access = Access(read=ANY_LOGIN, change="replication.change_deletehold")
     queryset = DeleteHold.objects.exclude(state=HoldState.COUNTING)
     serializer_class = DeleteHoldSerializer
     lookup_field = "name"

@@ -7,6 +7,7 @@ from rest_framework.views import APIView
 from replication.regions.core.node_removal import Step
 from replication.regions.insight import node_removal
 from replication.repair.api.healing import LoadSerializer
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 
 
@@ -35,6 +36,8 @@ class ProspectSerializer(Serializer):
 
 
 class EffectsView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("cluster_nodes_effects", query=StepQuerySerializer, answer=ProspectSerializer)
     def get(self, request: Request, data: Data, node_id: str) -> object:
         """Return what would happen if the node left, resumed, was filled up or was removed."""

@@ -8,6 +8,7 @@ from rest_framework.views import APIView
 from replication.log.api.failures import CountSerializer
 from replication.regions.openings import selectors, services
 from replication.regions.refusals import services as refusals
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.storage.selectors import get_bucket
 
@@ -59,6 +60,8 @@ class DismissSerializer(Serializer):
 
 
 class OpeningsView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("openings_list", query=IncomingQuerySerializer, answer=OpeningsSerializer)
     def get(self, request: Request, data: Data) -> object:
         """List the buckets here that are open to accounts of paired regions."""
@@ -66,6 +69,8 @@ class OpeningsView(APIView):
 
 
 class OpeningView(APIView):
+    access = Access(change="replication.change_replicationregion")
+
     @operation("openings_open", answer=OpeningSerializer)
     def put(self, request: Request, region: str, bucket: str, account: str) -> object:
         """Let an account of a paired region write, replace and delete objects in a bucket here."""
@@ -91,6 +96,8 @@ def _find(region: str, bucket: str, account: str) -> selectors.Opening:
 
 
 class RefusalsView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("refusals_list", query=IncomingQuerySerializer, answer=RefusalsSerializer)
     def get(self, request: Request, data: Data) -> object:
         """List what this region refuses from paired regions, why, and what to do."""
@@ -98,6 +105,8 @@ class RefusalsView(APIView):
 
 
 class DismissRefusalsView(APIView):
+    access = Access(change="replication.delete_refusal")
+
     @operation("refusals_dismiss", body=DismissSerializer, answer=CountSerializer)
     def post(self, request: Request, data: Data) -> object:
         """Stop showing refusals, and count them. Each is shown again if it happens again."""

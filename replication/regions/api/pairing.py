@@ -13,6 +13,7 @@ from replication.regions.api.regions import RegionSerializer
 from replication.regions.core.pairing import TOKEN_CHARS_MAX
 from replication.regions.core.shared_settings import HOMED, MEANINGS, Decided, Share, Standing
 from replication.regions.pairing import EXPIRES_SECONDS, EXPIRES_SECONDS_MAX
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 
 
@@ -31,6 +32,8 @@ class PairingTokenSerializer(Serializer):
 
 
 class InviteView(APIView):
+    access = Access(change="replication.change_replicationregion")
+
     @operation("regions_invite", body=InviteSerializer, answer=PairingTokenSerializer, status=201)
     def post(self, request: Request, data: Data) -> object:
         """Make a single-use token; enter it in the other region."""
@@ -38,6 +41,8 @@ class InviteView(APIView):
 
 
 class PairView(APIView):
+    access = Access(change="replication.change_replicationregion")
+
     @operation("regions_pair", body=PairingTokenSerializer, answer=RegionSerializer, status=201)
     def post(self, request: Request, data: Data) -> object:
         """Pair this region with the one that made a token; both know each other afterwards."""
@@ -45,6 +50,8 @@ class PairView(APIView):
 
 
 class KeyView(APIView):
+    access = Access(change="replication.change_replicationregion")
+
     @operation("regions_rotate_key", status=204)
     def post(self, request: Request, name: str) -> None:
         """Agree on a new key with a paired region; nothing pauses meanwhile."""
@@ -92,6 +99,8 @@ class SharingSerializer(SharesSerializer):
 
 
 class SharesView(APIView):
+    access = Access(read=ANY_LOGIN, change="replication.change_replicationregion")
+
     @operation("regions_shares", answer=SharingSerializer)
     def get(self, request: Request, name: str) -> object:
         """Return the shared settings, and whether those of the other region apply here."""

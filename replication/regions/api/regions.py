@@ -21,6 +21,7 @@ from replication.regions.core.pairing import TOKEN_CHARS_MAX
 from replication.regions.core.region_checks import Check, Verdict, worst
 from replication.regions.core.shared_settings import ENDPOINTS_MAX
 from replication.regions.region_writes import PAIRING_KEY_BYTES, S3Options, new_pairing_key
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import (
     Data,
     ModelSerializer,
@@ -172,6 +173,7 @@ class CreatedRegionSerializer(RegionSerializer):
 class RegionViewSet(NamedViewSet):
     """Remote regions that buckets can be replicated to."""
 
+    access = Access(read=ANY_LOGIN, change="replication.change_replicationregion")
     queryset = ReplicationRegion.objects.select_related("last_test")
     serializer_class = RegionSerializer
     filterset_fields = ["is_enabled", "kind"]
@@ -238,6 +240,8 @@ class TrySerializer(Serializer):
 
 
 class TryRegionView(APIView):
+    access = Access(change="replication.change_replicationregion")
+
     @operation("regions_try", body=TriedRegionSerializer, answer=TrySerializer)
     def post(self, request: Request, data: Data) -> object:
         """Test a region as replication would use it; nothing is saved."""
@@ -263,6 +267,8 @@ class PauseSerializer(Serializer):
 
 
 class PauseRegionView(APIView):
+    access = Access(change="replication.change_lane")
+
     @operation("regions_pause", body=PauseSerializer, answer=RegionSerializer)
     def post(self, request: Request, data: Data, name: str) -> object:
         """Pause replication to a region on all nodes; changes wait in the log."""
@@ -272,6 +278,8 @@ class PauseRegionView(APIView):
 
 
 class ResumeRegionView(APIView):
+    access = Access(change="replication.change_lane")
+
     @operation("regions_resume", answer=RegionSerializer)
     def post(self, request: Request, name: str) -> object:
         """Resume replication to a region."""
@@ -281,6 +289,8 @@ class ResumeRegionView(APIView):
 
 
 class PauseAllView(APIView):
+    access = Access(change="replication.change_lane")
+
     @extend_schema(request=PauseSerializer, responses=RegionSerializer(many=True))
     def post(self, request: Request) -> Response:
         """Pause replication to all regions; one that is paused already keeps its own pause."""
@@ -292,6 +302,8 @@ class PauseAllView(APIView):
 
 
 class ResumeAllView(APIView):
+    access = Access(change="replication.change_lane")
+
     @extend_schema(request=None, responses=RegionSerializer(many=True))
     def post(self, request: Request) -> Response:
         """Resume replication to all regions."""
@@ -312,6 +324,8 @@ class RemovalSerializer(Serializer):
 
 
 class RemoveRegionView(APIView):
+    access = Access(change="replication.change_replicationregion")
+
     @operation("regions_remove", body=RemovalSerializer, status=204)
     def post(self, request: Request, data: Data, name: str) -> None:
         """Remove a region and its rules. The request must name all of these rules."""

@@ -20,6 +20,7 @@ from replication.regions import region_writes, rule_history
 from replication.regions.core.rule_wording import Change
 from replication.regions.insight.rule_states import RuleState, states
 from replication.regions.rule_history import RuleRevision
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import (
     Data,
     ModelSerializer,
@@ -137,6 +138,7 @@ class RestoreSerializer(Serializer):
 
 
 class RuleRevisionsView(APIView):
+    access = Access(read=ANY_LOGIN)
     queryset = BucketReplicationConfig.objects.select_related("region")
 
     @extend_schema(operation_id="rules_revisions", responses=RuleRevisionSerializer(many=True))
@@ -147,6 +149,7 @@ class RuleRevisionsView(APIView):
 
 
 class RuleRestoreView(APIView):
+    access = Access(change="replication.change_bucketreplicationconfig")
     queryset = BucketReplicationConfig.objects.select_related("region")
 
     @operation("rules_restore", body=RestoreSerializer, answer=RuleSerializer)
@@ -173,6 +176,7 @@ _IF_MATCH = OpenApiParameter(
 class RuleViewSet(NamedViewSet):
     """Rules: which bucket's objects go to which region."""
 
+    access = Access(read=ANY_LOGIN, change="replication.change_bucketreplicationconfig")
     queryset = BucketReplicationConfig.objects.select_related("region")
     serializer_class = RuleSerializer
     filterset_fields = ["bucket", "region__name", "is_enabled"]

@@ -9,6 +9,7 @@ from replication.regions.api.jobs import CopyJobSerializer
 from replication.regions.copying import single_object
 from replication.regions.core.trace_summary import Explained
 from replication.regions.tracing import TraceQuery, trace
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.storage.selectors import get_bucket
 
@@ -126,6 +127,8 @@ class TraceSerializer(Serializer):
 
 
 class TraceView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("trace", query=TraceQuerySerializer, answer=TraceSerializer)
     def get(self, request: Request, data: Data) -> Response:
         """Ask all members and destination regions for a key, and report what is missing."""
@@ -141,6 +144,8 @@ class CopyOnceSerializer(Serializer):
 
 
 class CopyView(APIView):
+    access = Access(change="replication.change_copyjob")
+
     @operation("trace_copy", body=CopyOnceSerializer, answer=CopyJobSerializer, status=202)
     def post(self, request: Request, data: Data) -> object:
         """Copy an object to a region once, whatever the rules say; answers with the job."""

@@ -10,6 +10,7 @@ from rest_framework.views import APIView
 
 from replication.regions.core.failover import HOLD_SECONDS, HOLD_SECONDS_MAX, Decision
 from replication.regions.failover import actions, drills, exchange, plan
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.web.api_paths import api_path
 
@@ -100,6 +101,8 @@ class DrillsSerializer(Serializer):
 
 
 class PlanView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("failover_plan", query=PlanQuerySerializer, answer=PlanSerializer)
     def get(self, request: Request, data: Data) -> object:
         """Show the main site of each bucket, and what a fail-over to this region would lose."""
@@ -107,6 +110,8 @@ class PlanView(APIView):
 
 
 class PromoteView(APIView):
+    access = Access(change="replication.change_replicationregion")
+
     @operation("failover_promote", body=PromotionSerializer, answer=PlanSerializer, status=202)
     def post(self, request: Request, data: Data) -> object:
         """Make this region the main site."""
@@ -117,8 +122,12 @@ class PromoteView(APIView):
 
 
 def _step_view(name: str) -> type[APIView]:
+    # Comparing only starts a job; the other steps decide which region takes writes.
+    model = "copyjob" if name == "compare" else "replicationregion"
+
     class StepView(APIView):
         __doc__ = actions.STEPS[name].__doc__
+        access = Access(change=f"replication.change_{model}")
 
         @operation(f"failover_{name}", body=OtherRegionSerializer, answer=PlanSerializer)
         def post(self, request: Request, data: Data) -> object:
@@ -129,6 +138,8 @@ def _step_view(name: str) -> type[APIView]:
 
 
 class DrillsView(APIView):
+    access = Access(read=ANY_LOGIN, change="replication.change_copyjob")
+
     @operation("drills_list", query=DrillsQuerySerializer, answer=DrillsSerializer)
     def get(self, request: Request, data: Data) -> object:
         """List the reports of drills."""
@@ -141,6 +152,8 @@ class DrillsView(APIView):
 
 
 class DrillView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("drills_show", answer=DrillSerializer)
     def get(self, request: Request, name: str) -> object:
         """Return the report of a drill."""
@@ -150,6 +163,8 @@ class DrillView(APIView):
 
 
 class StopDrillView(APIView):
+    access = Access(change="replication.change_copyjob")
+
     @operation("drills_stop", body=OtherRegionSerializer, answer=DrillSerializer)
     def post(self, request: Request, data: Data) -> object:
         """Stop the drill that is running."""
@@ -157,6 +172,8 @@ class StopDrillView(APIView):
 
 
 class ScheduleView(APIView):
+    access = Access(read=ANY_LOGIN, change="replication.change_copyjob")
+
     @operation("drills_schedule", query=OtherRegionSerializer, answer=DrillScheduleSerializer)
     def get(self, request: Request, data: Data) -> object:
         """Return the schedule of drills."""

@@ -9,6 +9,7 @@ from replication.jobs.api import JobViewSet
 from replication.log.api.viewsets import NewestFirst
 from replication.models import Comparison
 from replication.repair.anti_entropy import comparisons
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import ModelSerializer, Serializer
 
 
@@ -60,6 +61,7 @@ class ComparisonWishSerializer(Serializer):
 class ComparisonViewSet(JobViewSet):
     """Comparisons of this node's index with other nodes'."""
 
+    access = Access(read=ANY_LOGIN, change="replication.change_comparison")
     queryset = Comparison.objects.all()
     serializer_class = ComparisonSerializer
     pagination_class = NewestFirst

@@ -12,6 +12,7 @@ from replication.jobs.api import ChangedByServices
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.models import Eviction, QuarantinedVersion
 from replication.repair import eviction
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import ModelSerializer
 
 
@@ -47,6 +48,7 @@ class QuarantineSerializer(ModelSerializer):
 class EvictionViewSet(mixins.CreateModelMixin, ReadOnlyViewSet):
     """Members that were away for too long; an operator may evict one as well."""
 
+    access = Access(read=ANY_LOGIN, change="replication.change_eviction")
     queryset = Eviction.objects.all()
     serializer_class = EvictionSerializer
     pagination_class = NewestFirst
@@ -63,6 +65,7 @@ class EvictionViewSet(mixins.CreateModelMixin, ReadOnlyViewSet):
 class QuarantineViewSet(ChangedByServices):
     """Objects that an evicted node brought back and that wait for a decision."""
 
+    access = Access(read=ANY_LOGIN, change="replication.change_quarantinedversion")
     queryset = QuarantinedVersion.objects.all()
     serializer_class = QuarantineSerializer
     pagination_class = NewestFirst

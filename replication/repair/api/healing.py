@@ -14,6 +14,7 @@ from replication.log.core.body_placement import Load
 from replication.log.placement import current
 from replication.models import DamagedBody, HealingJob, JobKind
 from replication.repair.healing import report, worker
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, ModelSerializer, Serializer, operation
 
 MANUAL_KINDS = (JobKind.AUDIT.value, JobKind.SCRUB.value)
@@ -138,6 +139,7 @@ class PlacementSerializer(Serializer):
 class HealingJobViewSet(JobViewSet):
     """Healing jobs of this node, the newest first."""
 
+    access = Access(read=ANY_LOGIN, change="replication.change_healingjob")
     queryset = HealingJob.objects.all()
     serializer_class = JobSerializer
     pagination_class = NewestFirst
@@ -155,6 +157,7 @@ class HealingJobViewSet(JobViewSet):
 class DamagedViewSet(ReadOnlyViewSet):
     """Bodies on this node that did not match their hash, the newest first."""
 
+    access = Access(read=ANY_LOGIN)
     queryset = DamagedBody.objects.all()
     serializer_class = DamagedSerializer
     pagination_class = NewestFirst
@@ -163,6 +166,8 @@ class DamagedViewSet(ReadOnlyViewSet):
 
 class HealingView(APIView):
     """The health of this node's bodies."""
+
+    access = Access(read=ANY_LOGIN)
 
     @operation("cluster_healing", answer=HealingSerializer)
     def get(self, request: Request) -> Response:
@@ -173,6 +178,8 @@ class HealingView(APIView):
 
 class PlacementView(APIView):
     """What a change of the members would move, before it is made."""
+
+    access = Access(read=ANY_LOGIN)
 
     @operation("cluster_placement", query=PlanQuerySerializer, answer=PlacementSerializer)
     def get(self, request: Request, data: Data) -> Response:

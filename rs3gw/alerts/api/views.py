@@ -20,6 +20,7 @@ from rs3gw.alerts.api.serializers import (
 )
 from rs3gw.alerts.core.rules import check, make_rule
 from rs3gw.alerts.errors import NoSuchAlert
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, operation
 
 
@@ -29,6 +30,8 @@ def _state_of(name: str) -> selectors.RuleState:
 
 
 class AlertsView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("alerts_list", answer=AlertsSerializer)
     def get(self, request: Request) -> object:
         """Return firing alerts of the region, and every rule with its value on this node."""
@@ -38,6 +41,8 @@ class AlertsView(APIView):
 
 
 class PreviewView(APIView):
+    access = Access(change="alerts.view_alertrule")
+
     @operation("alerts_preview", body=AlertRuleSerializer, answer=AlertPreviewSerializer)
     def post(self, request: Request, data: Data) -> object:
         """Return when a rule would have fired on this node in the last seven days."""
@@ -48,6 +53,8 @@ class PreviewView(APIView):
 
 
 class RuleView(APIView):
+    access = Access(read=ANY_LOGIN, change="alerts.change_alertrule")
+
     @operation("alerts_read", answer=AlertRuleStateSerializer)
     def get(self, request: Request, name: str) -> object:
         """Return a rule with its value on this node."""
@@ -68,6 +75,8 @@ class RuleView(APIView):
 
 
 class MuteView(APIView):
+    access = Access(change="alerts.change_alertrule")
+
     @operation("alerts_mute", body=AlertMuteSerializer, answer=AlertRuleStateSerializer)
     def post(self, request: Request, data: Data, name: str) -> object:
         """Notify nobody of a rule for a while; it is still watched."""
@@ -76,6 +85,8 @@ class MuteView(APIView):
 
 
 class ChannelsView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @extend_schema(
         operation_id="alert_channels_list", responses=AlertChannelStateSerializer(many=True)
     )
@@ -85,6 +96,8 @@ class ChannelsView(APIView):
 
 
 class ChannelView(APIView):
+    access = Access(change="alerts.change_alertchannel")
+
     @operation(
         "alert_channels_save", body=AlertChannelSerializer, answer=SavedAlertChannelSerializer
     )
@@ -101,6 +114,8 @@ class ChannelView(APIView):
 
 
 class ChannelTestView(APIView):
+    access = Access(change="alerts.change_alertchannel")
+
     @operation("alert_channels_test", status=204)
     def post(self, request: Request, name: str) -> None:
         """Send a test to a channel and wait until it is accepted."""
@@ -108,6 +123,7 @@ class ChannelTestView(APIView):
 
 
 class MailServerView(APIView):
+    access = Access(read=ANY_LOGIN, change="alerts.change_alertchannel")
     serializer_class = MailServerSerializer
 
     def get(self, request: Request) -> Response:

@@ -10,6 +10,7 @@ from rest_framework.response import Response
 
 from rs3gw.audit import services
 from rs3gw.audit.models import AuditEntry
+from rs3gw.common.web.api_access import Access
 
 
 class AuditSerializer(serializers.ModelSerializer[AuditEntry]):
@@ -30,6 +31,7 @@ class FindingSerializer(serializers.Serializer[Any]):
 class AuditViewSet(viewsets.ReadOnlyModelViewSet[AuditEntry]):
     """The audit log, the newest entry first."""
 
+    access = Access(read="audit.view_auditentry")
     queryset = AuditEntry.objects.all()
     serializer_class = AuditSerializer
     lookup_field = "number"

@@ -10,6 +10,7 @@ from rest_framework.response import Response
 
 from replication.log import bucket_writes
 from replication.repair import read_repair
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.console.api.bucket_settings import BucketSettingViews, bucket_action
 from rs3gw.storage import listing, selectors
@@ -121,6 +122,7 @@ class BucketViewSet(
 ):
     """Buckets of this region."""
 
+    access = Access(read=ANY_LOGIN, change="storage.change_bucket")
     queryset = Bucket.objects.filter(state__in=selectors.SERVED_STATES).select_related("usage")
     serializer_class = BucketSerializer
     lookup_field = "name"

@@ -10,6 +10,7 @@ from cluster import selectors as cluster
 from cluster.conf import cluster_id, is_enabled
 from replication.log import selectors as replication
 from replication.log.api.lanes import LaneSerializer
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 
 
@@ -70,6 +71,8 @@ class ReplicationSerializer(Serializer):
 
 
 class StatusView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("cluster_status", answer=StatusSerializer)
     def get(self, request: Request) -> Data:
         """Return the state of this node's region."""
@@ -91,6 +94,8 @@ class StatusView(APIView):
 
 
 class ReplicationView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("cluster_replication", answer=ReplicationSerializer)
     def get(self, request: Request) -> Response:
         """Return counts, lag and lanes of this node."""

@@ -6,6 +6,7 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.log import link_history
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 
 SIGNIFICANT_DIGITS = 4
@@ -63,6 +64,8 @@ class HistorySerializer(Serializer):
 
 
 class HistoryView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("cluster_history", query=HistoryQuerySerializer, answer=HistorySerializer)
     def get(self, request: Request, data: Data) -> Data:
         """Return lag, backlog and rate over time, in total and for the slowest links."""

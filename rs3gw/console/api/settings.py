@@ -5,6 +5,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
+from rs3gw.common.web.api_access import Access
 from rs3gw.common.web.api_operations import serializer_of
 from rs3gw.console.effective_settings import Setting, effective_settings
 
@@ -16,6 +17,8 @@ SettingSerializer = serializer_of(
 
 
 class SettingsView(APIView):
+    access = Access(read="cluster.view_node")
+
     @extend_schema(operation_id="settings_read", responses=SettingSerializer(many=True))
     def get(self, request: Request) -> Response:
         """Return every setting with its effective value, without secrets."""

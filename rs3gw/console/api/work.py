@@ -6,6 +6,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Serializer, operation
 from rs3gw.console import work
 from rs3gw.console.work import WorkState
@@ -35,6 +36,8 @@ class WorkSerializer(Serializer):
 
 
 class WorkListView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @extend_schema(operation_id="work_list", responses=WorkSerializer(many=True))
     def get(self, request: Request) -> Response:
         """Return open jobs, then those that ended last."""
@@ -42,6 +45,9 @@ class WorkListView(APIView):
 
 
 class WorkActionView(APIView):
+    # Each kind of work also needs its own permission.
+    access = Access(change="replication.change_copyjob")
+
     @operation("work_steer", answer=WorkSerializer)
     def post(self, request: Request, work_id: str, action: str) -> object:
         """Run one of the job's `actions`: `pause`, `resume`, `finish` or `cancel`."""

@@ -14,6 +14,7 @@ from rest_framework.request import Request
 from rest_framework.throttling import AnonRateThrottle
 from rest_framework.views import APIView
 
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, operation
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role
@@ -100,6 +101,8 @@ class TokenViewSet(
 ):
     """The tokens of the person who asks."""
 
+    # People manage their own tokens, which never have more rights than their owners.
+    access = Access(read=ANY_LOGIN, change=ANY_LOGIN)
     queryset = ApiToken.objects.none()
     serializer_class = TokenSerializer
 
@@ -181,6 +184,7 @@ class PersonViewSet(
 ):
     """People who may log in to the admin and the API of this node."""
 
+    access = Access(read="auth.view_user", change="auth.change_user")
     queryset = User.objects.prefetch_related("groups", "authenticator_set", "person").order_by(
         "username"
     )

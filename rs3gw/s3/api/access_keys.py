@@ -5,6 +5,7 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts.access_keys import OVERLAP_SECONDS_MAX
@@ -86,6 +87,7 @@ class RotationSerializer(Serializer):
 class AccessKeyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[AccessKey]):
     """S3 credentials, valid on every node of the region."""
 
+    access = Access(read=ANY_LOGIN, change="s3.change_accesskey")
     queryset = AccessKey.objects.all()
     serializer_class = AccessKeySerializer
     lookup_field = "access_key_id"

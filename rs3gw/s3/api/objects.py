@@ -20,6 +20,7 @@ from replication.models import CopyJob
 from replication.regions.api.jobs import CopyJobSerializer
 from rs3gw.common import typed_values
 from rs3gw.common.units import parse_count
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, operation
 from rs3gw.s3 import quotas
 from rs3gw.s3.api import serializers
@@ -99,6 +100,8 @@ def _all_fields(entry: Entry, bucket: Bucket) -> dict[str, object]:
 class VersionsView(APIView):
     """All versions and delete markers of a bucket."""
 
+    access = Access(read=ANY_LOGIN)
+
     @operation(
         "buckets_versions_list",
         query=serializers.VersionsQuerySerializer,
@@ -119,6 +122,8 @@ class VersionsView(APIView):
 
 class ObjectView(APIView):
     """One version of an object."""
+
+    access = Access(read=ANY_LOGIN, change="storage.change_objectversion")
 
     @extend_schema(
         operation_id="buckets_object_retrieve",
@@ -143,6 +148,7 @@ class ObjectView(APIView):
 class ContentView(APIView):
     """The bytes of an object."""
 
+    access = Access(read="storage.change_objectversion", change="storage.change_objectversion")
     parser_classes = (_UnreadBody,)
 
     @extend_schema(
@@ -233,6 +239,8 @@ def _validated(serializer: type[Any], data: Any) -> dict[str, Any]:
 class ZipView(APIView):
     """Many objects in one file."""
 
+    access = Access(read="storage.change_objectversion")
+
     @extend_schema(
         operation_id="buckets_zip",
         parameters=[serializers.SelectionSerializer],
@@ -246,6 +254,8 @@ class ZipView(APIView):
 
 class EmptyView(APIView):
     """Emptying a bucket."""
+
+    access = Access(read=ANY_LOGIN, change="storage.change_bucket")
 
     @operation(
         "buckets_count",
@@ -269,6 +279,8 @@ class EmptyView(APIView):
 class MoveView(APIView):
     """Moving and renaming."""
 
+    access = Access(change="storage.change_bucket")
+
     @operation(
         "buckets_move", body=serializers.MoveObjectsSerializer, answer=CopyJobSerializer, status=201
     )
@@ -281,6 +293,8 @@ class MoveView(APIView):
 
 class DeleteView(APIView):
     """Deleting many objects."""
+
+    access = Access(change="storage.change_bucket")
 
     @operation(
         "buckets_delete_objects",
@@ -299,6 +313,8 @@ class DeleteView(APIView):
 class RestoreBucketView(APIView):
     """Restoring many objects of a bucket."""
 
+    access = Access(change="storage.change_bucket")
+
     @operation(
         "buckets_restore",
         body=serializers.RestoreObjectsSerializer,
@@ -315,6 +331,8 @@ class RestoreBucketView(APIView):
 class RestoreView(APIView):
     """Restoring one older version."""
 
+    access = Access(change="storage.change_objectversion")
+
     @operation(
         "buckets_object_restore",
         body=serializers.VersionNameSerializer,
@@ -329,6 +347,8 @@ class RestoreView(APIView):
 
 class TagsView(APIView):
     """The tags of a version."""
+
+    access = Access(read=ANY_LOGIN, change="storage.change_objectversion")
 
     @extend_schema(
         operation_id="buckets_object_tags_retrieve",
@@ -356,6 +376,8 @@ class TagsView(APIView):
 
 class PresignView(APIView):
     """Links that carry their own signature."""
+
+    access = Access(change="storage.change_objectversion")
 
     @operation(
         "buckets_presign",

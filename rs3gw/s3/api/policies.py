@@ -7,6 +7,7 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import policies, users
 from rs3gw.s3.api.serializers import author_of
@@ -66,6 +67,7 @@ class GroupMemberSerializer(Serializer):
 class S3PolicyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3Policy]):
     """Named policies, on every node of the region."""
 
+    access = Access(read=ANY_LOGIN, change="s3.change_s3policy")
     queryset = S3Policy.objects.all()
     serializer_class = S3PolicySerializer
     lookup_field = "name"
@@ -99,6 +101,7 @@ class S3PolicyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3
 class S3GroupViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3Group]):
     """Groups of S3 users, on every node of the region."""
 
+    access = Access(read=ANY_LOGIN, change="s3.change_s3group")
     queryset = S3Group.objects.all()
     serializer_class = S3GroupSerializer
     lookup_field = "name"

@@ -4,6 +4,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.s3.accounts import sessions
 from rs3gw.s3.api.serializers import author_of
@@ -24,6 +25,8 @@ class EndSessionsSerializer(Serializer):
 
 
 class SessionsView(APIView):
+    access = Access(read=ANY_LOGIN)
+
     @operation("s3_sessions_list", query=FindSessionsSerializer, answer=serializer_of(SessionList))
     def get(self, request: Request, data: Data) -> SessionList:
         """List the 200 newest sessions that have not expired."""
@@ -31,6 +34,8 @@ class SessionsView(APIView):
 
 
 class EndSessionsView(APIView):
+    access = Access(change="s3.change_accesskey")
+
     @operation("s3_sessions_end", body=EndSessionsSerializer, status=204)
     def post(self, request: Request, data: Data) -> None:
         """End sessions on every node of the region."""

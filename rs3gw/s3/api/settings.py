@@ -11,6 +11,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.log import bucket_history
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.s3 import setting_documents
 from rs3gw.s3.core.errors import S3Error
@@ -77,6 +78,8 @@ LifecycleRunResultSerializer = serializer_of(
 class SettingsView(APIView):
     """All S3 settings of a bucket."""
 
+    access = Access(read=ANY_LOGIN)
+
     @extend_schema(operation_id="buckets_settings_list", responses=OpenApiTypes.OBJECT)
     def get(self, request: Request, name: str) -> Response:
         """Return the S3 document of each setting by its name; empty if it is not set."""
@@ -86,6 +89,8 @@ class SettingsView(APIView):
 
 class SettingView(APIView):
     """One S3 setting of a bucket."""
+
+    access = Access(change="storage.change_bucket")
 
     @operation(
         "buckets_settings_update", body=SettingDocumentSerializer, answer=SettingDocumentSerializer
@@ -102,6 +107,8 @@ class SettingView(APIView):
 class LifecyclePreviewView(APIView):
     """A dry run of lifecycle rules."""
 
+    access = Access(change="storage.change_bucket")
+
     @operation(
         "buckets_lifecycle_preview",
         body=SettingDocumentSerializer,
@@ -117,6 +124,8 @@ class LifecyclePreviewView(APIView):
 class LifecycleRunView(APIView):
     """A run of a bucket's lifecycle rules outside the schedule."""
 
+    access = Access(change="storage.change_bucket")
+
     @operation(
         "buckets_lifecycle_run", body=LifecycleRunSerializer, answer=LifecycleRunResultSerializer
     )
@@ -127,6 +136,8 @@ class LifecycleRunView(APIView):
 
 class BucketHistoryView(APIView):
     """The history setting of a bucket."""
+
+    access = Access(read=ANY_LOGIN, change="storage.change_bucket")
 
     @operation("buckets_history_retrieve", answer=BucketHistorySerializer)
     def get(self, request: Request, name: str) -> Data:

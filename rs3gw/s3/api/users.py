@@ -6,6 +6,7 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import users
 from rs3gw.s3.api.serializers import author_of
@@ -84,6 +85,7 @@ class UserPolicySerializer(PolicyTextSerializer):
 class S3UserViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3User]):
     """Accounts and their users, on every node of the region."""
 
+    access = Access(read=ANY_LOGIN, change="s3.change_s3user")
     queryset = S3User.objects.all()
     serializer_class = S3UserSerializer
     lookup_field = "user_id"

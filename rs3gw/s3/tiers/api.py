@@ -6,6 +6,7 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.models import StorageClass
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import (
     Data,
     ModelSerializer,
@@ -56,6 +57,8 @@ class StorageClassChangeSerializer(Serializer):
 
 
 class ClassesView(APIView):
+    access = Access(read=ANY_LOGIN, change="replication.change_storageclass")
+
     @operation("storage_classes_list", answer=StorageClassesSerializer)
     def get(self, request: Request) -> object:
         """List the storage classes with their cost in bytes."""
@@ -73,6 +76,8 @@ class ClassesView(APIView):
 
 
 class ClassView(APIView):
+    access = Access(read=ANY_LOGIN, change="replication.change_storageclass")
+
     @operation("storage_classes_read", answer=StorageClassSerializer)
     def get(self, request: Request, name: str) -> object:
         """Return a storage class with its cost in bytes."""
@@ -92,6 +97,8 @@ class ClassView(APIView):
 
 
 class ConfirmView(APIView):
+    access = Access(change="replication.change_storageclass")
+
     @operation("storage_classes_confirm_restore", status=204)
     def post(self, request: Request, name: str) -> None:
         """Let a restored node write and delete at the endpoint; the original must be gone."""

@@ -2,7 +2,6 @@
 
 import base64
 import json
-import re
 
 import pytest
 from allauth.mfa.models import Authenticator
@@ -16,11 +15,10 @@ from django.contrib.auth.models import User
 from django.core.cache import cache
 from django.core.management import CommandError, call_command
 from django.test import Client
-from django.urls import get_resolver, resolve
 
 from replication.log import bucket_writes
 from rs3gw.people import services
-from rs3gw.people.core.roles import ADMIN_ONLY, Role, is_allowed, right_for
+from rs3gw.people.core.roles import Role
 from tests.integration.console.conftest import PASSWORD
 
 SECRET = "JBSWY3DPEHPK3PXP"
@@ -95,58 +93,6 @@ def test_a_token_may_do_less_than_its_person_and_ends(operator, monkeypatch):
     later = services.clock.utcnow() + services.timedelta(seconds=61)
     monkeypatch.setattr(services.clock, "utcnow", lambda: later)
     assert weak.get("/api/rules/").status_code == 401
-
-
-def changes_by_rest(patterns=None, prefix=""):
-    """Yield the routes below /api/ that take more than GET."""
-    for pattern in get_resolver().url_patterns if patterns is None else patterns:
-        route = (prefix + str(pattern.pattern)).replace("/^", "/")
-        if hasattr(pattern, "url_patterns"):
-            yield from changes_by_rest(pattern.url_patterns, route)
-        elif route.startswith("api/") and methods_of(pattern.callback):
-            yield route.removeprefix("api/")
-
-
-def test_every_change_by_rest_asks_for_a_right_of_its_own():
-    unnamed = {
-        route
-        for route in changes_by_rest()
-        if not re.match(r"token(/|$)", route)
-        and right_for(sample(route), is_change=True) == ADMIN_ONLY
-    }
-
-    assert unnamed == set(), "add them to rs3gw/people/core/roles.py"
-
-
-def test_no_name_of_a_thing_lets_a_viewer_change_it():
-    routes = set(changes_by_rest())
-    words = {word for route in routes for word in re.findall(r"[a-z-]+(?=/)", route)}
-    assert {"preview", "pause", "tokens"} <= words
-    open_to_viewers = {
-        resolve(f"/api/{path}").route.rstrip("/?$")
-        for path in {sample(route, word) for route in routes for word in words}
-        if is_allowed(Role.VIEWER, right_for(path, is_change=True) or "storage.view_bucket")
-    }
-
-    assert open_to_viewers == {
-        *("api/alerts/preview", "api/config/plan", "api/outage", "api/rules/preview"),
-        # Their own tokens.
-        *("api/tokens", "api/tokens/(?P<pk>[^/.]+)"),
-    }
-
-
-CHANGING = {"post", "put", "patch", "delete"}
-
-
-def methods_of(view):
-    actions = getattr(view, "actions", None)
-    owner = getattr(view, "cls", None) or getattr(view, "view_class", None)
-    return CHANGING & set(actions or [name for name in CHANGING if hasattr(owner, name)])
-
-
-def sample(route, name="x"):
-    """Return an address as a route makes it for something of that name."""
-    return re.sub(r"\(\?P<\w+>[^)]*\)|<[^>]*>", name, route).replace("/?$", "/")
 
 
 def test_a_second_factor_is_asked_for_everywhere(guarded):

@@ -4,13 +4,17 @@ import re
 from pathlib import Path
 
 import pytest
-from django.contrib.auth.models import AnonymousUser, User
-from django.test import RequestFactory
+from django.contrib.auth.models import AnonymousUser, Permission, User
+from django.test import Client, RequestFactory
 from django.urls import get_resolver, resolve
 from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.test import APIRequestFactory, force_authenticate
+from rest_framework.views import APIView
 
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.people import services
-from rs3gw.people.access import RolePermission
+from rs3gw.people.access import RolePermission, declared_permission
 from rs3gw.people.core.roles import Role
 from rs3gw.people.models import ApiToken
 
@@ -91,3 +95,62 @@ def test_operations_allow_the_callers_in_the_table(callers):
     rows = [row for row in TABLE.read_text().splitlines() if not row.startswith("#")]
 
     assert [table_row(*row.split()[:2], callers) for row in rows] == rows
+
+
+def test_every_operation_declares_an_existing_permission(node):
+    rows = Permission.objects.values_list("content_type__app_label", "codename")
+    known = {ANY_LOGIN, *(f"{app}.{name}" for app, name in rows)}
+    own_checks, undeclared = set(), set()
+    for method, path in operations():
+        view = view_at(path)
+        if RolePermission not in view.permission_classes:
+            own_checks.add(path)
+        elif declared_permission(view, method) not in known:
+            undeclared.add((method, path))
+
+    assert undeclared == set(), "give the view `access = Access(read=..., change=...)`"
+    assert own_checks == {"/api/token", "/api/schema", "/api/docs", "/metrics"}
+
+
+def test_viewers_may_change_nothing_but_their_own_tokens(callers):
+    allowed = {
+        path
+        for method, path in operations()
+        if method != "GET" and is_allowed(view_at(path), method, path, callers["viewer"])
+    }
+    previews = {"/api/alerts/preview", "/api/config/plan", "/api/outage", "/api/rules/preview"}
+
+    assert allowed - previews == {"/api/token", "/api/tokens", "/api/tokens/{}"}
+
+
+@pytest.mark.parametrize(
+    ("declared", "statuses"),
+    [
+        ({}, [403, 403, 403]),
+        ({"access": Access(read=ANY_LOGIN)}, [200, 200, 403]),
+        ({"access": Access(change="storage.change_bucket")}, [403, 403, 200]),
+    ],
+)
+def test_undeclared_operation_is_refused_even_for_admins(operator, declared, statuses):
+    handlers = dict.fromkeys(("get", "post"), lambda *_: Response())
+    view = type("NewView", (APIView,), handlers | declared).as_view()
+    responses = []
+    for method in ("GET", "HEAD", "POST"):
+        request = APIRequestFactory().generic(method, "/api/new")
+        force_authenticate(request, operator)
+        responses.append(view(request))
+
+    assert [response.status_code for response in responses] == statuses
+    assert "does not declare who may call it" in str(responses[statuses.index(403)].data)
+
+
+def test_head_and_options_need_the_permission_to_read(callers):
+    client = Client()
+    client.force_login(callers["viewer"])
+
+    assert client.head("/api/people/").status_code == 403
+    assert client.options("/api/people/").status_code == 403
+    assert client.head("/api/conflicts/1/content/").status_code == 403
+    assert client.head("/api/buckets/").status_code == 200
+    assert client.options("/api/trace/copy").status_code == 200
+    assert client.get("/api/trace/copy").status_code == 405

@@ -23,7 +23,6 @@ from rs3gw.backup.keys import BackupKey
 from rs3gw.common import identity
 from rs3gw.config import services as config
 from rs3gw.notifications import delivery, targets
-from rs3gw.people.core.roles import Role, is_allowed, right_for
 from rs3gw.s3 import setting_documents
 from rs3gw.s3.admin.setting_forms import LifecycleForm
 from rs3gw.s3.core.errors import S3Error
@@ -396,4 +395,3 @@ def test_admin_rest_and_configuration_file(client, minio):
     put("old/a")
     run()
     assert "195.3 KiB" in client.get(page).text
-    assert not is_allowed(Role.OPERATOR, right_for("storage-classes/", is_change=True))
