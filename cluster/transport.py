@@ -7,6 +7,7 @@ connections are limited.
 
 import contextlib
 import http.client
+import logging
 import secrets
 import ssl
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -19,10 +20,12 @@ from cluster.core import protocol
 from cluster.core.node import NodeInfo
 from cluster.errors import PeerError, PeerRefused, PeerUnreachable
 from cluster.request_signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
-from cluster.signals import refused_as_removed
 from rs3gw.common import clock, confirmation, database, identity
 from rs3gw.common.errors import SettingError
 from rs3gw.common.logs import request_ids
+from rs3gw.common.slots import Slot
+
+logger = logging.getLogger(__name__)
 
 __all__ = [
     "PeerClient",
@@ -52,6 +55,8 @@ _STALE = (
 
 # The protocol versions in the latest answer from each address.
 protocol_versions: dict[str, str] = {}
+# Called with the body when a member answers 421: this node may have been removed.
+refused_as_removed: Slot[[bytes], None] = Slot()
 
 
 @dataclass(frozen=True, slots=True)
@@ -333,7 +338,10 @@ class PeerClient:
 
     def _refused(self, status: int, body: bytes, after: str = "") -> PeerRefused:
         if status == HTTPStatus.MISDIRECTED_REQUEST and self._scope == conf.cluster_id():
-            refused_as_removed.send_robust(sender=PeerClient, body=body)
+            try:
+                refused_as_removed(body)
+            except Exception:
+                logger.exception("recording the removal of this node failed")
         seconds = float(after) if after.isdecimal() else 0.0
         return PeerRefused(self.address, status, body, retry_after_seconds=seconds)
 

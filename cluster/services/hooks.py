@@ -1,32 +1,39 @@
-"""Hooks for other packages, which fill them in `AppConfig.ready`."""
+"""Calls from the cluster to the packages that hold data. `rs3gw.wiring` connects them."""
 
 from collections.abc import Callable, Sequence
 
 from cluster.core.electorate import Electorate
 from cluster.core.node import NodeInfo
 from cluster.services.leave_progress import LeaveProgress
+from rs3gw.common.slots import Slot
 
 Produce = Callable[[], object]
 Consume = Callable[[str, object], None]
 
 # Does one of these peers know changes that this node wrote or confirmed, and now lacks?
 # Then the node was restored from an old copy of its data.
-on_returning: list[Callable[[Sequence[NodeInfo]], bool]] = []
+is_old_copy: Slot[[Sequence[NodeInfo]], bool] = Slot()
 
 # Give this node a new writer id. Changes under the old id stay in its log.
-on_renewing: list[Callable[[], object]] = []
+renew_writer_id: Slot[[], object] = Slot()
 
-# Copy everything from this member. The node becomes active when all hooks have returned.
-on_joining: list[Callable[[NodeInfo], object]] = []
+# Copy everything from this member.
+copy_from: Slot[[NodeInfo], object] = Slot()
 
 # Fetch from one more member what is still missing after that copy.
-on_catching_up: list[Callable[[NodeInfo], object]] = []
+catch_up_from: Slot[[NodeInfo], object] = Slot()
 
 # Check this node's older data against the member that it copied first.
-on_copied: list[Callable[[NodeInfo], object]] = []
+review_old_data: Slot[[NodeInfo], object] = Slot()
 
 # May the remaining members form majorities without those that left or were removed?
-on_shrinking: list[Callable[[Electorate], bool]] = []
+may_shrink: Slot[[Electorate], bool] = Slot()
+
+# Called after the commit, by the process that made the change, with the node's id and its new
+# state: a `NodeState` value or "left".
+node_state_changed: Slot[[str, str], None] = Slot()
+
+# Programs may add to the following two, as `cluster/README.md` shows.
 
 # Hand over what only this node has, and report progress at least once a second.
 # An exception keeps the node in the cluster.

@@ -64,8 +64,7 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
         _start_counting(memory, member_sets)
         return catch_up(memory, member_sets)
     assert memory.source is not None
-    for check in hooks.on_copied:
-        check(memory.source)
+    hooks.review_old_data(memory.source)
     return True
 
 
@@ -128,8 +127,10 @@ def _sources(
 def _copy(memory: WorkerMemory, source: NodeInfo) -> None:
     """Copy everything from the first member; from further ones, what this node still lacks."""
     memory.copy_failures += 1
-    for copy_from in hooks.on_joining if memory.source is None else hooks.on_catching_up:
-        copy_from(source)
+    if memory.source is None:
+        hooks.copy_from(source)
+    else:
+        hooks.catch_up_from(source)
     memory.copy_failures -= 1
     memory.source = memory.source or source
     memory.copied.add(source.node_id)

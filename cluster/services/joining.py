@@ -112,8 +112,7 @@ def join() -> NodeInfo:
     if selectors.read().own_removal is not None:
         removal.fence()
         reason = member_table.REMOVED_WHILE_AWAY
-        for renew in hooks.on_renewing:
-            renew()
+        hooks.renew_writer_id()
         if identity.load().actor == row.actor:
             raise ClusterConflict("This node was removed, and could not get a new writer id.")
     labels = _own_labels(row, is_member=False)
@@ -153,7 +152,7 @@ def _advance_once(memory: WorkerMemory, snapshot: Snapshot) -> bool:
     if step == Step.CONTACT_SEEDS:
         return _contact_seeds(memory, snapshot)
     if step == Step.COMPARE:
-        if any(has_lost_writes(snapshot.peers) for has_lost_writes in hooks.on_returning):
+        if hooks.is_old_copy(snapshot.peers):
             rejoin_as_new()
         memory.has_compared = True
         return True
@@ -219,8 +218,7 @@ def rejoin_as_new() -> None:
     logger.error(
         "this node's data was restored from an old copy: it rejoins as if it had a new disk"
     )
-    for renew in hooks.on_renewing:
-        renew()
+    hooks.renew_writer_id()
     member_table.change_own(
         Lifecycle.STARTING,
         is_member=False,

@@ -35,8 +35,8 @@ from cluster.core.probing import held_until, recent_failures
 from cluster.core.removal import Removal
 from cluster.core.tokens import TokenState
 from cluster.models import JoinToken, Node, NodeTransition, SeedContact
+from cluster.services import hooks
 from cluster.services.errors import ClusterConflict
-from cluster.signals import node_state_changed
 from rs3gw.common import clock, identity
 
 logger = logging.getLogger(__name__)
@@ -104,7 +104,7 @@ def _create(record: MemberRecord, *, is_self: bool = False, reason: str) -> bool
             _write_history(row, "", history_state(row), reason, now)
     except IntegrityError:
         return False
-    _send_signal(row, "", visible_state(row), actor_changed=False)
+    _report_state_change(row.node_id, visible_state(row))
     return True
 
 
@@ -155,7 +155,7 @@ def change(
             _write_history(row, before, after, reason, now)
     is_new_disk = actor_before not in {0, row.actor}
     if visible_state(row) != visible_before or is_new_disk:
-        _send_signal(row, visible_before, visible_state(row), actor_changed=is_new_disk)
+        _report_state_change(row.node_id, visible_state(row))
     selectors.forget()
     return True
 
@@ -173,17 +173,15 @@ def _write_history(row: Node, old: str, new: str, reason: str, now: datetime) ->
     logger.info("node %s: %s -> %s (%s)", row.node_id, old or "unknown", new, reason)
 
 
-def _send_signal(row: Node, old: str, new: str, *, actor_changed: bool) -> None:
-    def send() -> None:
+def _report_state_change(node_id: str, state: str) -> None:
+    def report() -> None:
         selectors.forget()
-        answers = node_state_changed.send_robust(
-            sender=Node, node_id=row.node_id, old=old, new=new, actor_changed=actor_changed
-        )
-        for receiver, answer in answers:
-            if isinstance(answer, Exception):
-                logger.error("%r failed on a state change", receiver, exc_info=answer)
+        try:
+            hooks.node_state_changed(node_id, state)
+        except Exception:
+            logger.exception("reacting to the new state of node %s failed", node_id)
 
-    transaction.on_commit(send)
+    transaction.on_commit(report)
 
 
 def history_state(row: Node) -> str:

@@ -89,7 +89,7 @@ def fence() -> bool:
     return True
 
 
-def notice_refusal(body: bytes, **_signal: object) -> None:
+def notice_refusal(body: bytes) -> None:
     """Handle the answer of a peer that refuses this node as removed."""
     try:
         notice: object = json.loads(body)

@@ -123,7 +123,7 @@ def _settle(before: Snapshot, answers: Mapping[str, object], seen: Sequence[Node
     if not is_settled(electorate, agreeing):
         return
     is_smaller = bool(electorate.settled - electorate.current)
-    if not is_smaller or all(may_count(electorate) for may_count in hooks.on_shrinking):
+    if not is_smaller or hooks.may_shrink(electorate):
         _count_only(electorate)
 
 

@@ -36,6 +36,7 @@ from replication.log.doorbell import doorbell
 from replication.log.notification_hooks import NOTIFY
 from replication.log.region_hooks import Gate
 from rs3gw.common import clock, database, hlc
+from rs3gw.common.slots import Slot
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import attributes, clock_shards, commit, rows, versions
 from rs3gw.storage.attributes import VersionDot
@@ -52,8 +53,8 @@ SETTING_NAMES = {
     EventKind.PUT_BUCKET_SETTING: ("", "text"),
     EventKind.DELETE_BUCKET_SETTING: ("", ""),
 }
-# Called to repair rows of the index that this process found damaged.
-on_damaged_rows: list[Callable[[], object]] = []
+# Repairs rows of the index that this process found damaged.
+repair_damaged_rows: Slot[[], object] = Slot()
 _LOAD = (
     "SELECT actor, frontier, islands FROM replication_appliedactor WHERE actor IN ({marks}) "
     "ORDER BY actor"
@@ -124,7 +125,7 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
     Args:
         is_admitted: Whether the gate has admitted these events before, and held them back.
     """
-    gate = None if sender.is_member() else region_hooks.known().gate(batch, sender.region)
+    gate = None if sender.is_member() else region_hooks.gate(batch, sender.region)
     accepted, results = (list(batch.events), {}) if is_admitted else _screen(batch, gate)
     try:
         applied, shards = commit.run(lambda: _apply_all(accepted, _BatchState(batch, sender, gate)))
@@ -144,8 +145,7 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
         results[result.actor, result.seq] = result
         has_retries |= result.code == "retry" and not result.reason.startswith(Cause.LOCKED)
     if has_retries:
-        for repair in on_damaged_rows:
-            repair()
+        repair_damaged_rows()
     answer = [results[event.actor, event.seq] for event in batch.events]
     for actor, seq, reason in batch.unknown:
         answer.append(ItemResult(actor=actor, seq=seq, code="parked", reason=reason))

@@ -75,7 +75,7 @@ def ensure_lanes() -> None:
     peers = [node for node in cluster_selectors.peers() if node.node_id not in evicted]
     existing = {(lane.destination_kind, lane.destination, lane.shard): lane for lane in all_lanes()}
     wanted = [(DestinationKind.MEMBER.value, node.node_id) for node in peers]
-    shared = region_hooks.known().with_shared_settings()
+    shared = region_hooks.with_shared_settings()
     names = sorted({name for (name,) in _regions_of_rules()}.union(shared))
     wanted += [(DestinationKind.REGION.value, name) for name in names]
     for kind, name in wanted:

@@ -1,14 +1,15 @@
 """What the log and healing need to know about bodies that were moved to a storage class."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 from rs3gw.common import database
+from rs3gw.common.slots import Slot
 from rs3gw.storage.core.attributes import TIER, Mark
 from rs3gw.storage.models import VersionAttribute
 
-# `rs3gw.s3.tiers` registers its reader. Given hash, size, start and length, it yields that range,
-# or nothing if no endpoint has the body.
-readers: list[Callable[[str, int, int, int], Iterator[bytes]]] = []
+# Given hash, size, start and length, yields that range from an endpoint, checked, or nothing if no
+# endpoint has the body. Raises `BodyMissing` if the endpoint is silent or its copy is damaged.
+read: Slot[[str, int, int, int], Iterator[bytes]] = Slot()
 
 _VERSIONS = (
     "SELECT actor, seq FROM storage_objectversion WHERE sha256 = %s AND NOT (sha256 = '') "
@@ -42,13 +43,3 @@ def moved_version(sha256: str) -> tuple[int, int] | None:
 def mark_of(actor: int, seq: int) -> Mark:
     found = VersionAttribute.objects.filter(actor=actor, seq=seq, name=TIER).first()
     return Mark.from_json({} if found is None else found.value)
-
-
-def read(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
-    """Yield a checked range from an endpoint; nothing if none has the body.
-
-    Raises:
-        BodyMissing: The endpoint does not answer, or its copy is damaged.
-    """
-    for reader in readers:
-        yield from reader(sha256, size_bytes, start, length)

@@ -1,16 +1,15 @@
-"""Where the log calls bucket notifications; `rs3gw.notifications` sets these when it starts."""
-
-from collections.abc import Callable
+"""Where the log calls bucket notifications; `rs3gw.wiring` connects the slots."""
 
 from replication.core.events import ReplicationEvent
+from rs3gw.common.slots import Slot
 from rs3gw.storage.models import Bucket
 
 # The key of a payload under which an event carries its notifications to the members.
 NOTIFY = "notify"
 
 # Queues the notifications of an event that enters the region here; returns the event with them.
-attach: Callable[[ReplicationEvent, Bucket], ReplicationEvent]
+attach: Slot[[ReplicationEvent, Bucket], ReplicationEvent] = Slot()
 # Queues the notifications that the event of a member carries.
-receive: Callable[[ReplicationEvent], None]
+receive: Slot[[ReplicationEvent], None] = Slot()
 # Starts to send waiting notifications; returns whether there are any.
-wake: Callable[[], bool]
+wake: Slot[[], bool] = Slot()

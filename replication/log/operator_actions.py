@@ -31,7 +31,7 @@ def pause_lane(lane: Lane, author: str = "") -> None:
 def resume_lane(lane: Lane) -> None:
     """Start a paused lane where it stopped. If its region needs a new copy, start that too."""
     if lane.state == LaneState.RESYNC and lane.destination_kind == DestinationKind.REGION:
-        region_hooks.known().copy_again(lane.destination)
+        region_hooks.copy_again(lane.destination)
     Lane.objects.filter(pk=lane.pk).update(
         state=LaneState.RUNNING, next_attempt_at=None, attempts=0
     )

@@ -149,7 +149,7 @@ def _decode_batch_frames(body: bytes, region: str) -> bytes:
 
 def _keys_of(region: str) -> Iterator[LinkKey]:
     """Yield the keys that a region may use; they are read only if its stream is encrypted."""
-    yield from map(LinkKey.of, region_hooks.known().accepted_secrets(region))
+    yield from map(LinkKey.of, region_hooks.accepted_secrets(region))
 
 
 @lru_cache(maxsize=2)

@@ -6,7 +6,7 @@ decides.
 """
 
 import threading
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from django.db.models import OuterRef, Subquery
@@ -24,6 +24,7 @@ from replication.models import (
 )
 from rs3gw.common import clock, database, identity
 from rs3gw.common.prepared_query import prepared
+from rs3gw.common.slots import Slot
 from rs3gw.storage.models import ClockShard
 
 SHARD_MASK = 0xFF
@@ -40,8 +41,8 @@ _remote_writers = prepared(
 _open_evictions = prepared(Eviction.objects.filter(ended_at__isnull=True))
 _IS_EVICTED = "SELECT 1 FROM replication_eviction WHERE node_id = %s AND ended_at IS NULL"
 
-# Each returns why deletes must not be forgotten now, or "", such as a comparison that is running.
-blockers: list[Callable[[], str]] = []
+# Returns why deletes must not be forgotten now, or "", such as a comparison that is running.
+why_tombstones_stay: Slot[[], str] = Slot()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -107,7 +108,7 @@ def _blocked_because(common: CommonProgress, snapshot: cluster_selectors.Snapsho
         return f"{', '.join(common.silent)} has not reported its progress"
     if common.ahead:
         return f"changes of {', '.join(common.ahead)} are on their way"
-    return next((reason for blocker in blockers if (reason := blocker())), "")
+    return why_tombstones_stay()
 
 
 def _progress_of(node: NodeInfo) -> MemberProgress | None:

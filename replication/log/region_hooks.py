@@ -1,17 +1,16 @@
 """What the log needs to know about other regions.
 
 The log sends events between the members of this region. Rules and pairings decide what other
-regions get and may send. The log does not know them, so `replication.receivers` registers these
-functions at the start.
+regions get and may send. The log does not know them, so `rs3gw.wiring` connects these slots to
+`replication.regions`. A `str` argument is the name of a region.
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Protocol
 
 from replication.core.events import ReplicationEvent
 from replication.log.core.envelope import Batch, ItemResult
-from replication.log.senders import Route
+from rs3gw.common.slots import Slot
 from rs3gw.storage.models import Bucket
 
 Events = list[ReplicationEvent]
@@ -33,24 +32,12 @@ class Gate(Protocol):
         """Show this region's operators what was refused, after the transaction."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class OtherRegions:
-    """Functions of `replication.regions`. A `str` argument is the name of a region."""
-
-    with_shared_settings: Callable[[], Sequence[str]]
-    shared_events: Callable[[str], Callable[[ReplicationEvent], bool]]
-    region_route: Callable[[str], Route | None]
-    copy_again: Callable[[str], object]
-    accepted_secrets: Callable[[str], Sequence[str]]
-    gate: Callable[[Batch, str], Gate]
-
-
-_known: list[OtherRegions] = []
-
-
-def connect(regions: OtherRegions) -> None:
-    _known[:] = [regions]
-
-
-def known() -> OtherRegions:
-    return _known[0]
+# The regions that share settings with this one.
+with_shared_settings: Slot[[], Sequence[str]] = Slot()
+# Returns a test of whether an event changes a setting that is shared with a region.
+shared_events: Slot[[str], Callable[[ReplicationEvent], bool]] = Slot()
+# Starts a job that copies everything to a region again.
+copy_again: Slot[[str], object] = Slot()
+# The secrets that a region may sign and encrypt with.
+accepted_secrets: Slot[[str], Sequence[str]] = Slot()
+gate: Slot[[Batch, str], Gate] = Slot()

@@ -3,21 +3,24 @@
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.config import ReplicationMode
-from replication.log import progress, region_hooks
+from replication.log import progress
 from replication.log.engine import default_mode
 from replication.log.event_log import LogEntry
 from replication.log.senders import Parcel, Route
 from replication.log.transport import PeerSender
 from replication.models import DestinationKind, Lane
+from rs3gw.common.slots import Slot
 
 # In quorum and sync mode the writer pushes its changes itself; the lane sends what is left.
 PUSH_HEAD_START_SECONDS = 2.0
+# The route to the region of this name; rules and pairings decide it.
+region_route: Slot[[str], Route | None] = Slot()
 
 
 def route_of(lane: Lane) -> Route | None:
     """Return how to send to a lane's destination, None if nothing can be sent there now."""
     if lane.destination_kind == DestinationKind.REGION:
-        return region_hooks.known().region_route(lane.destination)
+        return region_route(lane.destination)
     node_id = lane.destination
     node = cluster_selectors.member(node_id)
     if node is None or progress.is_rejoining():

@@ -47,7 +47,7 @@ class Counter:
         self._ranked: dict[str, list[Rule]] = defaultdict(list)
         for rule in by_rank(row.to_rule() for row in rows):
             self._ranked[rule.region].append(rule)
-        self._sharing = () if bucket else region_hooks.known().with_shared_settings()
+        self._sharing = () if bucket else region_hooks.with_shared_settings()
 
     def by_rule(self, lane: Lane, paused_at: Mapping[str, int] | None = None) -> dict[str, Unsent]:
         """Return what each rule selects after a lane's cursor, or after where it was paused."""
@@ -60,7 +60,7 @@ class Counter:
         ]
         is_shared = None
         if lane.destination in self._sharing:
-            is_shared = region_hooks.known().shared_events(lane.destination)
+            is_shared = region_hooks.shared_events(lane.destination)
             cases.append(When(bucket="", position__gt=lane.cursor, then=Value(SHARED_SETTINGS)))
         if not cases:
             return {}

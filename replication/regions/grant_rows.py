@@ -5,7 +5,7 @@ them. So a change that no admin waits for is first marked `unsent` in its row, w
 once. `send` writes the registers when every member can read them.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from django.apps.registry import Apps
@@ -17,22 +17,18 @@ from replication.log import registers
 from replication.log.register_writes import put_register
 from replication.models import ClaimedBucket, ReplicationGrant, Unsent
 from rs3gw.common import clock
+from rs3gw.common.slots import Slot
 
 FEATURE = "gate"
 GRANT_SCOPE = "replication_grant"
 CLAIM_SCOPE = "claimed_bucket"
-# The S3 package has the users, and adds the function behind `account_of` here.
-directories: list[Callable[[str], str | None]] = []
+# The account of a user, which is itself for an account; None for an unknown user.
+account_of: Slot[[str], str | None] = Slot()
 
 
 def define_registers() -> None:
     registers.define(GRANT_SCOPE, _apply_grant, keeps=_decision_stays)
     registers.define(CLAIM_SCOPE, _apply_claim)
-
-
-def account_of(user_id: str) -> str | None:
-    """Return the account of a user, which is itself for an account; None for an unknown user."""
-    return directories[0](user_id)
 
 
 def has_tables(apps: Apps) -> bool:

@@ -5,7 +5,8 @@ that this region offers to share. The `partner` register holds the other region'
 """
 
 import json
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
 
 from django.conf import settings
 
@@ -77,6 +78,11 @@ def sharing_regions() -> Sequence[str]:
 
 def _agreed(row: RegionPairing) -> Mapping[Share, int]:
     return core.agreed(core.parse_shares(row.shares), core.parse_shares(row.their_shares))
+
+
+def shared_events(region_name: str) -> Callable[[ReplicationEvent], bool]:
+    """Return `goes_to` for one region, with the settings that it shares now."""
+    return partial(goes_to, region_name=region_name, shared=agreed(region_name))
 
 
 def goes_to(event: ReplicationEvent, region_name: str, shared: Collection[Share]) -> bool:

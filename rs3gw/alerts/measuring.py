@@ -1,7 +1,7 @@
 """Measures what the alert rules watch, and keeps the values of the last days."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
 from cryptography import x509
@@ -30,13 +30,13 @@ from rs3gw.alerts.models import (
 )
 from rs3gw.common import clock
 from rs3gw.common.prepared_query import prepared
+from rs3gw.common.slots import Slot
 from rs3gw.storage import quota_usage
 
 KEPT_SECONDS = 8 * 86_400
 EVENTS_READ_MAX = 10_000
 CERTIFICATE_SECONDS = 14 * 86_400
-# Packages above this one add functions that yield their values.
-sources: list[Callable[[], Iterable[tuple[Key, float]]]] = []
+notification_measures: Slot[[], Iterable[tuple[Key, float]]] = Slot()
 _failing_classes = prepared(StorageClass.objects.exclude(problem="").values_list("name"))
 _enabled_channels = prepared(AlertChannel.objects.filter(is_enabled=True))
 _current_readings = prepared(Reading.objects.filter(is_current=True))
@@ -59,8 +59,7 @@ def take() -> dict[Key, float]:
         values |= {(measure, name): 1.0 for name in names}
     for quota in quota_usage.all_quotas():
         values["quota_used", f"The {quota.kind} {quota.name}"] = 100 * quota.used_ratio
-    for source in sources:
-        values.update(source())
+    values.update(notification_measures())
     values = {key: rounded(MEASURES[key[0]], value) for key, value in values.items()}
     return {key: value for key, value in values.items() if value}
 

@@ -17,11 +17,6 @@ class ConsoleConfig(AppConfig):
     label = "console"
     verbose_name = "Console"
 
-    def ready(self) -> None:
-        from rs3gw.console import shared_people
-
-        shared_people.define_registers()
-
 
 class ConsoleAdminConfig(admin_apps.SimpleAdminConfig):
     """Django's admin with our own site.

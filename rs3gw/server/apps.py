@@ -17,10 +17,12 @@ class ServerConfig(AppConfig):
     verbose_name = "Server"
 
     def ready(self) -> None:
-        """Load the Celery application and register the system checks."""
+        """Connect the packages, load the Celery application and register the system checks."""
         import rs3gw.celery
+        from rs3gw import wiring
         from rs3gw.server import background, resealing
 
+        wiring.connect()
         assert rs3gw.celery.app
         background.connect_celery_signals()
         connection_created.connect(postgresql_session.configure)

@@ -1,18 +1,19 @@
 """How much of their quotas buckets and accounts use, for metrics and alerts."""
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal
 
 from django.db.models import Sum
 
+from rs3gw.common.slots import Slot
 from rs3gw.storage.core.quotas import Amount, Quota, parse_quota
 from rs3gw.storage.models import BucketUsage, UploadPart
 from rs3gw.storage.selectors import SERVED_STATES
 
-# The package that knows accounts adds a function that returns their quotas.
-account_quotas: list[Callable[[], Mapping[str, str]]] = []
+# The quota of each account that has one.
+account_quotas: Slot[[], Mapping[str, str]] = Slot()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,7 +38,7 @@ def all_quotas() -> list[QuotaUsage]:
     """Return all buckets and accounts that have a quota, with the parts that are on this node."""
     served = BucketUsage.objects.filter(bucket__state__in=SERVED_STATES)
     limited = list(served.exclude(bucket__quota="").select_related("bucket"))
-    accounts = [pair for read in account_quotas for pair in read().items()]
+    accounts = list(account_quotas().items())
     if not limited and not accounts:
         return []
     in_bucket, of_account = _bytes_of_parts()

@@ -93,7 +93,7 @@ class RulePreviewMixin(AdminMixin):
             tags=parse_tags(request.POST.get("try-tags", "")),
             seconds_max=SECONDS_MAX,
         )
-        not_in_s3 = () if draft.calls.s3 is None else draft.calls.s3.unsaid
+        not_in_s3 = draft.calls.s3.unsaid
         return {"draft": draft, "not_in_s3": [label_of(name) for name in not_in_s3]}
 
 

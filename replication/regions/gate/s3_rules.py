@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Protocol
 
+from rs3gw.common.slots import Slot
 from rs3gw.storage.models import Bucket
 
 
@@ -27,12 +28,4 @@ class S3Rules(Protocol):
         """Return `mode` and `until` for a version that has no retention; empty for none."""
 
 
-_known: list[S3Rules] = []
-
-
-def connect(rules: S3Rules) -> None:
-    _known[:] = [rules]
-
-
-def known() -> S3Rules:
-    return _known[0]
+known: Slot[[], S3Rules] = Slot()

@@ -14,6 +14,7 @@ from replication.log.errors import EventRefused
 from replication.regions.core.imports import Found, Held, Listed, is_md5, parts_in, piece_bytes
 from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.slots import Slot
 from rs3gw.storage import blobs, rows, selectors, uploads
 from rs3gw.storage.core.checksums import multipart_etag
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
@@ -31,16 +32,13 @@ class Overtaken(Rs3gwError):
     default_message = "The key was changed here in the meantime."
 
 
-# The S3 endpoint registers functions here that apply the settings of a bucket to new objects.
-bucket_defaults: list[Callable[[Bucket, ObjectHeaders], ObjectHeaders]] = []
+# Applies the S3 settings of a bucket to the headers of a new object.
+apply_s3_defaults: Slot[[Bucket, ObjectHeaders], ObjectHeaders] = Slot()
 
 
 def with_bucket_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
     """Return headers with the owner, lock and encryption that a bucket gives its objects."""
-    result = replace(headers, owner=bucket.owner)
-    for apply in bucket_defaults:
-        result = apply(bucket, result)
-    return result
+    return apply_s3_defaults(bucket, replace(headers, owner=bucket.owner))
 
 
 # Stores the entry of a fetched object, with its small body, in place of a client's write.

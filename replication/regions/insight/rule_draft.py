@@ -1,6 +1,6 @@
 """Previews an unsaved rule: a summary, counts, a test with one key, and equivalent API calls."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from django.conf import settings
@@ -11,6 +11,7 @@ from replication.regions.core.rule_commands import NoMirror, mirrored, rest_call
 from replication.regions.core.rule_wording import describe_filter, notes_of
 from replication.regions.insight.destination_checks import warnings_of
 from replication.regions.insight.preview import Preview, Trial, preview, try_key
+from rs3gw.common.slots import Slot
 
 # Shell variables in the commands: the page does not know by which address a node is reached.
 HERE = "$NODE"
@@ -34,22 +35,18 @@ class Calls:
 
     Attributes:
         rest: For the REST API of this region.
-        s3: For S3; None if the S3 application is not installed.
+        s3: For the S3 API.
         mirror: Creates the reverse rule in the other region; "" if there is none.
     """
 
     rest: str
-    s3: S3Call | None
+    s3: S3Call
     mirror: str = ""
     no_mirror: str = ""
 
 
-_s3_writers: list[Callable[[Rule], S3Call]] = []
-
-
-def define_s3(write: Callable[[Rule], S3Call]) -> None:
-    """Register the function that writes a rule as an S3 call; this package does not know S3."""
-    _s3_writers[:] = [write]
+# Writes a rule as a call of the S3 API.
+s3_call: Slot[[Rule], S3Call] = Slot()
 
 
 def calls_of(rule: Rule) -> Calls:
@@ -63,7 +60,7 @@ def calls_of(rule: Rule) -> Calls:
         no_mirror = str(error)
     return Calls(
         rest=rest_call(rule, node=HERE, former=former),
-        s3=next((write(rule) for write in _s3_writers), None),
+        s3=s3_call(rule),
         mirror=mirror,
         no_mirror=no_mirror,
     )

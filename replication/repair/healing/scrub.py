@@ -20,6 +20,7 @@ from replication.repair import index_repair
 from replication.repair.anti_entropy import index_sums
 from replication.repair.healing import peers, transfers
 from rs3gw.common import clock
+from rs3gw.common.slots import Slot
 from rs3gw.storage import body_upkeep, commit, garbage_collector, row_sums, rows
 from rs3gw.storage.body_upkeep import CheckResult
 from rs3gw.storage.errors import BodyStoreDown
@@ -34,7 +35,7 @@ MOVED = "moved:"
 SMALL_AT_ONCE = 200
 ASIDE_KEPT_SECONDS = 30 * 86_400
 # Checks the bodies in storage classes, from a cursor with `MOVED`; returns whether it is done.
-moved_checks: list[Callable[[Turn[HealingJob]], bool]] = []
+check_moved: Slot[[Turn[HealingJob]], bool] = Slot()
 
 
 def totals() -> dict[str, int]:
@@ -58,7 +59,7 @@ def read_all(turn: Turn[HealingJob], *, tranquility: float | None = None) -> Non
         is_done = _read_local(turn, pause)
     finally:
         transfers.count("scrubbed", job.done_bodies - bodies, job.done_bytes - size_bytes)
-    if is_done and all(check(turn) for check in moved_checks):
+    if is_done and check_moved(turn):
         _forget_old()
         turn.finish()
 

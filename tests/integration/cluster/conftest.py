@@ -36,25 +36,27 @@ def _forget():
 
 
 @pytest.fixture
-def hooks():
-    """Let the test hook in, and take its hooks out again."""
-    lists = (
-        service_hooks.on_joining,
-        service_hooks.on_catching_up,
-        service_hooks.on_copied,
-        service_hooks.on_leaving,
-        service_hooks.on_returning,
-        service_hooks.on_renewing,
-        service_hooks.on_shrinking,
-    )
-    kept, kept_sections = [list(hooked) for hooked in lists], dict(service_hooks.gossip_sections)
-    for hooked in (*lists, service_hooks.gossip_sections):
-        hooked.clear()
+def hooks(monkeypatch):
+    """Give the node no data to copy or hand over; a test may replace any hook by assignment."""
+    without_data = {
+        "copy_from": lambda node: None,
+        "catch_up_from": lambda node: None,
+        "review_old_data": lambda node: None,
+        "is_old_copy": lambda peers: False,
+        "renew_writer_id": lambda: None,
+        "may_shrink": lambda electorate: True,
+    }
+    for name, hook in without_data.items():
+        monkeypatch.setattr(service_hooks, name, hook)
+    # Programs import these two by name, so they stay the same objects.
+    steps, sections = service_hooks.on_leaving, service_hooks.gossip_sections
+    kept_steps, kept_sections = list(steps), dict(sections)
+    steps.clear()
+    sections.clear()
     yield service_hooks
-    for hooked, before in zip(lists, kept, strict=True):
-        hooked[:] = before
-    service_hooks.gossip_sections.clear()
-    service_hooks.gossip_sections.update(kept_sections)
+    steps[:] = kept_steps
+    sections.clear()
+    sections.update(kept_sections)
 
 
 @pytest.fixture

@@ -65,7 +65,7 @@ def test_the_last_member_decides_alone_when_the_other_one_has_left(seeded, ticke
 
 def test_fewer_members_count_alone_when_they_have_what_was_confirmed(three, ticker, hooks):
     asked = []
-    hooks.on_shrinking.append(lambda now: asked.append(now.settled - now.current) or len(asked) > 2)
+    hooks.may_shrink = lambda now: asked.append(now.settled - now.current) or len(asked) > 2
     gone = record("node-3", 99, status=Status.LEFT, is_member=False)
 
     views.receive_gossip("node-2", {"records": [gone.to_json()]})

@@ -31,6 +31,10 @@ def own_labels(metadata):
     return {name: text for name, text in metadata.items() if name not in _ALWAYS}
 
 
+def _write_next_identity(old):
+    identity.write(identity.Identity(node_id="node-1", actor=old.actor + 256))
+
+
 def _refusal(removal):
     return json.dumps({"code": "removed", "message": "gone", "removal": removal.to_json()}).encode()
 
@@ -144,9 +148,7 @@ def test_a_removed_node_joins_with_a_new_writer_id(seeded, ticker, hooks, state_
     removal.notice_refusal(_refusal(_removal()))
     with pytest.raises(ClusterConflict, match="writer id"):
         joining.join()
-    hooks.on_renewing.append(
-        lambda: identity.write(identity.Identity(node_id="node-1", actor=old.actor + 256))
-    )
+    hooks.renew_writer_id = lambda: _write_next_identity(old)
 
     joining.join()
     ticker.run(2)
@@ -160,9 +162,7 @@ def test_a_removed_node_joins_by_itself_where_that_is_wanted(seeded, ticker, hoo
     seeded("node-2")
     settings.RS3GW_REJOIN_REMOVED = True
     old = identity.load()
-    hooks.on_renewing.append(
-        lambda: identity.write(identity.Identity(node_id="node-1", actor=old.actor + 256))
-    )
+    hooks.renew_writer_id = lambda: _write_next_identity(old)
 
     removal.notice_refusal(_refusal(_removal()))
     ticker.run(3)
@@ -195,11 +195,9 @@ def test_a_new_node_is_copying_until_it_is_active(seeded, ticker):
 
 def test_a_node_that_is_behind_itself_begins_again_and_stays_counted(seeded, ticker, hooks):
     (two,) = seeded("node-2")
-    hooks.on_returning.append(lambda peers: identity.load().actor == old.actor)
+    hooks.is_old_copy = lambda peers: identity.load().actor == old.actor
     old = identity.load()
-    hooks.on_renewing.append(
-        lambda: identity.write(identity.Identity(node_id="node-1", actor=old.actor + 256))
-    )
+    hooks.renew_writer_id = lambda: _write_next_identity(old)
 
     joining.start()
     ticker.run(3)

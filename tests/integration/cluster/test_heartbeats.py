@@ -11,24 +11,19 @@ from cluster.core.membership import Status
 from cluster.core.node import Lifecycle, Liveness, NodeState
 from cluster.models import Node, NodeTransition
 from cluster.peer import views
+from cluster.services import hooks as service_hooks
 from cluster.services import member_table
-from cluster.signals import node_state_changed
 from rs3gw.common import clock
 from tests.servers import patience
 from tests.unit.cluster.nodes import record
 
 
 @pytest.fixture
-def told():
-    """Collect what the signal says."""
-    heard = []
-
-    def note(sender, node_id, old, new, actor_changed, **_):
-        heard.append((node_id, old, new, actor_changed))
-
-    node_state_changed.connect(note)
-    yield heard
-    node_state_changed.disconnect(note)
+def told(monkeypatch):
+    """Collect the changes of state that the cluster reports."""
+    changes = []
+    monkeypatch.setattr(service_hooks, "node_state_changed", lambda *change: changes.append(change))
+    return changes
 
 
 def test_a_silent_peer_is_suspect_then_failed(seeded, ticker, state_of, row_of, told):
@@ -45,7 +40,7 @@ def test_a_silent_peer_is_suspect_then_failed(seeded, ticker, state_of, row_of, 
     ticker.run(6)
 
     assert state_of("node-2") is NodeState.FAILED
-    assert told == [("node-2", "active", "failed", False)]
+    assert told == [("node-2", "failed")]
     assert selectors.health().failed_nodes == 1
     assert selectors.quorum_size() == 3
 
@@ -71,7 +66,7 @@ def test_a_peer_that_answers_again_is_alive_at_once(seeded, ticker, state_of, to
     ticker.run(1)
 
     assert state_of("node-2") is NodeState.ACTIVE
-    assert told == [("node-2", "failed", "active", False)]
+    assert told == [("node-2", "active")]
     words = NodeTransition.objects.filter(node__node_id="node-2").order_by("id")
     assert [t.new for t in words][-3:] == ["suspect", "failed", "active"]
 
@@ -171,7 +166,7 @@ def test_news_of_a_third_node_arrives_by_gossip(seeded, ticker, state_of, told):
     ticker.run(2)
 
     assert state_of("node-3") is NodeState.ACTIVE
-    assert ("node-3", "", "active", False) in told
+    assert ("node-3", "active") in told
     assert selectors.quorum_size() == 3
 
 
@@ -190,7 +185,7 @@ def test_a_new_disk_is_told_to_the_rest_of_the_node(seeded, ticker, told):
     told.clear()
     ticker.run(2)
 
-    assert told == [("node-2", "active", "active", True)]
+    assert told == [("node-2", "active")]
 
 
 def test_a_rumour_about_who_is_heard_is_not_believed(seeded, ticker, state_of):
@@ -220,7 +215,7 @@ def test_a_rumour_about_this_node_is_refuted(seeded, ticker, state_of):
 def test_a_node_that_was_removed_while_away_joins_again(seeded, ticker, hooks, state_of):
     (two,) = seeded("node-2")
     copied = []
-    hooks.on_joining.append(copied.append)
+    hooks.copy_from = copied.append
     own = member_table.own_record()
     two.learn(type(own)(**{**_parts(own), "status": Status.LEFT}))
     ticker.run(8)
@@ -254,18 +249,15 @@ def test_sections_travel_when_they_change_and_now_and_then(seeded, ticker, hooks
     assert len(sent_within(25)) == 2
 
 
-def test_a_receiver_that_fails_does_not_stop_the_tick(seeded, ticker, state_of):
+def test_a_receiver_that_fails_does_not_stop_the_tick(seeded, ticker, state_of, monkeypatch):
     (two,) = seeded("node-2")
 
-    def fail(**_):
+    def fail(node_id, state):
         raise RuntimeError("no")
 
-    node_state_changed.connect(fail)
-    try:
-        two.is_down = True
-        ticker.run(20)
-    finally:
-        node_state_changed.disconnect(fail)
+    monkeypatch.setattr(service_hooks, "node_state_changed", fail)
+    two.is_down = True
+    ticker.run(20)
 
     assert state_of("node-2") is NodeState.FAILED
 

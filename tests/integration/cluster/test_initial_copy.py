@@ -17,8 +17,8 @@ from tests.unit.cluster.nodes import record
 def copied(hooks):
     """Return what was copied: from whom, and whether it was all or only what was lacking."""
     found = []
-    hooks.on_joining.append(lambda node: found.append(("all", node.node_id)))
-    hooks.on_catching_up.append(lambda node: found.append(("rest", node.node_id)))
+    hooks.copy_from = lambda node: found.append(("all", node.node_id))
+    hooks.catch_up_from = lambda node: found.append(("rest", node.node_id))
     return found
 
 

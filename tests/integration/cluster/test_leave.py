@@ -74,7 +74,7 @@ def test_a_node_that_left_joins_again_from_scratch(seeded, ticker, hooks, state_
     (two,) = seeded("node-2")
     leaving.leave()
     copied = []
-    hooks.on_joining.append(copied.append)
+    hooks.copy_from = copied.append
 
     joining.join()
     ticker.run(1)

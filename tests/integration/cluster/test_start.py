@@ -96,7 +96,7 @@ def test_a_new_node_copies_what_the_region_holds_before_it_is_active(
         own = member_table.own_row()
         seen.append((node.node_id, own.state, own.is_member))
 
-    hooks.on_joining.append(copy)
+    hooks.copy_from = copy
     joining.start()
     ticker.run(1)
 
@@ -117,7 +117,7 @@ def test_a_copy_that_breaks_off_is_tried_again_from_the_next_member(
         if len(asked) == 1:
             raise PeerUnreachable("gone")
 
-    hooks.on_joining.append(copy)
+    hooks.copy_from = copy
     joining.start()
     ticker.run(1)
     assert state_of() is NodeState.JOINING
@@ -132,7 +132,7 @@ def test_a_restart_comes_back_without_a_copy_and_beats_the_rumour_of_its_failure
 ):
     (seed,) = seeded("node-2")
     before = member_table.own_row().incarnation
-    hooks.on_joining.append(lambda node: pytest.fail("copied again"))
+    hooks.copy_from = lambda node: pytest.fail("copied again")
 
     assert joining.start().state is NodeState.STARTING
     ticker.run(1)
@@ -176,7 +176,7 @@ def test_a_new_disk_joins_again_and_outbids_what_is_remembered_of_the_old_one(
     Node.objects.all().delete()
     identity.write(identity.Identity(node_id="node-1", actor=old_actor + 256))
     copied = []
-    hooks.on_joining.append(copied.append)
+    hooks.copy_from = copied.append
 
     joining.start()
     ticker.run(2)

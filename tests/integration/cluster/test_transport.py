@@ -6,7 +6,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from cluster import conf, connections, signals, transport
+from cluster import conf, connections, transport
 from cluster.request_signing import HEADER_ACTOR, HEADERS, UNSIGNED_BODY, verify
 from cluster.transport import PeerClient, PeerRefused, PeerUnreachable
 from rs3gw.common import clock, identity
@@ -288,10 +288,10 @@ def test_another_region_is_not_told_the_writer_id(server):
 
 
 @pytest.mark.parametrize("scope", [None, "pair:us-east-1"])
-def test_a_refusal_as_removed_is_passed_on_when_a_member_says_it(server, scope):
+def test_a_refusal_as_removed_is_passed_on_when_a_member_says_it(server, scope, monkeypatch):
     server.answers = lambda path, body: (421, b'{"code": "removed"}', None)
     heard = []
-    signals.refused_as_removed.connect(receiver := lambda body, **_: heard.append(body))
+    monkeypatch.setattr(transport, "refused_as_removed", heard.append)
 
     client = PeerClient(f"127.0.0.1:{server.server_port}", scope=scope, secret="s" * 40)
     with pytest.raises(PeerRefused):
@@ -299,5 +299,4 @@ def test_a_refusal_as_removed_is_passed_on_when_a_member_says_it(server, scope):
     with pytest.raises(PeerRefused), client.open_stream("/echo"):
         pass
 
-    signals.refused_as_removed.disconnect(receiver)
     assert heard == ([] if scope else [b'{"code": "removed"}'] * 2)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.signals import node_state_changed
+from cluster.services.hooks import node_state_changed
 from replication.jobs import controls
 from replication.jobs.turns import Turn, work_on
 from replication.log import bodies, placement
@@ -331,7 +331,7 @@ def test_a_node_looks_for_what_it_lacks_as_soon_as_it_has_joined(region, monkeyp
     monkeypatch.setattr(worker.current_app, "send_task", lambda name, **_: called.append(name))
     own = identity.load().node_id
     for node_id, new in (("node-2", "active"), (own, "joining")):
-        node_state_changed.send(sender=None, node_id=node_id, new=new)
+        node_state_changed(node_id, new)
     assert TASK_HEAL not in called
-    node_state_changed.send(sender=None, node_id=own, new="active")
+    node_state_changed(own, "active")
     assert TASK_HEAL in called

@@ -480,6 +480,6 @@ def test_no_delete_is_forgotten_while_indexes_are_compared(bucket, peer):
     [run] = comparisons.start(author="olga")
     turn = Turn.take(run)
     assert comparisons.why_tombstones_stay() == "indexes are being compared"
-    assert comparisons.why_tombstones_stay in progress.blockers
+    assert progress.why_tombstones_stay() == "indexes are being compared"
     turn.release()
     assert comparisons.why_tombstones_stay() == ""

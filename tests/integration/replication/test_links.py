@@ -7,7 +7,7 @@ import pytest
 from django.conf import settings as node_settings
 
 from cluster import transport as cluster_transport
-from replication import receivers
+from cluster.services import hooks
 from replication.log import deliveries, drain, lanes, large_transfers, links, operator_actions
 from replication.log.core.circuit_breaker import BreakerState, Outcome, Permission
 from replication.log.direct_push import PeerPusher
@@ -101,7 +101,7 @@ def test_hearing_of_a_member_that_answers_with_errors_changes_nothing():
 def test_a_failed_member_is_left_alone_at_once():
     identity.ensure()
     clock_shards.init_clock()
-    receivers._on_node_state_changed(node_id="node-2", new="failed")
+    hooks.node_state_changed("node-2", "failed")
     assert {r.traffic: r.state for r in PeerLink.objects.all()} == {
         "data": "open",
         "control": "open",

@@ -175,7 +175,7 @@ def test_a_walk_that_is_cut_short_goes_on_where_it_stopped(region, bucket, monke
 
 
 def test_a_job_may_hold_what_is_forgotten(region, bucket, monkeypatch):
-    monkeypatch.setattr(progress, "blockers", [lambda: "indexes are compared"])
+    monkeypatch.setattr(progress, "why_tombstones_stay", lambda: "indexes are compared")
     deleted(region, bucket)
     assert upkeep() == 0
     assert progress.of_region().blocked_because == "indexes are compared"

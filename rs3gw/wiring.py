@@ -1,0 +1,225 @@
+"""Connects the packages: every call from a lower layer to a higher one is set up here.
+
+The last app calls `connect` when Django starts. No other module fills a slot or a table of
+callbacks; `tests/test_wiring.py` checks that.
+"""
+
+from functools import partial
+
+from django.db.models.signals import post_save
+
+from cluster import transport
+from cluster.peer import auth, join_requests
+from cluster.services import (
+    disk_space,
+    hooks,
+    reachability,
+    removal,
+    secret_rotation,
+    token_admission,
+    tokens,
+)
+from replication import member_changes
+from replication.core.rules import Rule
+from replication.jobs import registers as job_registers
+from replication.jobs.turns import Kind, kinds
+from replication.log import (
+    applier,
+    backfill,
+    drain,
+    link_reports,
+    moved_bodies,
+    notification_hooks,
+    progress,
+    region_hooks,
+    registers,
+    routes,
+)
+from replication.log.peer_views import PAIR_PREFIX
+from replication.models import Comparison, CopyKind, JobKind
+from replication.regions import (
+    applied_registers,
+    grant_rows,
+    pairing,
+    pairing_keys,
+    replication_status,
+    routing,
+    rule_owners,
+)
+from replication.regions.copying import removal as copy_removal
+from replication.regions.copying import single_object
+from replication.regions.copying.walk import copy_or_compare
+from replication.regions.copying.worker import require_rule, resync, with_connection
+from replication.regions.failover import decisions, drills
+from replication.regions.gate import s3_rules
+from replication.regions.gate.batches import Gate
+from replication.regions.importing import imports, storing
+from replication.regions.insight import rule_draft
+from replication.regions.openings import services as openings
+from replication.regions.refusals import refused_buckets
+from replication.regions.refusals import services as refusals
+from replication.repair import eviction, index_repair, returned_members, writer_ids
+from replication.repair.anti_entropy import comparisons, gaps
+from replication.repair.healing import leaving, scrub, walk
+from rs3gw.alerts import alert_registers, measuring
+from rs3gw.console import shared_people
+from rs3gw.notifications import capture, delivery, peers, status, targets
+from rs3gw.s3 import arriving_changes, quotas
+from rs3gw.s3.accounts import access_keys, last_use, policies, sessions, users
+from rs3gw.s3.objects import emptying, jobs, moving, restoring
+from rs3gw.s3.tiers import classes
+from rs3gw.s3.tiers import job as tier_job
+from rs3gw.s3.tiers import reading as tier_reading
+from rs3gw.storage import quota_usage
+from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.models import Bucket
+
+
+def connect() -> None:
+    _connect_membership()
+    _connect_gossip()
+    _connect_peer_secrets()
+    _connect_log()
+    _connect_s3()
+    _connect_notifications()
+    _define_registers()
+    _define_jobs()
+
+
+def _connect_membership() -> None:
+    hooks.copy_from.connect(backfill.copy_from)
+    hooks.catch_up_from.connect(gaps.fetch_missing)
+    hooks.review_old_data.connect(returned_members.review)
+    hooks.is_old_copy.connect(writer_ids.is_old_copy)
+    hooks.renew_writer_id.connect(member_changes.renew_writer_id)
+    hooks.may_shrink.connect(gaps.is_handed_over)
+    hooks.node_state_changed.connect(member_changes.on_state_changed)
+    hooks.on_leaving.extend(
+        [drain.finish_members, gaps.hand_over, leaving.copy_out, peers.hand_over]
+    )
+    transport.refused_as_removed.connect(removal.notice_refusal)
+
+
+def _connect_gossip() -> None:
+    sections: dict[str, tuple[hooks.Produce, hooks.Consume]] = {
+        removal.SECTION: (removal.produce, removal.consume),
+        reachability.SECTION: (reachability.produce, reachability.consume),
+        disk_space.SECTION: (disk_space.produce, disk_space.consume),
+        tokens.SECTION: (tokens.produce, tokens.consume),
+        secret_rotation.SECTION: (secret_rotation.produce, secret_rotation.consume),
+        "frontiers": (
+            member_changes.frontiers_for_gossip,
+            member_changes.save_frontiers_from_gossip,
+        ),
+        "regions": (replication_status.for_gossip, replication_status.save_from_gossip),
+        "links": (link_reports.for_gossip, link_reports.save_from_gossip),
+        "stability": (eviction.for_gossip, eviction.save_from_gossip),
+        last_use.SECTION: (last_use.for_gossip, last_use.save_from_gossip),
+    }
+    hooks.gossip_sections.update(sections)
+
+
+def _connect_peer_secrets() -> None:
+    auth.register_scope_secret(join_requests.SCOPE, token_admission.keys_for)
+    auth.register_scope_secret(PAIR_PREFIX.rstrip(":"), pairing_keys.accepted_secrets)
+    auth.register_scope_secret(pairing.INVITE_SCOPE, pairing.invite_secrets)
+
+
+def _connect_log() -> None:
+    """Connect the log with the regions and the repairs above it."""
+    region_hooks.with_shared_settings.connect(pairing_keys.sharing_regions)
+    region_hooks.shared_events.connect(pairing_keys.shared_events)
+    region_hooks.copy_again.connect(partial(resync, author=""))
+    region_hooks.accepted_secrets.connect(pairing_keys.accepted_secrets)
+    region_hooks.gate.connect(Gate)
+    routes.region_route.connect(routing.region_route)
+    applier.repair_damaged_rows.connect(index_repair.repair_rows)
+    progress.why_tombstones_stay.connect(comparisons.why_tombstones_stay)
+    post_save.connect(rule_owners.on_bucket_saved, sender=Bucket)
+
+
+def _connect_s3() -> None:
+    s3_rules.known.connect(arriving_changes.BucketRules)
+    storing.apply_s3_defaults.connect(_apply_s3_defaults)
+    rule_draft.s3_call.connect(_s3_call)
+    grant_rows.account_of.connect(users.account_of)
+    quota_usage.account_quotas.connect(quotas.of_accounts)
+    moved_bodies.read.connect(tier_reading.read)
+    scrub.check_moved.connect(tier_reading.scrub)
+
+
+def _connect_notifications() -> None:
+    notification_hooks.attach.connect(capture.attach)
+    notification_hooks.receive.connect(capture.receive)
+    notification_hooks.wake.connect(delivery.wake)
+    measuring.notification_measures.connect(status.measures)
+
+
+def _define_registers() -> None:
+    """Define the scopes of replicated settings, and how this node applies their values."""
+    applied_registers.define_registers()
+    job_registers.define_registers()
+    decisions.define_registers()
+    drills.define_registers()
+    grant_rows.define_registers()
+    openings.define_registers()
+    refusals.define_registers()
+    refused_buckets.define_registers()
+    alert_registers.define_registers()
+    access_keys.define_registers()
+    policies.define_registers()
+    sessions.define_registers()
+    shared_people.define_registers()
+    registers.define(targets.SCOPE, targets.apply)
+    registers.define(classes.SCOPE, classes.apply_register)
+
+
+def _define_jobs() -> None:
+    copying = Kind(work=with_connection(copy_or_compare), check=require_rule)
+    region_jobs: dict[str, Kind] = {
+        CopyKind.BACKFILL: copying,
+        CopyKind.RESYNC: copying,
+        CopyKind.VERIFY: copying,
+        CopyKind.LEAVE: Kind(
+            work=with_connection(copy_removal.remove_copies),
+            started_by='Edit the rule with "left": "remove"; that starts such a job.',
+        ),
+        CopyKind.OBJECT: Kind(
+            work=with_connection(single_object.copy_object),
+            started_by="Use POST /api/trace/copy/ for one object.",
+        ),
+        CopyKind.IMPORT: Kind(
+            work=imports.run_import,
+            is_due=imports.is_due,
+            started_by="Use POST /api/imports/ for a bucket.",
+        ),
+        CopyKind.EMPTY: jobs.kind(emptying.empty_bucket, "empty"),
+        CopyKind.RESTORE: jobs.kind(restoring.restore_objects, "restore"),
+        CopyKind.MOVE: jobs.kind(moving.move_objects, "move"),
+        CopyKind.DELETE: jobs.kind(moving.delete_objects, "delete-objects"),
+    }
+    node_jobs: dict[str, Kind] = {
+        JobKind.AUDIT: Kind(work=walk.check_all),
+        JobKind.REBUILD: Kind(work=walk.check_all),
+        JobKind.REPAIR: Kind(work=walk.fetch_known_missing),
+        JobKind.DRAIN: Kind(work=leaving.copy_bodies_out),
+        JobKind.SCRUB: Kind(work=scrub.read_all),
+        JobKind.TIERS: Kind(work=tier_job.work),
+        Comparison.kind: Kind(work=comparisons.compare, ends_on_error=True),
+    }
+    kinds.update(region_jobs | node_jobs)
+
+
+# These two import at the first call, because not every process serves S3.
+
+
+def _s3_call(rule: Rule) -> rule_draft.S3Call:
+    from rs3gw.s3.replication_rules import operations
+
+    return operations.aws_command_of(rule)
+
+
+def _apply_s3_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
+    from rs3gw.s3.objects import admin_actions
+
+    return admin_actions.apply_defaults(bucket, headers)
