@@ -23,7 +23,7 @@ from rs3gw.config.core.document import (
 )
 from rs3gw.config.core.plan import Action, Change, Plan, make_plan, with_changes
 from rs3gw.config.sections import SECTIONS
-from rs3gw.config.sections.section import SECRET
+from rs3gw.config.sections.section import SECRET, TOKEN
 from rs3gw.config.yaml_text import read_yaml, with_positions
 
 KINDS = tuple(section.kind for section in SECTIONS)
@@ -124,7 +124,7 @@ def apply(
         BadConfiguration: A secret is missing; nothing was changed.
         ApplyStopped: A change failed; the message says which, why, and how many were made.
     """
-    names = {name for name in map(_secret_name, wanted.changes) if name}
+    names = {_secret_name(one, field) for one in wanted.changes for field in (SECRET, TOKEN)} - {""}
     secrets = {name: secret_of(name) or "" for name in sorted(names)}
     missing = [name for name, secret in secrets.items() if not secret]
     if missing:
@@ -132,8 +132,9 @@ def apply(
             f"The secret {name} is missing; nothing was changed." for name in missing
         )
     for done, change in enumerate(wanted.changes):
+        secret, token = (secrets.get(_secret_name(change, field), "") for field in (SECRET, TOKEN))
         try:
-            _apply_change(replace(change, secret=secrets.get(_secret_name(change), "")), author)
+            _apply_change(replace(change, secret=secret, token=token), author)
         except Rs3gwError as error:
             raise ApplyStopped(change, error, done=done, total=len(wanted.changes)) from error
         report(change)
@@ -154,9 +155,9 @@ def _current() -> dict[str, Mapping[str, Fields]]:
     return {name: section.read() for name, section in _SECTIONS.items()}
 
 
-def _secret_name(change: Change) -> str:
+def _secret_name(change: Change, field: str = SECRET) -> str:
     """Return the name of the secret that a change needs, "" where it needs none."""
-    return str(change.after.get(SECRET, "")) if change.action == Action.CREATE else ""
+    return str(change.after.get(field, "")) if change.action == Action.CREATE else ""
 
 
 def _lacks_secret_name(change: Change) -> bool:

@@ -14,7 +14,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import CountField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.notifications import status, targets
-from rs3gw.notifications.core.targets import DEFAULTS, HELP
+from rs3gw.notifications.core.targets import DEFAULTS, FORMATS, HELP
 from rs3gw.notifications.models import NotificationTarget
 
 CHANGE = "notifications.change_notificationtarget"
@@ -39,6 +39,12 @@ class TargetForm(forms.Form):
         max_length=2000,
         widget=forms.PasswordInput({"autocomplete": "new-password"}, render_value=True),
     )
+    token = forms.CharField(
+        required=False,
+        widget=forms.PasswordInput({"autocomplete": "new-password"}, render_value=True),
+    )
+    has_token = forms.BooleanField(label="Keep the stored token", required=False, initial=True)
+    message_format = forms.ChoiceField(choices=list(FORMATS.items()), required=False)
     accounts = forms.CharField(required=False)
     retention_days = CountField(label="Retry for … days")
     queue_limit = CountField(label="Queue limit")
@@ -49,8 +55,17 @@ class TargetForm(forms.Form):
         super().__init__(data, initial={**fields, "accounts": ", ".join(fields["accounts"])})
         for name, text in HELP.items():
             self.fields[name].help_text = text
+        self.fields["message_format"].help_text = (
+            "Choose MinIO for consumers that were written for it. "
+            "Redis then gets a hash of objects or a list of events instead of a stream."
+        )
         if target:
             del self.fields["name"]
+        if not (target and target.sealed_token):
+            del self.fields["has_token"]
+
+    def clean_message_format(self) -> str:
+        return str(self.cleaned_data["message_format"] or self.initial["message_format"])
 
     def clean_name(self) -> str:
         name: str = self.cleaned_data["name"]

@@ -11,7 +11,7 @@ from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, operation, serializer_of
 from rs3gw.common.web.api_paths import api_path
 from rs3gw.notifications import status, targets
-from rs3gw.notifications.core.targets import HELP
+from rs3gw.notifications.core.targets import FORMATS, HELP
 from rs3gw.notifications.status import TargetStatus
 
 StatusSerializer = serializer_of(
@@ -48,6 +48,9 @@ class NotificationTargetSerializer(serializers.Serializer[Any]):
     topic = serializers.CharField(allow_blank=True)
     exchange = serializers.CharField(allow_blank=True)
     secret = serializers.CharField(max_length=2000, trim_whitespace=False, write_only=True)
+    message_format = serializers.ChoiceField(list(FORMATS))
+    token = serializers.CharField(write_only=True)
+    has_token = serializers.BooleanField()
     accounts = _Names(max_length=1000)
     is_enabled = serializers.BooleanField()
     retention_days = serializers.IntegerField()

@@ -6,30 +6,36 @@ to the members, so a notification is on as many disks as its change.
 
 import json
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import replace
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from django.conf import settings
 from django.db import DatabaseError
 
 from replication.core.events import EventKind, ReplicationEvent
+from replication.log import entries
 from replication.log.notification_hooks import NOTIFY
 from rs3gw.common import clock, database, hlc, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.notifications import queue
 from rs3gw.notifications.core.messages import Facts
-from rs3gw.notifications.core.rules import rules_in
+from rs3gw.notifications.core.minio_messages import user_metadata
+from rs3gw.notifications.core.rules import Rule, rules_in
+from rs3gw.notifications.core.targets import S3
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage import commit, rows
 from rs3gw.storage.core.attributes import Mark
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
-_ACCOUNTS = "SELECT accounts FROM notifications_notificationtarget WHERE name = %s"
+USER_AGENT_CHARS_MAX = 500
+_TARGET = "SELECT accounts, message_format FROM notifications_notificationtarget WHERE name = %s"
+_VERSION = f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion WHERE actor = %s AND seq = %s"  # noqa: S608
 _CREATED = {
     "PostObject": "Post",
     "CopyObject": "Copy",
@@ -43,9 +49,17 @@ class Cause(NamedTuple):
     operation: str = ""
     principal: str = "rs3gw"
     address: str = ""
+    user_agent: str = ""
 
 
-LIFECYCLE = Cause("Lifecycle", "rs3gw:lifecycle")
+class Match(NamedTuple):
+    """The rule that sends an event to a target, and whether that has MinIO's format."""
+
+    rule_id: str
+    is_minio: bool
+
+
+LIFECYCLE = Cause("Lifecycle", "rs3gw:lifecycle", user_agent="Internal: [ILM-Expiry]")
 REPLICATION = Cause("", "rs3gw:replication")
 _cause: ContextVar[Callable[[], Cause]] = ContextVar("cause", default=Cause)
 
@@ -62,42 +76,90 @@ def caused_by(cause: Callable[[], Cause]) -> Iterator[None]:
 
 def attach(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent:
     """Queue the notifications of an event, and return the event with them."""
-    cause, stream, earliest = _cause.get()(), f"{event.actor:016x}", event.hlc
+    cause = cause_of(event, _cause.get()())
+    name = event_name(event, cause)
+    matches = matching(rules_in(bucket.notification), name, event.key, bucket.owner)
+    return queue_event(event, bucket, name, cause, matches) if matches else event
+
+
+def cause_of(event: ReplicationEvent, request: Cause) -> Cause:
+    """Return the cause of an event: the given request, unless the event shows another."""
+    if event.kind == EventKind.PUT_OBJECT_TIER:
+        return LIFECYCLE._replace(user_agent="Internal: [ILM-Transition]")
+    return (
+        request if event.written_in == event.origin_region == settings.RS3GW_REGION else REPLICATION
+    )
+
+
+def matching(rules: Iterable[Rule], name: str, key: str, account: str) -> dict[str, Match]:
+    """Return the rule that sends an event to each target, by the name of the target."""
+    matches = {}
+    for rule in rules:
+        if not rule.matches(name, key, as_minio=True):
+            continue
+        row = database.fetch_one(_TARGET, (rule.target,))
+        # The account may have lost the target since it saved the rule.
+        if row and NotificationTarget(accounts=json.loads(row[0])).allows(account):
+            is_minio = row[1] != S3
+            if is_minio or rule.matches(name, key):
+                matches[rule.target] = Match(rule.rule_id, is_minio)
+    return matches
+
+
+def queue_event(
+    event: ReplicationEvent, bucket: Bucket, name: str, cause: Cause, matches: Mapping[str, Match]
+) -> ReplicationEvent:
+    """Queue an event for these targets, and return it with the notifications in its payload."""
+    stream, earliest, seq = f"{event.actor:016x}", event.hlc, event.seq
     if event.origin_region != settings.RS3GW_REGION:
         # A copy may be years old. It has waited only since it arrived.
-        cause, stream = REPLICATION, f"{identity.load().actor:016x}-copies"
+        stream, seq = f"{identity.load().actor:016x}-copies", 0
         earliest = max(earliest, hlc.pack(clock.now_ms()))
-    storage_class = ""
-    if event.kind == EventKind.PUT_OBJECT_TIER:
-        cause, storage_class = LIFECYCLE, Mark.from_json(event.payload["value"]).name
+    is_moved, entry = event.kind == EventKind.PUT_OBJECT_TIER, None
+    size_bytes, etag = event.payload.get("size"), event.payload.get("etag")
+    if event.kind in entries.ATTRIBUTE_NAMES:
+        entry = _changed_version(event)
+        # The change of a copy may arrive before the version itself.
+        size_bytes = entry.size_bytes if entry else event.payload.get("was", {}).get("size", 0)
+        etag = entry.etag if entry else ""
+    elif event.kind == EventKind.PUT_OBJECT and any(one.is_minio for one in matches.values()):
+        entry = entries.event_entry(event, bucket)
     facts = Facts(
-        name=_event_name(event, cause),
+        name=name,
         owner=bucket.owner,
         principal=cause.principal,
         address=cause.address,
         bucket=bucket.name,
         key=event.key,
         version_id=event.version_id,
-        size_bytes=event.payload.get("size"),
-        etag=event.payload.get("etag"),
+        size_bytes=size_bytes,
+        etag=etag,
         hlc=event.hlc,
         actor=event.actor,
         request_id=request_ids.request_of(event.event_id),
         node=event.origin_node,
-        storage_class=storage_class,
+        storage_class=Mark.from_json(event.payload["value"]).name if is_moved else "",
+        seq=seq,
     )
-    items = _queue(bucket, facts, stream, earliest)
-    note = {"region": settings.RS3GW_REGION, "targets": items}
-    return replace(event, payload={**event.payload, NOTIFY: note}) if items else event
+    items = {
+        target: queue.append(target, stream, earliest, one.rule_id, _text(facts, one, cause, entry))
+        for target, one in sorted(matches.items())
+    }
+    note = {"region": settings.RS3GW_REGION, "targets": {**queued_for(event), **items}}
+    return replace(event, payload={**event.payload, NOTIFY: note})
+
+
+def queued_for(event: ReplicationEvent) -> Mapping[str, Sequence[Any]]:
+    """Return the notifications that an event carries for this region, by target."""
+    note = event.payload.get(NOTIFY)
+    # A member of an earlier release passes on what another region has attached.
+    return note["targets"] if note and note["region"] == settings.RS3GW_REGION else {}
 
 
 def receive(event: ReplicationEvent) -> None:
     """Queue the notifications that a member has attached to an event."""
-    note = event.payload[NOTIFY]
-    # A member of an earlier release passes on what another region has attached.
-    if note["region"] == settings.RS3GW_REGION:
-        for target, item in note["targets"].items():
-            queue.add(target, [queue.Item(*item)])
+    for target, item in queued_for(event).items():
+        queue.add(target, [queue.Item(*item)])
 
 
 def note_read(bucket: Bucket, entry: Entry, name: str, cause: Cause, request_id: str) -> None:
@@ -108,28 +170,39 @@ def note_read(bucket: Bucket, entry: Entry, name: str, cause: Cause, request_id:
         *(entry.key, entry.version_id, entry.size_bytes, entry.etag),
         *(max(now, entry.hlc + 1), own.actor, request_id, own.node_id),
     )
+
+    def change() -> None:
+        matches = matching(rules_in(bucket.notification), name, entry.key, bucket.owner)
+        for target, one in sorted(matches.items()):
+            text = _text(facts, one, cause, entry)
+            queue.append(target, f"{own.actor:016x}{queue.READS}", facts.hlc, one.rule_id, text)
+
     try:
-        commit.run_soon(lambda: _queue(bucket, facts, f"{own.actor:016x}-reads", facts.hlc))
+        commit.run_soon(change)
     except DatabaseError as error:
         logger.warning("the notification of a read cannot be queued: %s", error)
 
 
-def _queue(bucket: Bucket, facts: Facts, stream: str, earliest_hlc: int) -> dict[str, queue.Item]:
-    rules = {r.target: r for r in rules_in(bucket.notification) if r.matches(facts.name, facts.key)}
-    return {
-        target: queue.append(target, stream, earliest_hlc, rule.rule_id, rows.dump(facts))
-        for target, rule in sorted(rules.items())
-        if _is_allowed(target, bucket.owner)
-    }
+def _changed_version(event: ReplicationEvent) -> Entry | None:
+    """Return the version whose tags, access list or storage class an event changes."""
+    row = database.fetch_one(_VERSION, (event.payload["of_actor"], event.payload["of_seq"]))
+    try:
+        return rows.to_entry(row) if row else None
+    except EntryDamaged:
+        return None
 
 
-def _is_allowed(target: str, account: str) -> bool:
-    """Check again: the account may have lost the target since it saved the rule."""
-    row = database.fetch_one(_ACCOUNTS, (target,))
-    return row is not None and NotificationTarget(accounts=json.loads(row[0])).allows(account)
+def _text(facts: Facts, match: Match, cause: Cause, entry: Entry | None) -> str:
+    """Return facts as they are queued. Metadata is large, so only MinIO's format gets it."""
+    if match.is_minio:
+        facts = facts._replace(
+            user_agent=cause.user_agent[:USER_AGENT_CHARS_MAX],
+            user_metadata=user_metadata(entry.headers) if entry else None,
+        )
+    return rows.dump(facts)
 
 
-def _event_name(event: ReplicationEvent, cause: Cause) -> str:
+def event_name(event: ReplicationEvent, cause: Cause) -> str:
     """Return S3's name of an event; "" if it has none."""
     removed = "LifecycleExpiration" if cause == LIFECYCLE else "ObjectRemoved"
     match event.kind:

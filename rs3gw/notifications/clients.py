@@ -19,8 +19,15 @@ from rs3gw.common import clock, confirmation, trust
 from rs3gw.common.connection_errors import sentence_of
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.notifications.core.messages import Message
-from rs3gw.notifications.core.targets import SCHEMES, BadTarget, path_of
+from rs3gw.notifications.core.messages import Message, as_json
+from rs3gw.notifications.core.targets import (
+    MINIO,
+    S3,
+    SCHEMES,
+    BadTarget,
+    authorization_of,
+    path_of,
+)
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
 
 TIMEOUT_SECONDS = 10
@@ -45,6 +52,9 @@ class _Endpoint:
         self.user, self.topic = unquote(url.username or ""), target.topic
         self.exchange = target.exchange
         self.secret = secretbox.unseal(target.sealed_secret, purpose=SECRET_PURPOSE).decode()
+        self.message_format, self.token = target.message_format, ""
+        if target.sealed_token:
+            self.token = secretbox.unseal(target.sealed_token, purpose=SECRET_PURPOSE).decode()
 
     def checked_address(self) -> str:
         """Return `host:port` with an allowed IP address; with TLS, the name of the certificate."""
@@ -95,21 +105,21 @@ def _webhook(to: _Endpoint, stack: ExitStack) -> Send:
     connection: Any = None
     opened_at = 0.0
 
-    def send(message: Message) -> None:
+    def reconnect() -> None:
         nonlocal connection, opened_at
+        stack.close()
+        opened_at = clock.monotonic()
+        connection = stack.enter_context(webhook.connect(to.host, to.port, is_secure=to.has_tls))
+        connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+    def send(message: Message) -> None:
         # The time limit is for a whole connection, so one is used only briefly.
-        if (
-            not (connection and connection.sock)
-            or clock.monotonic() > opened_at + KEEP_ALIVE_SECONDS
-        ):
-            stack.close()
-            opened_at = clock.monotonic()
-            connection = stack.enter_context(
-                webhook.connect(to.host, to.port, is_secure=to.has_tls)
-            )
-            connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if not connection.sock or clock.monotonic() > opened_at + KEEP_ALIVE_SECONDS:
+            reconnect()
         headers = webhook.signed_headers(to.secret, message.body)
         headers["X-Rs3gw-Webhook-Id"] = message.message_id
+        if to.token:
+            headers["Authorization"] = authorization_of(to.token)
         connection.request("POST", "/" + path_of(to.url).removeprefix("/"), message.body, headers)
         with connection.getresponse() as answer:
             if not 200 <= answer.status < 300:
@@ -117,6 +127,7 @@ def _webhook(to: _Endpoint, stack: ExitStack) -> Send:
             if answer.will_close or len(answer.read(ANSWER_BYTES_MAX)) == ANSWER_BYTES_MAX:
                 connection.close()
 
+    reconnect()
     return send
 
 
@@ -190,6 +201,11 @@ def _amqp(to: _Endpoint, stack: ExitStack) -> Send:
             message_id=message.message_id,
             delivery_mode=2,
         )
+        if record := message.minio_record:
+            persistent.properties["application_headers"] = {
+                "minio-bucket": record["s3"]["bucket"]["name"],
+                "minio-event": record["eventName"],
+            }
         bounded(lambda: channel.basic_publish(persistent, to.exchange, to.topic, mandatory=True))
 
     return send
@@ -207,9 +223,26 @@ def _redis(to: _Endpoint, stack: ExitStack) -> Send:
         protocol=2,
     )
     stack.callback(client.close)
-    return lambda one: client.xadd(
-        to.topic, {"id": one.message_id, "key": one.key, "event": one.body}
-    )
+    if to.message_format == S3:
+        return lambda one: client.xadd(
+            to.topic, {"id": one.message_id, "key": one.key, "event": one.body}
+        )
+
+    def send_as_minio(message: Message) -> None:
+        record = message.minio_record
+        if record is None:
+            # A test message would stay in the hash or list as if it were an object.
+            return
+        if to.message_format != MINIO:
+            client.rpush(to.topic, as_json([{"Event": [record], "EventTime": record["eventTime"]}]))
+        elif record["eventName"] == "s3:ObjectRemoved:Delete":
+            client.hdel(to.topic, message.key)
+        else:
+            client.hset(to.topic, message.key, as_json({"Records": [record]}).decode())
+
+    # The library connects with the first command.
+    client.type(to.topic)
+    return send_as_minio
 
 
 _CLIENTS = {"webhook": _webhook, "nats": _nats, "amqp": _amqp, "redis": _redis}

@@ -4,7 +4,6 @@ A node takes a lease in its own database, and then asks the others for theirs. O
 so at once, at least one sees the other's lease; the one with the greater name gives way.
 """
 
-import json
 import logging
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
@@ -12,10 +11,13 @@ from itertools import takewhile
 
 from django.conf import settings
 
+from cluster import conf
 from cluster import selectors as cluster
 from rs3gw.common import clock, database, identity, stopping
 from rs3gw.notifications import clients, peers, queue
-from rs3gw.notifications.core.messages import Facts, event_message
+from rs3gw.notifications.core.messages import Facts, Message, event_message
+from rs3gw.notifications.core.minio_messages import minio_message
+from rs3gw.notifications.core.targets import S3
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.notifications.targets import TARGETS_MAX
 
@@ -100,19 +102,27 @@ def _send_rounds(target: NotificationTarget, seen: list[queue.Item]) -> None:
             database.release_connections()
             if ready and not region.senders:
                 send = send or stack.enter_context(clients.connect(target))
-                _send_batch(target.name, ready, send)
+                _send_batch(target, ready, send)
             elif region.senders or len(seen) < queue.HEAD_ROWS:
                 clock.sleep(REST_SECONDS)
 
 
-def _send_batch(name: str, items: list[queue.Item], send: clients.Send) -> None:
+def _send_batch(target: NotificationTarget, items: list[queue.Item], send: clients.Send) -> None:
     ends_at, sent = clock.monotonic() + BATCH_SECONDS, []
     try:
         for item in items:
-            facts = Facts(*json.loads(item.facts)[: len(Facts._fields)])
-            send(event_message(facts, item.rule_id, target=name, region=settings.RS3GW_REGION))
+            send(_message(target, item))
             sent.append(item)
             if clock.monotonic() > ends_at:
                 return
     finally:
-        queue.finish(name, sent)
+        queue.finish(target.name, sent)
+
+
+def _message(target: NotificationTarget, item: queue.Item) -> Message:
+    facts, name, region = Facts.from_text(item.facts), target.name, settings.RS3GW_REGION
+    if target.message_format == S3:
+        return event_message(facts, item.rule_id, target=name, region=region)
+    return minio_message(
+        facts, target=name, region=region, cluster_id=conf.cluster_id(), endpoint=conf.s3_url()
+    )

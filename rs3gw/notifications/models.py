@@ -5,7 +5,7 @@ from typing import Any
 from django.conf import settings
 from django.db import models
 
-from rs3gw.notifications.core.targets import DEFAULTS, EVERY_ACCOUNT
+from rs3gw.notifications.core.targets import DEFAULTS, EVERY_ACCOUNT, S3
 
 SECRET_PURPOSE = "notification-target"  # noqa: S105  (names what is sealed)
 
@@ -18,6 +18,8 @@ class NotificationTarget(models.Model):
     topic = models.TextField()
     exchange = models.TextField()
     sealed_secret = models.TextField()
+    sealed_token = models.TextField(default="", db_default="")
+    message_format = models.CharField(max_length=16, default=S3, db_default=S3)
     accounts = models.JSONField()
     is_enabled = models.BooleanField()
     retention_days = models.PositiveIntegerField()
@@ -29,6 +31,8 @@ class NotificationTarget(models.Model):
     error = models.TextField(default="")
     dropped = models.BigIntegerField(default=0)
     dropped_at = models.FloatField(default=0.0)
+    recovered = models.BigIntegerField(default=0, db_default=0)
+    sent_early = models.BigIntegerField(default=0, db_default=0)
 
     class Meta:
         ordering = ["name"]
@@ -89,3 +93,21 @@ class Notification(models.Model):
 
     def __str__(self) -> str:
         return f"{self.stream}.{self.number} to {self.target}"
+
+
+class LogScan(models.Model):
+    """A part of this node's log that was written before a rule or a target arrived here.
+
+    Attributes:
+        bucket: The name of the bucket whose rules arrived; "" for a target.
+        since_hlc: When the rule or the target was saved.
+        after_id, last_id: The rows of the log that are still to be read.
+    """
+
+    bucket = models.TextField()
+    since_hlc = models.BigIntegerField()
+    after_id = models.BigIntegerField(default=0)
+    last_id = models.BigIntegerField()
+
+    def __str__(self) -> str:
+        return f"rows {self.after_id + 1} to {self.last_id}"

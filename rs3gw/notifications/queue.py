@@ -20,6 +20,8 @@ logger = logging.getLogger(__name__)
 HEAD_ROWS = 200
 DELETE_ROWS = 900
 GAPS_MAX = 1000
+# Ends the name of a stream of reads, which only the node that answered them has.
+READS = "-reads"
 HEALTHY = {"failures": 0, "error": "", "next_attempt_at": 0.0}
 _NUMBER = database.Returning(
     "INSERT INTO notifications_stream AS s (target, name, last_number, last_hlc) "

@@ -27,6 +27,8 @@ class TargetStatus:
     endpoint: str
     topic: str
     exchange: str
+    message_format: str
+    has_token: bool
     accounts: list[str]
     is_enabled: bool
     retention_days: int
@@ -52,6 +54,7 @@ def of(target: NotificationTarget) -> TargetStatus:
         name=target.name,
         arn=target.arn,
         kind=kind_of(target.endpoint),
+        has_token=bool(target.sealed_token),
         buckets=[
             name
             for name, owner, setting in buckets.values_list("name", "owner", "notification")

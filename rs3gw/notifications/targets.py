@@ -13,10 +13,13 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import clients, peers, queue, status
 from rs3gw.notifications.core import targets as core
 from rs3gw.notifications.core.messages import test_message
+from rs3gw.notifications.core.minio_messages import minio_test_message
 from rs3gw.notifications.core.targets import BadTarget
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
 
 SCOPE = "notification_target"
+FORMATS = "notification_formats"
+_TOKEN = "token_secret"  # noqa: S105  (the name of a field)
 TARGETS_MAX = 50
 WEBHOOK_SECRET_CHARS_MIN = 16
 
@@ -53,6 +56,23 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
         user = registers.read("s3_user", account)
         if user is None or user["account_id"] not in ("", account):
             raise BadTarget(f"There is no account {account}.", "accounts")
+    secret, generated = _secret_after(changes, former, fields)
+    fields["target_secret"] = secretbox.seal_for_cluster(secret.encode(), purpose=SECRET_PURPOSE)
+    if token := _token_after(changes, former, kind):
+        fields[_TOKEN] = secretbox.seal_for_cluster(token.encode(), purpose=SECRET_PURPOSE)
+    if (token or fields["message_format"] != core.S3) and (older := cluster.nodes_without(FORMATS)):
+        raise BadTarget(
+            f"Upgrade {', '.join(older)} first: it would send S3's format, and no token."
+        )
+    register_writes.put_register(scope=SCOPE, name=name, value=fields, author=author)
+    return generated
+
+
+def _secret_after(
+    changes: Mapping[str, Any], former: NotificationTarget | None, fields: Mapping[str, Any]
+) -> tuple[str, str]:
+    """Return the secret that a target has after a change, and the same if it is generated."""
+    kind = core.kind_of(fields["endpoint"])
     secret, generated = changes.get("secret", ""), ""
     if not secret and former and core.kind_of(former.endpoint) == kind:
         secret = secretbox.unseal(former.sealed_secret, purpose=SECRET_PURPOSE).decode()
@@ -64,9 +84,17 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
         raise BadTarget(
             f"The secret needs {WEBHOOK_SECRET_CHARS_MIN} characters or more.", "secret"
         )
-    fields["target_secret"] = secretbox.seal_for_cluster(secret.encode(), purpose=SECRET_PURPOSE)
-    register_writes.put_register(scope=SCOPE, name=name, value=fields, author=author)
-    return generated
+    return secret, generated
+
+
+def _token_after(changes: Mapping[str, Any], former: NotificationTarget | None, kind: str) -> str:
+    """Return the token that a target has after a change; "" for none."""
+    if token := str(changes.get("token", "")):
+        core.check_token(token, kind)
+        return token
+    if former and former.sealed_token and kind == "webhook" and changes.get("has_token", True):
+        return secretbox.unseal(former.sealed_token, purpose=SECRET_PURPOSE).decode()
+    return ""
 
 
 def delete(name: str, *, author: str) -> None:
@@ -104,17 +132,29 @@ def apply(name: str, value: registers.Value) -> None:
         NotificationTarget.objects.filter(name=name).delete()
         queue.waiting(name).delete()
         return
-    secret = secretbox.unseal_from_cluster(str(value["target_secret"]), purpose=SECRET_PURPOSE)
-    fields = {field: value[field] for field in core.DEFAULTS} | queue.HEALTHY
-    fields["sealed_secret"] = secretbox.seal(secret, purpose=SECRET_PURPOSE)
+    fields = {field: value.get(field, default) for field, default in core.DEFAULTS.items()}
+    fields |= queue.HEALTHY
+    fields["sealed_secret"] = _sealed_for_node(value["target_secret"])
+    fields["sealed_token"] = _sealed_for_node(value[_TOKEN]) if _TOKEN in value else ""
     NotificationTarget.objects.update_or_create(name=name, defaults=fields)
 
 
+def _sealed_for_node(sealed: object) -> str:
+    secret = secretbox.unseal_from_cluster(str(sealed), purpose=SECRET_PURPOSE)
+    return secretbox.seal(secret, purpose=SECRET_PURPOSE)
+
+
 def test(target: NotificationTarget, bucket: str = "") -> None:
-    """Send S3's test message, or raise `TargetFailed`. Waiting events then follow at once."""
+    """Send a test message, or raise `TargetFailed`. Waiting events then follow at once.
+
+    MinIO's consumers expect no test when a `bucket` gets a rule, so they only get a connection.
+    """
     request_id, node = secrets.token_hex(8).upper(), identity.load().node_id
     with clients.connect(target) as send:
-        send(test_message(bucket, request_id=request_id, node=node, now_ms=clock.now_ms()))
+        if target.message_format == core.S3:
+            send(test_message(bucket, request_id=request_id, node=node, now_ms=clock.now_ms()))
+        elif not bucket:
+            send(minio_test_message(request_id))
     NotificationTarget.objects.filter(pk=target.pk).update(next_attempt_at=0.0)
 
 

@@ -333,7 +333,11 @@ def _apply(file: BinaryIO, *, prune: bool, yes: bool) -> None:
             raise RemoteError("Cannot ask for confirmation. Check `config plan`, then add --yes.")
         if not click.confirm(f"Make these changes at {client.url}?"):
             raise RemoteError("Nothing was changed.")
-    named = [change["values"].get("secret_from_env") for change in plan["changes"]]
+    named = [
+        change["values"].get(field)
+        for change in plan["changes"]
+        for field in ("secret_from_env", "token_from_env")
+    ]
     names = [value["after"] for value in named if value and value["after"]]
     secrets = {name: secret for name in names if (secret := env.raw(name))}
     answer = client.ask("POST", "/api/config/apply/", body={**wanted, "secrets": secrets})

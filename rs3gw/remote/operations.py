@@ -252,8 +252,9 @@ OPERATIONS: Sequence[Operation] = (
     Operation("targets show", "GET", _TARGET, "Show a target."),
     Operation(
         "targets set", "PUT", _TARGET, "Create or change a target.",
-        takes="endpoint topic exchange secret accounts retention_days queue_limit",
-        switches="is_enabled",
+        takes="endpoint topic exchange secret message_format webhook_token=token accounts "
+        "retention_days queue_limit",
+        switches="is_enabled has_token",
     ),
     Operation("targets delete", "DELETE", _TARGET, "Delete a target and its waiting events."),
     *_steps(

@@ -35,6 +35,7 @@ NODE_SECRETS: Mapping[str, Purposes] = {
     "replication.pairinginvite.sealed_secret": {"": "pairing-invite"},
     "alerts.alertchannel.sealed": {"": "alert-channel"},
     "notifications.notificationtarget.sealed_secret": {"": "notification-target"},
+    "notifications.notificationtarget.sealed_token": {"": "notification-target"},
     "audit.auditchain.sealed_key": {"": "audit-log"},
     "mfa.authenticator.data": dict.fromkeys(("secret", "seed", "migrated_codes"), "second-factor"),
 }
@@ -46,6 +47,7 @@ SHARED_SECRETS: Purposes = {
     "credentials": "s3-credentials",
     "sealed": "alert-channel",
     "target_secret": "notification-target",
+    "token_secret": "notification-target",
     "login": "person",
 }
 INDEX = "storage.objectversion.headers"

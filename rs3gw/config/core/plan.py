@@ -27,7 +27,7 @@ class Change:
     Attributes:
         before: All of its fields now; none when it is created.
         after: All of its fields afterwards; none when it is deleted.
-        secret: The secret of a new object. It is set only while the change is applied.
+        secret, token: The secrets of a new object. They are set only while the change is applied.
     """
 
     action: Action
@@ -36,6 +36,7 @@ class Change:
     before: Fields
     after: Fields
     secret: str = field(default="", repr=False)
+    token: str = field(default="", repr=False)
 
     def new_values(self) -> Fields:
         """Return the fields to set; for a new object, those that differ from the defaults."""

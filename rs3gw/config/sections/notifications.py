@@ -2,22 +2,25 @@
 
 from rs3gw.config.core.document import Kind
 from rs3gw.config.core.plan import Change
-from rs3gw.config.sections.section import SECRET, Section
+from rs3gw.config.sections.section import SECRET, TOKEN, Section
 from rs3gw.notifications import targets
 from rs3gw.notifications.core.targets import DEFAULTS, checked, needs_secret
 from rs3gw.notifications.models import NotificationTarget
 
 
 def _save(change: Change, author: str) -> None:
-    targets.save(change.name, {**change.after, "secret": change.secret}, author=author)
+    fields = {**change.after, "secret": change.secret, "token": change.token}
+    targets.save(change.name, fields, author=author)
 
 
 NOTIFICATION_TARGETS = Section(
     kind=Kind(
         section="notification_targets",
         noun="notification target",
-        defaults={**DEFAULTS, SECRET: ""},
-        create_only=frozenset({SECRET}),
+        defaults={**DEFAULTS, SECRET: "", TOKEN: ""},
+        # A move from MinIO sets it too.
+        kept=frozenset({"message_format"}),
+        create_only=frozenset({SECRET, TOKEN}),
         is_removed_last=True,
         check=checked,
     ),

@@ -16,6 +16,8 @@ from rs3gw.s3.core.policies.documents import PolicyError, parse_bucket_policy
 
 # Names the variable that holds the secret of a new object.
 SECRET = "secret_from_env"  # noqa: S105  (the name of a field)
+# Names the variable that holds the token of a new webhook.
+TOKEN = "token_from_env"  # noqa: S105  (the name of a field)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

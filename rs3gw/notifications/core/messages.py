@@ -1,25 +1,40 @@
 """What targets receive: S3's event record and its test message."""
 
 import json
+from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 from urllib.parse import quote_plus
 
 from rs3gw.common.hlc import physical_ms
 
+# Amazon writes this instead of an address when no client caused the event.
+NO_CLIENT = "s3.amazonaws.com"
 _OF_VERSION_2_3 = ("Lifecycle", "ObjectTagging", "ObjectAcl")
 
 
 class Message(NamedTuple):
-    """`message_id` stays the same when a message is repeated; `key` is `bucket/key`."""
+    """A message for a target.
+
+    Attributes:
+        message_id: Stays the same when the message is repeated.
+        key: `bucket/key`.
+        minio_record: The record in the body, if that has MinIO's format. Brokers need parts of it.
+    """
 
     message_id: str
     key: str
     body: bytes
+    minio_record: Mapping[str, Any] | None = None
 
 
 class Facts(NamedTuple):
-    """What happened to an object. Queues store the values as a JSON list: add fields at the end."""
+    """What happened to an object. Queues store the values as a JSON list: add fields at the end.
+
+    Attributes:
+        seq: The number of the change among those of `actor`; 0 for a read or a copy.
+        user_agent, user_metadata: Only for targets with MinIO's format.
+    """
 
     name: str
     owner: str
@@ -35,25 +50,43 @@ class Facts(NamedTuple):
     request_id: str
     node: str
     storage_class: str = ""
+    seq: int = 0
+    user_agent: str = ""
+    user_metadata: Mapping[str, str] | None = None
+
+    @classmethod
+    def from_text(cls, text: str) -> "Facts":
+        """Read a queued value, and ignore the fields of later releases."""
+        return cls(*json.loads(text)[: len(cls._fields)])
+
+    @property
+    def sequencer(self) -> str:
+        return f"{self.hlc:016X}{self.actor:016X}"
+
+
+def message_id_of(facts: Facts, target: str, region: str) -> str:
+    return f"{region}.{target}.{facts.sequencer}.{facts.request_id}"
 
 
 def event_message(facts: Facts, rule_id: str, *, target: str, region: str) -> Message:
-    sequencer = f"{facts.hlc:016X}{facts.actor:016X}"
+    if ":Delete" not in facts.name:
+        # Parsers require both. They are unknown if a node of an earlier release queued the event.
+        facts = facts._replace(size_bytes=facts.size_bytes or 0, etag=facts.etag or "")
     about = {
         "key": quote_plus(facts.key, safe="/"),
         "size": facts.size_bytes,
         "eTag": facts.etag,
         "versionId": None if facts.version_id == "null" else facts.version_id,
-        "sequencer": sequencer,
+        "sequencer": facts.sequencer,
     }
     record: dict[str, Any] = {
         "eventVersion": "2.3" if facts.name.startswith(_OF_VERSION_2_3) else "2.1",
         "eventSource": "aws:s3",
         "awsRegion": region,
-        "eventTime": _time(physical_ms(facts.hlc)),
+        "eventTime": time_text(physical_ms(facts.hlc)),
         "eventName": facts.name,
         "userIdentity": {"principalId": facts.principal},
-        "requestParameters": {"sourceIPAddress": facts.address},
+        "requestParameters": {"sourceIPAddress": facts.address.partition("%")[0] or NO_CLIENT},
         "responseElements": {"x-amz-request-id": facts.request_id, "x-amz-id-2": facts.node},
         "s3": {
             "s3SchemaVersion": "1.0",
@@ -69,25 +102,25 @@ def event_message(facts: Facts, rule_id: str, *, target: str, region: str) -> Me
     if facts.storage_class:
         moved = {"destinationStorageClass": facts.storage_class}
         record["lifecycleEventData"] = {"transitionEventData": moved}
-    message_id = f"{region}.{target}.{sequencer}.{facts.request_id}"
-    return Message(message_id, f"{facts.bucket}/{facts.key}", _json({"Records": [record]}))
+    message_id = message_id_of(facts, target, region)
+    return Message(message_id, f"{facts.bucket}/{facts.key}", as_json({"Records": [record]}))
 
 
 def test_message(bucket: str, *, request_id: str, node: str, now_ms: int) -> Message:
     document = {
         "Service": "Amazon S3",
         "Event": "s3:TestEvent",
-        "Time": _time(now_ms),
+        "Time": time_text(now_ms),
         "Bucket": bucket,
         "RequestId": request_id,
         "HostId": node,
     }
-    return Message(request_id, bucket, _json(document))
+    return Message(request_id, bucket, as_json(document))
 
 
-def _time(ms: int) -> str:
+def time_text(ms: int) -> str:
     return f"{datetime.fromtimestamp(ms // 1000, UTC):%Y-%m-%dT%H:%M:%S}.{ms % 1000:03}Z"
 
 
-def _json(document: dict[str, Any]) -> bytes:
+def as_json(document: object) -> bytes:
     return json.dumps(document, separators=(",", ":")).encode()

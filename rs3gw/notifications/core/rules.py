@@ -21,6 +21,16 @@ EVENTS = {
     "s3:LifecycleTransition": {"LifecycleTransition"},
 }
 
+# What else a rule may ask for to get an event, if its target has MinIO's format.
+_ALSO_AT_MINIO = {
+    "ObjectTagging:Put": {"s3:ObjectCreated:*"},
+    "ObjectTagging:Delete": {"s3:ObjectCreated:*"},
+    **{
+        f"LifecycleExpiration:{one}": {"s3:ObjectRemoved:*", f"s3:ObjectRemoved:{one}"}
+        for one in GROUPS["LifecycleExpiration"]
+    },
+}
+
 
 @dataclass(frozen=True, kw_only=True)
 class Rule:
@@ -49,10 +59,13 @@ class Rule:
         filters = {name.lower(): value for name, value in self.filters.items()}
         return filters.get("prefix", ""), filters.get("suffix", "")
 
-    def matches(self, event_name: str, key: str) -> bool:
+    def matches(self, event_name: str, key: str, *, as_minio: bool = False) -> bool:
         prefix, suffix = self.ends
+        is_wanted = event_name in self.event_names or (
+            as_minio and not _ALSO_AT_MINIO.get(event_name, set()).isdisjoint(self.events)
+        )
         # Filters for AWS are URL-encoded, those for MinIO are not.
-        return event_name in self.event_names and any(
+        return is_wanted and any(
             text.startswith(prefix) and text.endswith(suffix)
             for text in (key, quote_plus(key, safe="/"))
         )

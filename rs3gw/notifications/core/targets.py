@@ -8,10 +8,13 @@ from urllib.parse import SplitResult, urlsplit
 from rs3gw.common.errors import Rs3gwError
 
 EVERY_ACCOUNT = "*"
+S3, MINIO, MINIO_ACCESS = "s3", "minio", "minio_access"
+FORMATS = {S3: "Amazon S3", MINIO: "MinIO", MINIO_ACCESS: "MinIO, as a Redis list"}
 DEFAULTS: Mapping[str, Any] = {
     "endpoint": "",
     "topic": "",
     "exchange": "",
+    "message_format": S3,
     "accounts": ["root"],
     "is_enabled": True,
     "retention_days": 7,
@@ -25,11 +28,17 @@ HELP = {
     "exchange": "AMQP only. Without one, the routing key is the name of a queue.",
     "secret": "The broker's password, or the key that signs a webhook's messages. If omitted, the "
     "stored secret is kept; a new webhook gets a generated one.",
+    "message_format": "s3, or minio for consumers that were written for MinIO. With minio, Redis "
+    "gets a hash of objects instead of a stream; with minio_access, a list of events.",
+    "token": "Webhooks only: sent in the header Authorization, after the word Bearer. If omitted, "
+    "the stored token is kept.",
+    "has_token": "Turn this off to remove the stored token.",
     "accounts": "The accounts whose buckets may use this target, separated by commas; * for all.",
     "is_enabled": "While the target is disabled, events are queued.",
     "retention_days": "Events that have waited longer are dropped.",
     "queue_limit": "When more events wait, the oldest are dropped. Each takes about 400 bytes.",
 }
+TOKEN_CHARS_MAX = 8000
 _MAXIMA = {"retention_days": 90, "queue_limit": 10_000_000}
 # What may follow the host of a broker, as a pattern and in words.
 _PATHS = {
@@ -90,12 +99,32 @@ def checked(name: str, fields: Mapping[str, Any]) -> dict[str, Any]:
         raise BadTarget("Enter a topic such as s3.events, without spaces or wildcards.", "topic")
     if not re.fullmatch(r"[\w.:-]{0,249}" if kind == "amqp" else "", fields["exchange"], re.ASCII):
         raise BadTarget("Only AMQP has an exchange, with a name such as amq.topic.", "exchange")
+    if fields["message_format"] not in FORMATS:
+        raise BadTarget(f"Choose one of the formats {', '.join(FORMATS)}.", "message_format")
+    if fields["message_format"] == MINIO_ACCESS and kind != "redis":
+        raise BadTarget("Only Redis has lists. Choose the format minio.", "message_format")
     if not all(isinstance(one, str) and one.isprintable() for one in fields["accounts"]):
         raise BadTarget("Accounts must be a list of names.", "accounts")
     for field, most in _MAXIMA.items():
         if not 1 <= fields[field] <= most:
             raise BadTarget(f"Set {field.replace('_', ' ')} to between 1 and {most:,}.", field)
     return {**fields, "accounts": sorted(set(fields["accounts"]))}
+
+
+def check_token(token: str, kind: str) -> None:
+    if kind != "webhook":
+        raise BadTarget("Only webhooks have a token. Give a broker's as the secret.", "token")
+    if not re.fullmatch(r"[!-~]+( [!-~]+)?", token) or len(token) > TOKEN_CHARS_MAX:
+        raise BadTarget(
+            "Enter the token alone, or a scheme, a space and the token. "
+            f"Use at most {TOKEN_CHARS_MAX:,} printable ASCII characters.",
+            "token",
+        )
+
+
+def authorization_of(token: str) -> str:
+    """Return the header for a token. As at MinIO, a token of two words names its own scheme."""
+    return token if " " in token else f"Bearer {token}"
 
 
 def _check_url(text: str) -> str:

@@ -70,7 +70,8 @@ def run(request: S3Request, operation: Callable[[S3Request], HttpResponseBase]) 
 
     def cause() -> capture.Cause:
         user = request.caller.user_id or "Anonymous"
-        return capture.Cause(request.operation, user, request.client.address)
+        agent = request.headers.get("user-agent", "")
+        return capture.Cause(request.operation, user, request.client.address, agent)
 
     with capture.caused_by(cause):
         response = operation(request)

@@ -58,6 +58,23 @@ def test_redis(attempt, tls, request, monkeypatch):
         assert sizes(fields[b"event"] for _, fields in client.xrange("events")) == [0, 1, 2]
 
 
+def test_redis_gets_minios_hash_and_list(s3, attempt, request):
+    server = RedisServer()
+    server.start()
+    request.addfinalizer(server.stop)
+    assert attempt(endpoint=server.url, message_format="minio") == ""
+    with redis.Redis.from_url(server.url) as client:
+        assert sizes([client.hget("events", "photos/k")]) == [2]
+        s3.delete_object(Bucket="photos", Key="k")
+        take_turn("bus")
+        assert not client.exists("events")
+        s3.put_object(Bucket="photos", Key="k")
+        assert attempt(message_format="minio_access") == ""
+        targets.test(targets.get("bus"))
+        ((entry,),) = map(json.loads, client.lrange("events", 0, -1))
+        assert entry["EventTime"] == entry["Event"][0]["eventTime"]
+
+
 @pytest.mark.parametrize("scheme", ["nats", "tls"])
 def test_nats(attempt, tls, request, monkeypatch, scheme):
     server = NatsServer()
@@ -80,7 +97,7 @@ def test_nats(attempt, tls, request, monkeypatch, scheme):
     assert sizes(message.data for message in stored) == [0, 1, 2]
 
 
-def test_rabbitmq(attempt, tls, request, monkeypatch):
+def test_rabbitmq(s3, attempt, tls, request, monkeypatch):
     server = RabbitServer()
     server.start(tls)
     request.addfinalizer(server.stop)
@@ -95,3 +112,7 @@ def test_rabbitmq(attempt, tls, request, monkeypatch):
         channel.queue_bind("work", "amq.topic", "events")
         assert attempt() == ""
         assert sizes(channel.basic_get("work").body for _ in range(3)) == [0, 1, 2]
+        s3.put_object(Bucket="photos", Key="k")
+        assert attempt(message_format="minio") == ""
+        headers = channel.basic_get("work").headers
+        assert headers == {"minio-bucket": "photos", "minio-event": "s3:ObjectCreated:Put"}

@@ -5,6 +5,7 @@ import secrets
 from dataclasses import replace
 
 import pytest
+from aws_lambda_powertools.utilities.parser.models import S3RecordModel
 from django.contrib.auth import get_user_model
 
 from cluster.services import joining
@@ -135,10 +136,12 @@ def test_a_move_is_a_bucket_notification():
     with webhooks.webhook() as hook:
         targets.save("hook", {"endpoint": hook.url}, author="")
         webhooks.subscribe(client_of_views(), webhooks.rule("hook", "s3:LifecycleTransition"))
-        put("old/a")
+        entry = put("old/a")
         run()
         delivery.take_turn("hook")
     (record,) = hook.records
+    moved = S3RecordModel.model_validate(record).s3.object
+    assert (moved.size, moved.eTag) == (len(DATA), entry.etag)
     assert record["lifecycleEventData"]["transitionEventData"]["destinationStorageClass"] == "COLD"
 
 
