@@ -18,6 +18,14 @@ class PeerUnreachable(PeerError):
     default_message = "The other node does not answer."
 
 
+class PeerTimeout(PeerUnreachable):
+    """Another node was silent for the whole timeout."""
+
+
+class BrokenAnswer(PeerError):
+    """The answer of another node does not have the format that the endpoint declares."""
+
+
 class PeerRefused(PeerError):
     """Another node answered with an error.
 

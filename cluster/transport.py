@@ -1,5 +1,7 @@
 """Signed HTTP requests to other nodes, over connections that are kept open.
 
+Other code sends requests through `cluster.rpc`, and uses only the streams from here.
+
 If the peer has closed a kept connection, the request is sent again over a new one. That is safe,
 because all requests between nodes are idempotent. Time, response size and the number of idle
 connections are limited.
@@ -18,7 +20,7 @@ from cluster import conf, connections
 from cluster.connections import pool
 from cluster.core import protocol
 from cluster.core.node import NodeInfo
-from cluster.errors import PeerError, PeerRefused, PeerUnreachable
+from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, PeerUnreachable
 from cluster.request_signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
 from rs3gw.common import clock, confirmation, database, identity
 from rs3gw.common.errors import SettingError
@@ -109,6 +111,7 @@ class PeerClient:
 
     Attributes:
         address: `host:port`, or a URL with `http://` or `https://`.
+        name: The node id if it is known, else the address.
         scope: Signing scope; by default this cluster.
         secret: Secret of that scope.
         node_id: The member that must answer there; "" for any.
@@ -126,6 +129,7 @@ class PeerClient:
     ) -> None:
         self._is_harmless = is_harmless
         self.address = address
+        self.name = node_id or address
         self._scope = scope or conf.cluster_id()
         self._secret = secret
         self._node_id = node_id
@@ -353,7 +357,7 @@ def client(node: NodeInfo) -> PeerClient:
 def _read_bounded(address: str, response: http.client.HTTPResponse) -> bytes:
     data = response.read(RESPONSE_BYTES_MAX + 1)
     if len(data) > RESPONSE_BYTES_MAX:
-        raise PeerError(f"{address} answered with more than {RESPONSE_BYTES_MAX} bytes.")
+        raise BrokenAnswer(f"{address} answered with more than {RESPONSE_BYTES_MAX} bytes.")
     if response.length:
         raise PeerUnreachable(f"{address} closed the connection in the middle of its answer.")
     return data
@@ -372,4 +376,5 @@ def _as_unreachable(address: str) -> Iterator[None]:
         raise PeerUnreachable(error.message) from None
     except (OSError, http.client.HTTPException) as error:
         why = str(error) or type(error).__name__
-        raise PeerUnreachable(f"{address} does not answer: {why}") from None
+        kind = PeerTimeout if isinstance(error, TimeoutError) else PeerUnreachable
+        raise kind(f"{address} does not answer: {why}") from None

@@ -1,6 +1,7 @@
 """Empties what a process remembers of its node, between tests or between two nodes of a test."""
 
 from cluster import conf, selectors
+from cluster.rpc import recent_failures
 from cluster.services import worker_memory
 from replication.log import backlog, deliveries, lane_counters, links, throttling
 from replication.log.throttling import meter
@@ -17,6 +18,7 @@ def forget_node():
         conf.forget,
         selectors.forget,
         worker_memory.forget,
+        recent_failures.forget,
         links.forget,
         index_repair.forget,
         read_repair.forget,

@@ -9,7 +9,7 @@ import functools
 import logging
 from collections.abc import Callable, Collection, Sequence
 from http import HTTPStatus
-from typing import Literal
+from typing import Literal, cast
 
 from django.conf import settings
 from django.http import HttpRequest, HttpResponseBase, JsonResponse
@@ -41,6 +41,13 @@ PeerView = Callable[..., HttpResponseBase]
 _resolvers: dict[str, Callable[[str], Sequence[str]]] = {}
 _nonces = shared_state.in_supervisor(__name__, NonceCache())
 _other_cluster_logged_at = float("-inf")
+
+
+class SignedRequest(HttpRequest):
+    """A request as `signed` passes it on: with its verified sender and body."""
+
+    peer: PeerRequest
+    peer_body: bytes
 
 
 class WrongCluster(SignatureError):
@@ -93,7 +100,7 @@ def signed(
 ) -> Callable[[PeerView], PeerView]:
     """Let a view answer only signed requests.
 
-    The view finds the sender in `request.peer`, and the body in `request.peer_body`. With
+    Most views use `cluster.peer.serving` instead. This one gets a `SignedRequest`. With
     `body="stream"` it reads the body itself, and must compare it with the hash in the path.
     `scopes` are "cluster" and registered prefixes. A retryable error of the view is answered 503.
     So is any request to an unconfirmed node, which is meant for the original.
@@ -118,10 +125,10 @@ def signed(
             except BodyTooLarge as error:
                 return problem(413, error)
             request_ids.resume(request.META.get(request_ids.ENVIRON_KEY, ""))
-            request.peer = peer  # type: ignore[attr-defined]
-            request.peer_body = content  # type: ignore[attr-defined]
+            verified = cast("SignedRequest", request)
+            verified.peer, verified.peer_body = peer, content
             try:
-                response = view(request, *args, **kwargs)
+                response = view(verified, *args, **kwargs)
             except Rs3gwError as error:
                 if not error.retryable:
                     raise

@@ -11,8 +11,8 @@ from django.db import DatabaseError
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
+from cluster.core.peer_health import PeerHealth, reading_order
 from replication.log import moved_bodies, placement
-from replication.log.core.peer_health import PeerHealth, reading_order
 from replication.log.placement import holder_ids
 from replication.models import HealingItem, ItemKind
 from rs3gw.common import clock, identity

@@ -2,6 +2,7 @@
 
 import pytest
 
+from cluster.core.peer_health import PeerHealth, reading_order
 from cluster.core.placement import Member
 from replication.log.core.body_placement import (
     NodeView,
@@ -17,7 +18,6 @@ from replication.log.core.body_placement import (
     retry_seconds,
     violations,
 )
-from replication.log.core.peer_health import PeerHealth, reading_order
 
 AFTER = 1800.0
 NOW = 100_000.0

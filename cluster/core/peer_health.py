@@ -1,4 +1,4 @@
-"""Remembers how well each member answers, and decides whom to ask for a body first."""
+"""Describes how well a peer answers, and decides which member to ask for a body first."""
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
@@ -10,17 +10,19 @@ BACK_OFF_SECONDS_MAX = 30.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PeerHealth:
-    """How well a member answers.
+    """How well a peer answers.
 
     Attributes:
         latency_seconds: Smoothed time to the first bytes of its answers; 0 before the first.
         failures: Number of failures in a row.
         failed_at: Monotonic seconds of the last one.
+        timeout_seconds: The timeout that the last one exceeded; infinite if it was no timeout.
     """
 
     latency_seconds: float = 0.0
     failures: int = 0
     failed_at: float = 0.0
+    timeout_seconds: float = math.inf
 
     def after_answer(self, latency_seconds: float) -> "PeerHealth":
         """Record an answer, even one that says that the member does not have the body."""
@@ -28,8 +30,14 @@ class PeerHealth:
         smoothed = (1 - NEW_SHARE) * old + NEW_SHARE * latency_seconds
         return replace(self, latency_seconds=smoothed, failures=0)
 
-    def after_failure(self, now: float) -> "PeerHealth":
-        return replace(self, failures=self.failures + 1, failed_at=now)
+    def after_failure(self, now: float, timeout_seconds: float = math.inf) -> "PeerHealth":
+        failures = self.failures + 1
+        return replace(self, failures=failures, failed_at=now, timeout_seconds=timeout_seconds)
+
+    def is_failing(self, now: float, within_seconds: float, timeout_seconds: float = 0.0) -> bool:
+        """Return whether it failed that recently, and a request with this timeout would too."""
+        is_recent = self.failures > 0 and 0 <= now - self.failed_at < within_seconds
+        return is_recent and timeout_seconds <= self.timeout_seconds
 
     def is_backing_off(self, now: float) -> bool:
         """Return whether it has just failed, so others are asked first: for 1, 2, 4 ... 30 s."""

@@ -1,0 +1,87 @@
+"""Checks parsed JSON against a type annotation.
+
+Supported are `Any`, `str`, `int`, `float`, `bool`, `None`, unions, `list`, `Sequence`, `tuple`,
+`dict`, `Mapping` and `TypedDict`. Unknown fields pass, because a newer release may send them.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from types import NoneType, UnionType
+from typing import Any, Union, get_args, get_origin, get_type_hints, is_typeddict
+
+Check = Callable[[Any], Any]
+_SCALARS: dict[Any, tuple[tuple[type, ...], str]] = {
+    str: ((str,), "a string"),
+    int: ((int,), "a whole number"),
+    float: ((int, float), "a number"),
+    bool: ((bool,), "true or false"),
+    NoneType: ((NoneType,), "null"),
+}
+
+
+def checker(shape: Any) -> Check:
+    """Return a function that returns a value of this shape, or raises `ValueError`."""
+    origin, arguments = get_origin(shape), get_args(shape)
+    if shape is Any or shape is object:
+        return _unchanged
+    if shape in _SCALARS:
+        return partial(_require, *_SCALARS[shape])
+    if is_typeddict(shape):
+        fields = {name: checker(hint) for name, hint in get_type_hints(shape).items()}
+        return partial(_record, fields, shape.__required_keys__)
+    if origin in (Union, UnionType):
+        return partial(_union, [checker(one) for one in arguments])
+    if origin in (list, Sequence):
+        return partial(_list, checker(arguments[0]))
+    if origin is tuple:
+        return partial(_tuple, [checker(one) for one in arguments])
+    if origin in (dict, Mapping):
+        return partial(_mapping, checker(arguments[1]))
+    raise TypeError(f"{shape} is not a shape of JSON.")
+
+
+def _unchanged(value: Any) -> Any:
+    return value
+
+
+def _require(types: tuple[type, ...], description: str, value: Any) -> Any:
+    if type(value) not in types:
+        raise ValueError(f"expected {description}")
+    return value
+
+
+def _record(fields: Mapping[str, Check], required: frozenset[str], value: Any) -> Any:
+    checked = dict(_require((dict,), "an object", value))
+    for name, check in fields.items():
+        if name in checked:
+            try:
+                checked[name] = check(checked[name])
+            except ValueError as error:
+                raise ValueError(f"{name}: {error}") from None
+        elif name in required:
+            raise ValueError(f"{name} is missing")
+    return checked
+
+
+def _union(checks: Sequence[Check], value: Any) -> Any:
+    problems = []
+    for check in checks:
+        try:
+            return check(value)
+        except ValueError as error:
+            problems.append(str(error))
+    raise ValueError(", or ".join(problems))
+
+
+def _list(check: Check, value: Any) -> Any:
+    return [check(item) for item in _require((list,), "a list", value)]
+
+
+def _tuple(checks: Sequence[Check], value: Any) -> Any:
+    if len(_require((list,), "a list", value)) != len(checks):
+        raise ValueError(f"expected a list of {len(checks)} items")
+    return tuple(check(item) for check, item in zip(checks, value, strict=True))
+
+
+def _mapping(check: Check, value: Any) -> Any:
+    return {name: check(item) for name, item in _require((dict,), "an object", value).items()}

@@ -1,0 +1,269 @@
+"""Calls an endpoint of one peer, or of several at once.
+
+Every call ends in an answer of the declared type, or in one of three errors:
+
+- `PeerUnreachable`: no connection, or silence for the timeout. The peer is now failing; see
+  `recent_failures`. It may still have carried out the request.
+- `PeerRefused`: a status of 400 or more. 404 also means that its release lacks the endpoint.
+- `BrokenAnswer`: the answer does not have the declared format.
+"""
+
+import logging
+import math
+import threading
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from http.client import HTTPMessage
+from typing import Any, Generic, TypeVar
+
+from cluster import transport
+from cluster.core.node import NodeInfo
+from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, PeerUnreachable
+from cluster.rpc import recent_failures
+from cluster.rpc.endpoint import Endpoint
+from cluster.rpc.formats import PARSE_ERRORS
+from cluster.rpc.peer_threads import threads
+from rs3gw.common import clock
+
+logger = logging.getLogger(__name__)
+Request = TypeVar("Request")
+Answer = TypeVar("Answer")
+_Encoded = tuple[str, bytes, str]
+
+
+@dataclass(frozen=True, slots=True)
+class PeerGroup:
+    """Nodes of which any may answer, such as a paired region. They share the timeout of a call.
+
+    They are tried in order, those that are failing last.
+
+    Attributes:
+        node_timeout_seconds: The most that one node gets of the timeout.
+        skip_seconds: Try a failing node only once in this time, so that few callers wait for it.
+    """
+
+    name: str
+    clients: Sequence[transport.PeerClient]
+    node_timeout_seconds: float = math.inf
+    skip_seconds: float = 0.0
+
+
+Peer = NodeInfo | transport.PeerClient | PeerGroup
+
+
+@dataclass(frozen=True, slots=True)
+class Replies(Generic[Answer]):
+    """The results of calls by the peer's name: its node id, else its address, or the group's name.
+
+    A peer is in neither `answers` nor `errors` if the wait ended early.
+    """
+
+    answers: dict[str, Answer] = field(default_factory=dict)
+    errors: dict[str, PeerError] = field(default_factory=dict)
+    round_trip_seconds: dict[str, float] = field(default_factory=dict)
+
+    def refused_with(self, status: int) -> list[str]:
+        return [
+            name
+            for name, error in self.errors.items()
+            if isinstance(error, PeerRefused) and error.status == status
+        ]
+
+
+def call(
+    peer: Peer,
+    endpoint: Endpoint[Request, Answer],
+    request: Request,
+    *,
+    timeout_seconds: float | None = None,
+) -> Answer:
+    """Send a request in this thread and return the answer; raises `PeerError`."""
+    timeout = endpoint.timeout_seconds if timeout_seconds is None else timeout_seconds
+    return _call(peer, endpoint, endpoint.encode(request), timeout)
+
+
+def call_with_headers(
+    client: transport.PeerClient,
+    endpoint: Endpoint[Request, Answer],
+    request: Request,
+    *,
+    on_sent: Callable[[], None] | None = None,
+) -> tuple[Answer, HTTPMessage]:
+    """Like `call`, and also return the headers. `on_sent` runs while the peer works."""
+    encoded, timeout = endpoint.encode(request), endpoint.timeout_seconds
+    response = _send(client, client.name, endpoint.method, encoded, timeout, on_sent)
+    return _decode(client.name, endpoint, response.body), response.headers
+
+
+def call_many(
+    peers: Iterable[Peer],
+    endpoint: Endpoint[Request, Answer],
+    request: Request,
+    *,
+    until: Callable[[Mapping[str, Answer]], bool] | None = None,
+    timeout_seconds: float | None = None,
+) -> Replies[Answer]:
+    """Send a request to all peers at once; wait for all of them, but no longer than the timeout.
+
+    `until` ends the wait as soon as the answers so far are enough. If none are needed, nothing is
+    sent.
+    """
+    if until is not None and until({}):
+        return Replies()
+    requests = [(peer, request) for peer in peers]
+    return start_calls(endpoint, requests, timeout_seconds=timeout_seconds).wait(until=until)
+
+
+class PendingCalls(Generic[Answer]):
+    """Calls that run in the background. They go on if nobody waits for them."""
+
+    def __init__(self, names: Iterable[str], timeout_seconds: float) -> None:
+        self._pending = set(names)
+        self._timeout_seconds = timeout_seconds
+        self.deadline = clock.monotonic() + timeout_seconds
+        self._replies: Replies[Answer] = Replies()
+        self._changed = threading.Condition()
+
+    def wait(
+        self,
+        *,
+        until: Callable[[Mapping[str, Answer]], bool] | None = None,
+        seconds_max: float = math.inf,
+    ) -> Replies[Answer]:
+        """Return the results when all are there, `until` is true, or the time is up."""
+        replies, left_seconds = self._replies, self.deadline - clock.monotonic()
+        with self._changed:
+            is_done = self._changed.wait_for(
+                lambda: not self._pending or (until is not None and until(replies.answers)),
+                max(0.0, min(left_seconds, seconds_max)),
+            )
+            errors = dict(replies.errors)
+            if not is_done and left_seconds <= seconds_max:
+                errors |= {name: self.timeout_of(name) for name in self._pending}
+            return Replies(dict(replies.answers), errors, dict(replies.round_trip_seconds))
+
+    def timeout_of(self, name: str) -> PeerTimeout:
+        return PeerTimeout(f"{name} does not answer within {self._timeout_seconds:g} s.")
+
+    def add_answer(self, name: str, answer: Answer, round_trip_seconds: float) -> None:
+        with self._changed:
+            self._replies.answers[name] = answer
+            self._replies.round_trip_seconds[name] = round_trip_seconds
+            self._pending.discard(name)
+            self._changed.notify_all()
+
+    def add_error(self, name: str, error: PeerError) -> None:
+        with self._changed:
+            self._replies.errors[name] = error
+            self._pending.discard(name)
+            self._changed.notify_all()
+
+
+def start_calls(
+    endpoint: Endpoint[Request, Answer],
+    requests: Iterable[tuple[Peer, Request]],
+    *,
+    timeout_seconds: float | None = None,
+    on_answer: Callable[[str, Answer], None] | None = None,
+) -> PendingCalls[Answer]:
+    """Send each peer its own request without waiting. `on_answer` also gets late answers."""
+    timeout = endpoint.timeout_seconds if timeout_seconds is None else timeout_seconds
+    by_name = {_name_of(peer): (peer, request) for peer, request in requests}
+    pending: PendingCalls[Answer] = PendingCalls(by_name, timeout)
+
+    def run(name: str, peer: Peer, encoded: _Encoded) -> None:
+        started = clock.monotonic()
+        try:
+            if started >= pending.deadline:
+                raise pending.timeout_of(name)
+            answer = _call(peer, endpoint, encoded, timeout)
+            if on_answer is not None:
+                on_answer(name, answer)
+        except PeerError as error:
+            logger.debug("%s failed at %s: %s", endpoint.path, name, error)
+            pending.add_error(name, error)
+        except Exception:
+            logger.exception("%s failed at %s", endpoint.path, name)
+            pending.add_error(name, PeerError(f"The request to {name} failed; see the log."))
+        else:
+            pending.add_answer(name, answer, clock.monotonic() - started)
+
+    # Usually all peers get the same request, which is encoded once.
+    distinct = {id(request): request for _, request in by_name.values()}
+    encodings = {key: endpoint.encode(request) for key, request in distinct.items()}
+    for name, (peer, request) in by_name.items():
+        work = partial(run, name, peer, encodings[id(request)])
+        if not threads.submit((name, endpoint.method, endpoint.path), work):
+            pending.add_error(name, PeerUnreachable(f"Too many requests wait for {name}."))
+    return pending
+
+
+def _name_of(peer: Peer) -> str:
+    return peer.node_id if isinstance(peer, NodeInfo) else peer.name
+
+
+def _call(peer: Peer, endpoint: Endpoint[Any, Answer], encoded: _Encoded, timeout: float) -> Answer:
+    if isinstance(peer, PeerGroup):
+        return _call_any(peer, endpoint, encoded, timeout)
+    name, client = _name_of(peer), transport.client(peer) if isinstance(peer, NodeInfo) else peer
+    return _decode(name, endpoint, _send(client, name, endpoint.method, encoded, timeout).body)
+
+
+def _call_any(
+    group: PeerGroup, endpoint: Endpoint[Any, Answer], encoded: _Encoded, timeout: float
+) -> Answer:
+    deadline = clock.monotonic() + timeout
+    failure: PeerError = PeerUnreachable(f"{group.name} does not answer.")
+    for client in sorted(group.clients, key=lambda one: recent_failures.has_failed(one.name)):
+        left_seconds = min(deadline - clock.monotonic(), group.node_timeout_seconds)
+        if left_seconds <= 0:
+            break
+        if recent_failures.claim_attempt(client.name, skip_seconds=group.skip_seconds):
+            try:
+                return _call(client, endpoint, encoded, left_seconds)
+            except PeerError as error:
+                # A refusal says more than another node's silence.
+                failure = failure if isinstance(failure, PeerRefused) else error
+    raise failure
+
+
+def _send(
+    client: transport.PeerClient,
+    name: str,
+    method: str,
+    encoded: _Encoded,
+    timeout: float,
+    on_sent: Callable[[], None] | None = None,
+) -> transport.PeerResponse:
+    target, body, content_type = encoded
+    try:
+        response = client.request(
+            method,
+            target,
+            body=body,
+            content_type=content_type,
+            timeout_seconds=timeout,
+            meanwhile=on_sent,
+        )
+    except PeerUnreachable as error:
+        is_timeout = isinstance(error, PeerTimeout)
+        recent_failures.record_failure(name, timeout_seconds=timeout if is_timeout else math.inf)
+        raise
+    except PeerError:
+        recent_failures.record_answer(name)
+        raise
+    recent_failures.record_answer(name)
+    return response
+
+
+def _decode(name: str, endpoint: Endpoint[Any, Answer], body: bytes) -> Answer:
+    try:
+        return endpoint.answer.decode(body)
+    except PARSE_ERRORS as error:
+        broken = BrokenAnswer(
+            f"The answer of {name} to {endpoint.path} is unreadable ({str(error)[:200]}). Check "
+            "that this is the cluster port of a node, and which release it runs."
+        )
+        logger.warning("%s", broken.message)
+        raise broken from None

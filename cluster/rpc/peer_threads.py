@@ -1,0 +1,79 @@
+"""Runs requests in the background, with separate threads for each peer and endpoint.
+
+Nothing is shared: a frozen peer holds up only requests to itself, and a heartbeat never waits
+behind another kind of request. Threads start on demand and end when they are idle.
+"""
+
+import os
+import threading
+from collections import deque
+from collections.abc import Callable
+
+from django.db import connection
+
+from rs3gw.common.database import release_connections
+
+THREADS_MAX = 32
+WAITING_MAX = 1000
+IDLE_SECONDS = 30.0
+Key = tuple[str, str, str]
+
+
+class _Queue:
+    def __init__(self, lock: threading.Lock) -> None:
+        self.waiting: deque[Callable[[], None]] = deque()
+        self.changed = threading.Condition(lock)
+        self.threads = 0
+        self.busy = 0
+
+
+class PeerThreads:
+    """A queue and up to `THREADS_MAX` threads for each peer, method and path."""
+
+    def __init__(self) -> None:
+        self.reset()
+
+    def reset(self) -> None:
+        self._lock = threading.Lock()
+        self._queues: dict[Key, _Queue] = {}
+
+    def submit(self, key: Key, work: Callable[[], None]) -> bool:
+        """Queue work, which must not raise; return False if the queue is full."""
+        with self._lock:
+            queue = self._queues.get(key) or self._queues.setdefault(key, _Queue(self._lock))
+            if len(queue.waiting) >= WAITING_MAX:
+                return False
+            if queue.threads <= min(queue.busy + len(queue.waiting), THREADS_MAX - 1):
+                name = f"call-{key[0]}"
+                threading.Thread(
+                    target=self._run, args=(key, queue), name=name, daemon=True
+                ).start()
+                queue.threads += 1
+            queue.waiting.append(work)
+            queue.changed.notify()
+        return True
+
+    def _run(self, key: Key, queue: _Queue) -> None:
+        while work := self._take(key, queue):
+            try:
+                work()
+                release_connections()
+            finally:
+                with self._lock:
+                    queue.busy -= 1
+        connection.close()
+
+    def _take(self, key: Key, queue: _Queue) -> Callable[[], None] | None:
+        with self._lock:
+            if queue.changed.wait_for(lambda: queue.waiting, IDLE_SECONDS):
+                queue.busy += 1
+                return queue.waiting.popleft()
+            queue.threads -= 1
+            if not queue.threads:
+                del self._queues[key]
+            return None
+
+
+threads = PeerThreads()
+# A child process has none of its parent's threads.
+os.register_at_fork(after_in_child=threads.reset)
