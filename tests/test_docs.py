@@ -104,6 +104,17 @@ def test_links_inside_the_repository_lead_somewhere():
             assert anchor in anchors_of(target), f"{path.name} links to {link}"
 
 
+def test_index_links_to_every_page():
+    pages = {path.name for path in (ROOT / "docs").glob("*.md")} - {"README.md"}
+    assert pages - set(LINK.findall(text_of("docs/README.md"))) == set()
+
+
+def test_only_the_upgrade_page_speaks_of_older_releases():
+    remark = re.compile(r"(older|earlier|previous)\s+releases?|release\s+0\.\d", re.IGNORECASE)
+    pages = (path for path in (ROOT / "docs").glob("*.md") if remark.search(text_of(path)))
+    assert [path.name for path in pages] == ["upgrade.md"]
+
+
 def test_nothing_cites_a_place_outside_the_repository():
     texts = {path: path.read_text(encoding="utf-8") for path in DOCUMENTS} | code()
     found = [

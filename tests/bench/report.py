@@ -13,18 +13,6 @@ from tests.chaos.report import write_table
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "benchmarks.md"
 SYNC_SECONDS = 1.0
 APPEND_BYTES = 4096
-GOALS = [
-    ("PUT 4 KiB", "seaweedfs", "rate", 1),
-    ("DELETE", "seaweedfs", "rate", 0.5),
-    ("HEAD", "seaweedfs", "rate", 1),
-    ("GET 4 KiB", "seaweedfs", "rate", 1),
-    ("GET 4 KiB", "rclone", "rate", 0.8),
-    ("LIST 100 of 1000", "seaweedfs", "rate", 1),
-    ("GET 4 KiB", "raw", "busy_ms", 2.5),
-    ("PUT 4 KiB", "raw", "busy_ms", 3),
-    ("GET 4 KiB", "1-process", "rate", 1.7),
-    ("PUT 4 KiB", "1-process", "rate", 1.7),
-]
 
 
 def publish(name, text, is_written):
@@ -67,23 +55,6 @@ def requests(servers):
         + "\n\n"
         + table(["Processor time of a request", "node", *others], busy)
     )
-
-
-def goals(servers):
-    """Return the ratios that the project aims at, as far as their servers took part."""
-    rows = []
-    for request, name, figure, goal in GOALS:
-        own, other = servers["node"].get(request), servers.get(name, {}).get(request)
-        if own and other:
-            ratio = getattr(own, figure) / getattr(other, figure)
-            what, bound, is_met = (
-                ("rate", "at least", ratio >= goal)
-                if figure == "rate"
-                else ("processor time", "at most", ratio <= goal)
-            )
-            cells = [number(ratio), f"{bound} {goal}", "yes" if is_met else "no"]
-            rows.append([f"{request}: {what}, node / {name}", *cells])
-    return table(["Ratio", "measured", "goal", "met"], rows)
 
 
 def durable(put_rate, writers):

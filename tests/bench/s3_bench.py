@@ -95,7 +95,8 @@ def profile(seconds):
 def main():
     """Measure, print, and write the sections of docs/benchmarks.md when asked to."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("--peers", default=",".join(PEERS), help=f"of {', '.join(PEERS)}")
+    usual = ",".join(name for name in PEERS if name != "0.1.0")
+    parser.add_argument("--peers", default=usual, help=f"of {', '.join(PEERS)}")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=1.5, help="for each kind of request")
     parser.add_argument("--keys", type=int, default=1_000_000, help="keys of the large bucket")
@@ -111,7 +112,7 @@ def main():
     facts = report.facts(rounds=options.rounds)
     figures = compare(names, options.rounds, options.seconds)
     durable = report.durable(figures["node"]["PUT 4 KiB"].rate, CONNECTIONS)
-    tables = [facts, report.requests(figures), report.goals(figures), durable]
+    tables = [facts, report.requests(figures), durable]
     report.publish("requests", "\n\n".join(tables), options.write_docs)
     pages = listing.compare(options.keys, options.rounds)
     report.publish("listing", report.pages(pages, options.keys), options.write_docs)

@@ -84,20 +84,20 @@ class Calm:
         return f"**No healthy node was marked as failed in {self.minutes} minutes**, {doubted}"
 
     def summary(self, experiment, broken):
-        """Return the result as Markdown."""
-        told = experiment.history
-        writes = [op.end - op.start for op in told if op.is_write and op.outcome == OK]
-        rate = len(told) / (self.minutes * MINUTE_SECONDS)
-        counts = ", ".join(f"{n} {name}" for name, n in sorted(checkers.outcomes(told).items()))
-        return "\n".join(
+        """Return a paragraph for the manual, then the counts and each node's resources."""
+        history = experiment.history
+        writes = [op.end - op.start for op in history if op.is_write and op.outcome == OK]
+        rate = len(history) / (self.minutes * MINUTE_SECONDS)
+        outcomes = checkers.outcomes(history)
+        return "\n\n".join(
             [
-                f"{self.verdict()}: {self.plan.nodes} nodes, `{self.plan.mode}`, {rate:.0f} "
-                f"requests a second, seed {self.seed}; {counts}; violations: {broken or 'none'}. "
+                f"{self.verdict()}: {self.plan.nodes} nodes in `{self.plan.mode}` mode, {rate:.0f} "
+                f"requests a second, seed {self.seed}. Broken guarantees: {broken or 'none'}. "
                 f"Half of the writes took up to {1000 * percentile(writes, 0.5):.0f} ms, 99 % up "
-                f"to {1000 * percentile(writes, 0.99):.0f} ms. For the machine's {os.cpu_count()} "
-                f"processors {statistics.median(self.loads):.0f} processes were ready to run in "
-                f"the median of the minutes, {max(self.loads):.0f} in the worst.",
-                "",
+                f"to {1000 * percentile(writes, 0.99):.0f} ms. The load average on "
+                f"{os.cpu_count()} cores was {statistics.median(self.loads):.0f}, "
+                f"and {max(self.loads):.0f} at most.",
+                ", ".join(f"{count} {name}" for name, count in sorted(outcomes.items())),
                 usage_table(self.samples, range(self.plan.nodes)),
             ]
         )

@@ -89,7 +89,8 @@ def run(regions, request):
         words = request.node.name.removeprefix("test_").partition("[")[0].replace("_", "-")
         bucket = f"{words[:40]}-{os.urandom(3).hex()}"
         experiment = Experiment(cluster, bucket, **(load or {}))
-        experiment.figures.scenario = words
+        marker = request.node.get_closest_marker("documented_as")
+        experiment.figures.scenario = marker.args[0] if marker else ""
         begun.append(experiment)
         return experiment
 
@@ -116,7 +117,8 @@ def _keep_figures(request, regions):
 
 
 def pytest_terminal_summary(terminalreporter, config):
-    figures = [found for found in config.stash.get(FIGURES, []) if found.operations]
+    measured = config.stash.get(FIGURES, [])
+    figures = [found for found in measured if found.operations and found.scenario]
     of_regions = [found for found in figures if found.conflicts is not None]
     of_nodes = [found for found in figures if found.conflicts is None]
     tables = (("scenarios", table, of_nodes), ("regions", regions_table, of_regions))

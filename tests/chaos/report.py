@@ -1,11 +1,11 @@
 """Tables of what was measured, and their place in the documentation."""
 
-import statistics
 from itertools import groupby
 
+MODES = ("async", "quorum", "sync")
 HEAD = (
-    "| Scenario | Mode | Operations | Noticed after | Writes stood still | Same again after |",
-    "|---|---|---|---|---|---|",
+    "| Failure | Noticed after | Writes paused: `async` | `quorum` | `sync` | Nodes equal after |",
+    "|---|---:|---:|---:|---:|---:|",
 )
 
 
@@ -15,52 +15,41 @@ def percentile(values, share):
     return ordered[min(len(ordered) - 1, int(share * len(ordered)))] if ordered else 0.0
 
 
-def _span(values, unit=" s"):
-    known = sorted(value for value in values if value is not None)
-    if not known:
-        return "-"
-    if len(known) == 1:
-        return f"{known[0]:.1f}{unit}"
-    return f"{statistics.median(known):.1f} ({known[0]:.1f} to {known[-1]:.1f}){unit}"
+def _longest(seconds):
+    known = [value for value in seconds if value is not None]
+    return f"{max(known):.1f} s" if known else "-"
 
 
 def table(figures):
-    """Return a Markdown table: a line for each scenario and mode."""
+    """Return a Markdown table with the longest times of each failure."""
     lines = [*HEAD]
-    ordered = sorted(figures, key=lambda f: (f.scenario, f.mode))
-    for (scenario, mode), group in groupby(ordered, key=lambda f: (f.scenario, f.mode)):
+    ordered = sorted(figures, key=lambda f: f.scenario.lower())
+    for scenario, group in groupby(ordered, key=lambda f: f.scenario):
         found = list(group)
         cells = [
-            scenario.replace("-", " "),
-            mode,
-            str(sum(f.operations for f in found)),
-            _span(f.detection_seconds for f in found),
-            _span(f.gap_seconds for f in found),
-            _span(f.convergence_seconds for f in found),
+            scenario,
+            _longest(f.detection_seconds for f in found),
+            *(_longest(f.gap_seconds for f in found if f.mode == mode) for mode in MODES),
+            _longest(f.convergence_seconds for f in found),
         ]
         lines.append("| " + " | ".join(cells) + " |")
     return "\n".join(lines)
 
 
 def regions_table(figures):
-    """Return a Markdown table of what two regions did: a line for each scenario and strategy."""
-    lines = [
-        "| Scenario | Strategy | Operations | Conflicts | Equal after |",
-        "|---|---|---|---|---|",
-    ]
+    """Return a Markdown table of two regions, with a row for each scenario and strategy."""
+    lines = ["| Case | Conflicts | Regions equal after |", "|---|---:|---:|"]
     for found in figures:
-        scenario = found.scenario.replace("-", " ")
-        counts = f"{found.operations} | {found.conflicts}"
-        seconds = _span([found.convergence_seconds])
-        lines.append(f"| {scenario} | `{found.strategy}` | {counts} | {seconds} |")
+        seconds = _longest([found.convergence_seconds])
+        lines.append(f"| {found.scenario}, `{found.strategy}` | {found.conflicts} | {seconds} |")
     return "\n".join(lines)
 
 
 def merged(old, new):
-    """Return one table of two: a line of the newer one replaces that of its scenario and mode."""
+    """Merge two tables: a new row replaces the old row with the same first cell."""
     head = new.splitlines()[:2]
     lines = {
-        tuple(line.split(" | ")[:2]): line
+        line.split(" | ")[0].lower(): line
         for text in (old, new)
         for line in text.splitlines()
         if line.startswith("| ") and line not in head

@@ -105,17 +105,16 @@ class Soak:
         self.samples += sample(cluster, minute)
 
     def summary(self, experiment, broken):
-        """Return the result as Markdown."""
-        told = checkers.outcomes(experiment.history)
-        counts = ", ".join(f"{count} {name}" for name, count in sorted(told.items()))
+        """Return a paragraph for the manual, then the counts and each node's resources."""
+        outcomes = checkers.outcomes(experiment.history)
         seconds = experiment.figures.convergence_seconds
-        after = "never" if seconds is None else f"{seconds:.1f} s after the last fault"
-        return "\n".join(
+        after = "never" if seconds is None else f"{seconds:.1f} s after the last failure"
+        return "\n\n".join(
             [
-                f"{self.plan.nodes} nodes, `{self.plan.mode}`, {self.minutes} minutes with a fault "
-                f"in each, seed {self.seed}: {counts}; the same everywhere {after}; "
-                f"violations: {broken or 'none'}.",
-                "",
+                f"{self.plan.nodes} nodes in `{self.plan.mode}` mode, {self.minutes} minutes, "
+                f"{len(experiment.history):,} requests, seed {self.seed}. Broken guarantees: "
+                f"{broken or 'none'}. All nodes were equal {after}.",
+                ", ".join(f"{count} {name}" for name, count in sorted(outcomes.items())),
                 usage_table(self.samples, range(self.plan.nodes)),
             ]
         )
@@ -149,7 +148,7 @@ def main():
     text = run.summary(experiment, broken)
     sys.stdout.write(text + "\n")
     if options.write_docs:
-        write_table(PAGE, name, text)
+        write_table(PAGE, name, text.partition("\n\n")[0])
     sys.exit(1 if broken else 0)
 
 

@@ -26,6 +26,7 @@ def endure(experiment, fault):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("a disk is full")
 def test_a_disk_is_full(run, mode):
     with run(mode) as experiment:
         window = endure(experiment, faults.full_disk(experiment.cluster, VICTIM))
@@ -39,6 +40,7 @@ def test_a_disk_is_full(run, mode):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("a disk fails to sync")
 def test_a_disk_does_not_sync(run, mode):
     with run(mode) as experiment:
         endure(experiment, faults.failing_disk(experiment.cluster, VICTIM))
@@ -84,6 +86,7 @@ def test_a_clock_drifts(run, mode, rate):
 
 @pytest.mark.parametrize("seconds", [HOUR_SECONDS, DAY_SECONDS], ids=["an-hour", "a-day"])
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("a clock is an hour or a day behind")
 def test_a_clock_is_behind(run, mode, seconds):
     with run(mode) as experiment:
         window = endure(experiment, faults.wrong_clock(experiment.cluster, VICTIM, -seconds))
@@ -107,6 +110,7 @@ def held_back(cluster, node):
 
 @pytest.mark.parametrize("seconds", [HOUR_SECONDS, DAY_SECONDS], ids=["an-hour", "a-day"])
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("a clock is an hour or a day ahead")
 def test_a_clock_is_ahead(run, mode, seconds):
     """What the node wrote waits on it and is told of; the others are as if it were not there."""
     with run(mode) as experiment:
@@ -130,6 +134,7 @@ def test_a_clock_is_ahead(run, mode, seconds):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("Redis is flushed and killed")
 def test_brokers_forget_and_die(run, mode):
     with run(mode) as experiment:
         window = endure(
@@ -141,6 +146,7 @@ def test_brokers_forget_and_die(run, mode):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("a worker is killed")
 def test_a_worker_dies(run, mode):
     with run(mode) as experiment:
         endure(experiment, faults.without_worker(experiment.cluster, VICTIM))
@@ -148,6 +154,7 @@ def test_a_worker_dies(run, mode):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("PostgreSQL restarts")
 def test_a_postgres_restarts(run, mode):
     with run(mode, database="postgres") as experiment:
         window = endure(experiment, faults.without_database(experiment.cluster, VICTIM))

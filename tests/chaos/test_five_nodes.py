@@ -11,6 +11,7 @@ MODES = ("async", "quorum", "sync")
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("two nodes of five are cut off")
 def test_two_are_cut_off_from_three(run, mode):
     with run(mode, nodes=5, load={"clients_per_node": 1}) as experiment:
         split(experiment, [0, 1, 2], [3, 4])

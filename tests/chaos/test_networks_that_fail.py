@@ -42,6 +42,7 @@ def split(experiment, majority, minority):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("one node of three is cut off")
 def test_one_is_cut_off_from_two(run, mode):
     with run(mode) as experiment:
         split(experiment, [0, 1], [2])
@@ -49,6 +50,7 @@ def test_one_is_cut_off_from_two(run, mode):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("all nodes are cut off from each other")
 def test_each_is_alone(run, mode):
     with run(mode) as experiment:
         experiment.work(CALM_SECONDS)
@@ -81,6 +83,7 @@ def test_two_are_only_heard_by_a_third(run, mode):
 
 @pytest.mark.parametrize("fault", [faults.mute, faults.deaf], ids=["mute", "deaf"])
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("one node is cut off in one direction")
 def test_one_way_is_lost(run, mode, fault):
     with run(mode) as experiment:
         experiment.work(CALM_SECONDS)
@@ -98,6 +101,7 @@ def test_one_way_is_lost(run, mode, fault):
 
 @pytest.mark.parametrize("percent", [10, 30])
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("the network loses 10 or 30 % of all packets")
 def test_frames_are_lost(run, mode, percent):
     with run(mode) as experiment:
         struck, _ = experiment.work(CALM_SECONDS)
@@ -113,6 +117,7 @@ def test_frames_are_lost(run, mode, percent):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("the network of one node has 80 ms and 2 Mbit/s")
 def test_a_link_is_slow(run, mode):
     with run(mode) as experiment:
         struck, _ = experiment.work(CALM_SECONDS)

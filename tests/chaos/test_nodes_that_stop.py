@@ -33,6 +33,7 @@ def while_gone(experiment, struck):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("one node of three is killed")
 def test_one_of_three_is_killed(run, mode):
     with run(mode) as experiment:
         experiment.work(CALM_SECONDS)
@@ -45,6 +46,7 @@ def test_one_of_three_is_killed(run, mode):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("one node of three hangs")
 def test_one_of_three_is_frozen_for_long(run, mode):
     with run(mode) as experiment:
         experiment.work(CALM_SECONDS)
@@ -57,6 +59,7 @@ def test_one_of_three_is_frozen_for_long(run, mode):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("one node hangs for a moment")
 def test_a_short_pause_fails_nobody(run, mode):
     with run(mode) as experiment:
         cluster = experiment.cluster
@@ -75,6 +78,7 @@ def test_a_short_pause_fails_nobody(run, mode):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("all nodes are killed")
 def test_all_are_killed_at_once(run, mode):
     with run(mode) as experiment:
         experiment.work(2 * CALM_SECONDS)
@@ -85,6 +89,7 @@ def test_all_are_killed_at_once(run, mode):
 
 
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.documented_as("all nodes lose power")
 def test_all_lose_their_power(run, mode):
     with run(mode) as experiment:
         experiment.work(2 * CALM_SECONDS)
@@ -95,6 +100,7 @@ def test_all_lose_their_power(run, mode):
 
 
 @pytest.mark.parametrize("mode", ["async", "quorum"])
+@pytest.mark.documented_as("a disk is replaced by an empty one")
 def test_a_disk_is_replaced_by_an_empty_one(run, mode):
     with run(mode) as experiment:
         cluster = experiment.cluster

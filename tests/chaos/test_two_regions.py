@@ -59,6 +59,7 @@ def write_apart(cluster, bucket, key):
 
 
 @pytest.mark.parametrize("strategy", WINNERS)
+@pytest.mark.documented_as("clients write in both regions")
 def test_writers_in_both_regions(run, strategy):
     resolver, body, names = WINNERS[strategy]
     with run("async", **PLAN, load=LOAD) as experiment:

@@ -14,24 +14,25 @@ from tests.chaos.report import (
 )
 
 
-def figures(scenario, mode, operations):
-    return Figures(scenario, mode, operations=operations, gap_seconds=0.2)
+def figures(scenario, mode, gap_seconds):
+    return Figures(scenario, mode, gap_seconds=gap_seconds)
 
 
-def test_a_later_part_replaces_its_own_lines_and_keeps_the_others():
-    first = table([figures("a-disk-is-full", "quorum", 1), figures("a-worker-dies", "async", 2)])
-    second = table([figures("a-worker-dies", "async", 3), figures("a-disk-is-full", "async", 4)])
+def test_row_shows_the_longest_pause_of_each_mode():
+    runs = [figures("a disk is full", mode, s) for mode, s in (("sync", 1), ("async", 4))]
+    text = table([*runs, figures("a disk is full", "async", 2)])
+    assert text.splitlines() == [*HEAD, "| a disk is full | - | 4.0 s | - | 1.0 s | - |"]
+    assert merged("", text) == text
+
+
+def test_partial_run_replaces_its_own_rows_and_keeps_the_others():
+    first = table([figures("a disk is full", "quorum", 1), figures("Redis dies", "async", 2)])
+    second = table([figures("Redis dies", "async", 3)])
     assert merged(first, second).splitlines() == [
         *HEAD,
-        "| a disk is full | async | 4 | - | 0.2 s | - |",
-        "| a disk is full | quorum | 1 | - | 0.2 s | - |",
-        "| a worker dies | async | 3 | - | 0.2 s | - |",
+        "| a disk is full | - | - | 1.0 s | - | - |",
+        "| Redis dies | - | 3.0 s | - | - | - |",
     ]
-
-
-def test_the_first_part_makes_the_table():
-    text = table([figures("a-worker-dies", "async", 1)])
-    assert merged("", text) == text
 
 
 def test_regions_have_a_line_for_each_strategy():
@@ -41,7 +42,7 @@ def test_regions_have_a_line_for_each_strategy():
     ]
     older, newer = regions_table(found), regions_table(found[1:])
     assert merged(older, newer) == older
-    assert older.splitlines()[2] == "| writers | `custom` | 5 | 0 | 2.0 s |"
+    assert older.splitlines()[2] == "| writers, `custom` | 0 | 2.0 s |"
 
 
 def test_a_table_is_read_as_it_was_written(tmp_path):
