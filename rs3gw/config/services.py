@@ -13,6 +13,7 @@ from django.core.exceptions import ObjectDoesNotExist
 
 from replication.log.errors import ControlError
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.config import policy_review
 from rs3gw.config.core.document import (
     BadConfiguration,
     Document,
@@ -77,7 +78,8 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
             change.problem(f"it is new and needs {SECRET}, the name of a variable with its secret.")
             for change in incomplete
         )
-    return replace(result, warnings=tuple(_without_effect(current, wanted, result)))
+    of_policies = policy_review.check_changes(result.changes)
+    return replace(result, warnings=(*_without_effect(current, wanted, result), *of_policies))
 
 
 def _without_effect(current: Document, wanted: Document, planned: Plan) -> Iterator[str]:

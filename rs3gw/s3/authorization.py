@@ -1,5 +1,6 @@
 """Whether the sender of a request may do what it asks for."""
 
+from collections.abc import Mapping
 from itertools import chain
 from typing import NamedTuple
 
@@ -182,6 +183,7 @@ def _question(
     if rights.policies or rights.limits or config.policy is not None:
         operation = (request.outer or request).operation
         facts = policy_context.facts_of(request, rights, operation, bucket)
+        facts.action = action
         facts.version_id, facts.prefix, facts.etag = target.version_id, target.prefix, target.etag
         if entry is not None:
             facts.object_tags = entry.headers.tags
@@ -217,11 +219,14 @@ def require_source(request: S3Request, target: Target, entry: Entry | None) -> N
         require(request, versioned, target)
 
 
-def is_denied(request: S3Request, action: str, resource: str) -> bool:
-    """Return whether one of the caller's own policies denies an action explicitly."""
+def is_denied(
+    request: S3Request, action: str, resource: str, parameters: Mapping[str, str]
+) -> bool:
+    """Return whether one of the caller's own policies denies an action of STS explicitly."""
     rights = request.caller.rights or _plain_rights(request.caller)
-    context = RequestContext(policy_context.facts_of(request, rights, ""))
-    ask = Ask(rights.principal, action, resource, context)
+    facts = policy_context.facts_of(request, rights, "")
+    facts.action, facts.query = action, parameters
+    ask = Ask(rights.principal, action, resource, RequestContext(facts))
     return any(policy.decide(ask) == "deny" for policy in chain(rights.policies, *rights.limits))
 
 

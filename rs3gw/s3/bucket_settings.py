@@ -17,6 +17,7 @@ from rs3gw.s3.core.cors_rules import CorsRule
 from rs3gw.s3.core.cors_rules import from_json as cors_from_json
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.object_lock import LockConfiguration, parse_configuration
+from rs3gw.s3.core.policies import review
 from rs3gw.s3.core.policies.acl import Acl, canned_acl
 from rs3gw.s3.core.policies.acl import from_json as acl_from_json
 from rs3gw.s3.core.policies.decision import is_closed
@@ -98,8 +99,8 @@ def of(bucket: Bucket) -> BucketSettings:
 
 
 def check_policy(bucket: Bucket, text: str | bytes) -> None:
-    """Refuse a malformed policy, and a public one where the bucket blocks public policies."""
-    policy = parse_bucket_policy(text, bucket=bucket.name)
+    """Refuse an invalid policy, and a public one where the bucket blocks public policies."""
+    policy = review.check(text, bucket=bucket.name, stored=of(bucket).texts.get("policy", ""))
     if of(bucket).public_access_block.block_public_policy and is_public(policy):
         raise S3Error("AccessDenied", "Public policies are blocked on this bucket.")
 

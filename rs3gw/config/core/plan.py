@@ -50,7 +50,7 @@ class Change:
             for name, value in self.new_values().items()
         }
 
-    def problem(self, reason: str, *fields: str) -> Problem:
+    def problem(self, reason: str, *fields: str | int) -> Problem:
         """Return a reason to refuse this change, at the place of the object or of a field."""
         return Problem(f"{self}: {reason}", (self.kind.section, self.name, *fields))
 
@@ -65,7 +65,7 @@ class Plan:
 
     Attributes:
         unnamed: Objects that the document omits and that stay, such as `rule old`.
-        warnings: Objects of the document that will have no effect, each with what to do.
+        warnings: Objects and parts of policies that will have no effect.
     """
 
     changes: tuple[Change, ...] = ()

@@ -81,12 +81,15 @@ def text_of(value: Mapping[str, Any]) -> str:
 
 
 def check_policy(policy: Fields, *path: str, bucket: str = "") -> None:
-    """Check the policy of a bucket, or else of users, that is at `path` in its object."""
+    """Check the form of a bucket's or users' policy that is at `path` in its object.
+
+    Its actions and keys are checked only if a plan changes it.
+    """
     try:
         if bucket:
             parse_bucket_policy(text_of(policy), bucket=bucket)
         else:
-            check_user_policy(text_of(policy))
+            check_user_policy(text_of(policy), stored=text_of(policy))
     except PolicyError as error:
         raise BadField(error.reason, *path, *error.path) from None
 

@@ -27,6 +27,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
     access_key_id: str | None = None,
     secret_key: str | None = None,
     policy: str = "",
+    stored_policy: str = "",
     is_enabled: bool = True,
     ends_at: datetime | None = None,
     author: str = "",
@@ -37,6 +38,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
         owner: Id of the user.
         access_key_id: Random when None, like the secret.
         policy: Limits the key to a part of what its user may do; "" for no limit.
+        stored_policy: That of the key which this one replaces; it is accepted as it is.
 
     Raises:
         AccessKeyError: The id or the secret cannot be used, or the id is in use.
@@ -51,7 +53,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
         raise AccessKeyError(f"The access key {key_id} already exists.")
     value = {
         "name": name,
-        **_owner_fields(owner, policy),
+        **_owner_fields(owner, policy, stored_policy),
         "account": user.account_id or owner,
         "secret": secretbox.seal_for_cluster(secret.encode(), purpose=PURPOSE),
         "is_enabled": is_enabled,
@@ -78,7 +80,9 @@ def rotate_access_key(
         raise AccessKeyError(f"The access key {key.access_key_id} is not in use. Create a new one.")
     if not 0 <= overlap_seconds <= OVERLAP_SECONDS_MAX:
         raise AccessKeyError("Both keys can be accepted for at most 366 days.")
-    new_key = create_access_key(name=key.name, owner=key.owner, policy=key.policy, author=author)
+    new_key = create_access_key(
+        name=key.name, owner=key.owner, policy=key.policy, stored_policy=key.policy, author=author
+    )
     ends_at = now + timedelta(seconds=overlap_seconds)
     end_access_key(key, min(key.ends_at or ends_at, ends_at), author=author)
     return new_key
@@ -93,13 +97,13 @@ def end_access_key(key: AccessKey, ends_at: datetime | None, *, author: str = ""
 def limit_access_key(key: AccessKey, policy: str, *, author: str = "") -> None:
     """Limit a key to a part of what its user may do; "" removes the limit."""
     value = {"account": key.owner, **_current(key)}
-    _put(key, {**value, "policy": "", **_owner_fields(key.owner, policy)}, author)
+    _put(key, {**value, "policy": "", **_owner_fields(key.owner, policy, key.policy)}, author)
 
 
-def _owner_fields(owner: str, policy: str) -> dict[str, str]:
+def _owner_fields(owner: str, policy: str, stored: str) -> dict[str, str]:
     if not policy:
         return {"owner": owner}
-    checks.check_user_policy(policy)
+    checks.check_user_policy(policy, stored=stored)
     users.require_upgraded("access keys with a policy")
     return {"owner": users.LIMITED, "limited_owner": owner, "policy": policy}
 

@@ -23,7 +23,8 @@ def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
         S3Error: MalformedPolicy.
     """
     users.raise_if_problem(checks.policy_name_problem(name))
-    checks.check_user_policy(document)
+    stored = S3Policy.objects.filter(name=name).values_list("document", flat=True).first()
+    checks.check_user_policy(document, stored=stored or "")
     users.require_upgraded("named policies")
     value = {"document": document}
     register_writes.put_register(scope=POLICY_SCOPE, name=name, value=value, author=author)

@@ -250,7 +250,7 @@ def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> 
         S3Error: MalformedPolicy.
     """
     raise_if_problem(checks.policy_name_problem(name))
-    checks.check_user_policy(text)
+    checks.check_user_policy(text, stored=user.policies.get(name, ""))
     with change_lock():
         value = _current(user)
         policies = {**_policies(value), name: text}

@@ -1,6 +1,7 @@
 """Forms for users, and for the policies that say what they may do."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from django import forms
@@ -27,9 +28,9 @@ def _validator(problem_of: Callable[[str], str]) -> Callable[[str], None]:
     return validate
 
 
-def check_policy(text: str) -> None:
+def check_policy(text: str, stored: str = "") -> None:
     try:
-        checks.check_user_policy(_unix_line_ends(text))
+        checks.check_user_policy(_unix_line_ends(text), stored=stored)
     except Rs3gwError as error:
         raise forms.ValidationError(error.message) from None
 
@@ -40,8 +41,15 @@ def _unix_line_ends(text: str) -> str:
 
 
 class PolicyField(forms.CharField):
+    """The JSON of a policy; a form that edits one sets `stored` to its present text."""
+
     widget = forms.Textarea(attrs={"rows": 16, "cols": 80, "spellcheck": "false"})
-    default_validators = [check_policy]
+    stored = ""
+
+    def validate(self, value: str) -> None:
+        super().validate(value)
+        if value:
+            check_policy(value, self.stored)
 
     def to_python(self, value: Any) -> str:
         return _unix_line_ends(super().to_python(value) or "")
@@ -197,7 +205,7 @@ def form_for(user: S3User) -> type[ChangeUserForm]:
             required=False,
             strip=False,
             widget=forms.Textarea,
-            validators=[check_policy],
+            validators=[partial(check_policy, stored=text)],
             help_text="Clear the text to delete the policy.",
         )
         for name, text in sorted(user.policies.items())

@@ -23,6 +23,11 @@ class PolicyForm(forms.ModelForm):  # type: ignore[type-arg]
         help_text="An IAM policy. A change applies at once to all its users, groups and sessions.",
     )
 
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        if isinstance(field := self.fields.get("document"), PolicyField):
+            field.stored = self.instance.document
+
 
 class GroupForm(forms.ModelForm):  # type: ignore[type-arg]
     attached_policies = names_field(S3Policy.objects.all(), "Policies")

@@ -81,7 +81,8 @@ def _run(request: S3Request, action: str, parameters: Mapping[str, str]) -> str:
     asked = protocol.session_request(parameters, seconds_max=seconds_max)
     draft = source if action == "GetSessionToken" else _with_role(source, asked)
     role_arn = f"arn:aws:iam::{draft.account_id}:role/{draft.role}"
-    if authorization.is_denied(request, f"sts:{action}", role_arn):
+    with_default = {**parameters, "DurationSeconds": str(asked.duration_seconds)}
+    if authorization.is_denied(request, f"sts:{action}", role_arn, with_default):
         raise _denied(f"A policy of {source.user_id} denies sts:{action}.")
     if group_claim.is_outdated(draft.claims, draft.limits):
         message = "This session has too many groups to restrict by. Send the policy with the token."

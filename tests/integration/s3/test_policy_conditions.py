@@ -14,6 +14,7 @@ from replication.log.doorbell import Doorbell
 from rs3gw.common import clock, identity
 from rs3gw.common.cache import forget
 from rs3gw.common.web import forwarded
+from rs3gw.s3.accounts.access_keys import create_access_key
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import clock_shards
 from tests.integration.s3.conftest import ACCESS_KEY, SECRET_KEY
@@ -253,3 +254,42 @@ def test_the_document_of_a_caller_without_any_permission_is_not_read(s3):
     request = RequestFactory().put(f"/{BUCKET}/a?tagging", body.getvalue(), **{"wsgi.input": body})
     assert endpoint(request).status_code == 403
     assert body.tell() == 0
+
+
+@pytest.mark.parametrize(
+    ("key", "sent"),
+    [("s3:prefix", "?prefix=x"), ("s3:max-keys", "?max-keys=x"), ("s3:x-amz-acl", "?x-amz-acl=x")],
+)
+def test_a_parameter_that_the_operation_ignores_satisfies_no_condition(s3, key, sent):
+    put_policy(s3, statement("Allow", "s3:*", StringEquals={key: "x"}))
+    assert endpoint(RequestFactory().get(f"/{BUCKET}/a{sent}")).status_code == 403
+
+
+@pytest.mark.parametrize("source", ["records/a", "/records/a", "records/%61", "records%2Fa"])
+def test_a_denied_copy_source_is_denied_in_every_spelling(s3, source):
+    deny(s3, "s3:PutObject", StringLike={"s3:x-amz-copy-source": "records/a*"})
+
+    def respell(request, **_):
+        request.headers.replace_header("x-amz-copy-source", source)
+
+    s3.meta.events.register("before-sign.s3.CopyObject", respell)
+    assert outcome(s3.copy_object, Bucket=BUCKET, Key="b", CopySource=OBJECT) == DENIED
+
+
+def test_parameters_of_sts_can_be_denied(s3):
+    def assume(name):
+        limit = {"StringNotLike": {"sts:RoleSessionName": "ci-*"}}
+        denial = {"Effect": "Deny", "Action": "sts:*", "Resource": "*", "Condition": limit}
+        key, secret = create_access_key(policy=json.dumps({"Statement": denial}))
+        client_with(key.access_key_id, secret, service="sts").assume_role(
+            RoleArn="arn:aws:iam::root:role/default", RoleSessionName=name
+        )
+
+    assert [outcome(assume, name) for name in ("ci-1", "other")] == ["allowed", DENIED]
+
+
+def test_an_unknown_action_is_refused_in_bucket_and_session_policies(s3):
+    with pytest.raises(ClientError, match=r"\(MalformedPolicy\).*Did you mean s3:DeleteObject\?"):
+        deny(s3, "s3:DeleteObjects")
+    with pytest.raises(ClientError, match=r"MalformedPolicyDocument.*mean s3:DeleteObject\?"):
+        session({"Effect": "Deny", "Action": "s3:DeleteObjects", "Resource": "*"})

@@ -3,7 +3,7 @@
 import re
 
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.documents import parse_user_policy
+from rs3gw.s3.core.policies import review
 
 ROOT = "root"
 USER_ID_CHARS_MAX = 64
@@ -67,9 +67,10 @@ def secret_key_problem(secret_key: str) -> str:
     return f"A secret access key has 8 to {SECRET_CHARS_MAX} printable ASCII characters."
 
 
-def check_user_policy(text: str) -> None:
+def check_user_policy(text: str, *, stored: str = "") -> None:
+    """Refuse a policy that cannot be saved; if it equals `stored`, only its form is checked."""
     try:
         text.encode()
     except UnicodeEncodeError:
         raise S3Error("MalformedPolicy", "The policy must be valid Unicode text.") from None
-    parse_user_policy(text)
+    review.check(text, stored=stored)

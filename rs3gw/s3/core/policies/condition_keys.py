@@ -5,12 +5,14 @@ The names are those of Amazon's service authorization reference for S3, and its 
 
 import math
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Literal
-from urllib.parse import parse_qsl
+from urllib.parse import parse_qsl, unquote
 
 from rs3gw.s3.core import object_lock, signature_v2, signature_v4
+from rs3gw.s3.core.policies.action_names import KNOWN
+from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, actions_of
 from rs3gw.s3.core.policies.model import identity_context
 from rs3gw.s3.core.policies.request_facts import CONTINUING_OPERATIONS, RequestFacts
 
@@ -21,10 +23,12 @@ ValueType = Literal["String", "Strings", "Numeric", "Date", "Bool", "IpAddress",
 
 _CREATING = frozenset({"CompleteMultipartUpload", "CopyObject", "PostObject", "PutObject"})
 _PREPARING = frozenset({"CreateMultipartUpload", "UploadPart", "UploadPartCopy"})
-_OBJECT_HEADERS = (
+_ACL_HEADERS = (
     "x-amz-acl", "x-amz-grant-full-control", "x-amz-grant-read", "x-amz-grant-read-acp",
-    "x-amz-grant-write", "x-amz-grant-write-acp", "x-amz-server-side-encryption",
-    "x-amz-server-side-encryption-aws-kms-key-id",
+    "x-amz-grant-write", "x-amz-grant-write-acp",
+)  # fmt: skip
+_OBJECT_HEADERS = (
+    "x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id",
     "x-amz-server-side-encryption-customer-algorithm", "x-amz-storage-class",
     "x-amz-website-redirect-location",
 )  # fmt: skip
@@ -35,7 +39,23 @@ _EVENT_HOLD = "x-amz-object-lock-event-hold"
 _TAGGING = "x-amz-tagging"
 # An upload keeps these headers of its start, for the conditions on its parts and its completion.
 UPLOAD_HEADERS = frozenset(
-    {*_OBJECT_HEADERS, _LOCK_MODE, _LOCK_DATE, _LEGAL_HOLD, _EVENT_HOLD, _TAGGING}
+    {*_ACL_HEADERS, *_OBJECT_HEADERS, _LOCK_MODE, _LOCK_DATE, _LEGAL_HOLD, _EVENT_HOLD, _TAGGING}
+)
+
+
+def _s3(names: str) -> frozenset[str]:
+    return frozenset(f"s3:{name}" for name in names.split())
+
+
+_ON_OBJECTS = frozenset(action.name for action in KNOWN if action.scope == "object")
+_ON_UPLOADS = _s3("AbortMultipartUpload ListMultipartUploadParts PutObject")
+_DELETES = _s3("DeleteObject DeleteObjectVersion")
+_LISTINGS = _s3("ListBucket ListBucketMultipartUploads ListBucketVersions")
+# A write may need several of these, and each sees all that the write says.
+_WRITES = _s3(
+    "BypassGovernanceRetention PutObject PutObjectAcl PutObjectLegalHold PutObjectRetention "
+    "PutObjectTagging PutObjectVersionAcl PutObjectVersionTagging ReplicateObject "
+    "UpdateObjectEncryption"
 )
 
 
@@ -48,6 +68,8 @@ class ConditionKey:
         description: Its value, or why it never has one; as the manual says it.
         read: None for a key that is valid at Amazon and never set here.
         is_of_content: Whether the value may come from a document, or from the start of an upload.
+        actions: The only actions that have the key; None for all. Otherwise a client could satisfy
+            a condition with a header or parameter that its operation ignores.
     """
 
     name: str
@@ -55,6 +77,7 @@ class ConditionKey:
     description: str
     read: Reader | None = None
     is_of_content: bool = False
+    actions: frozenset[str] | None = None
 
     @property
     def is_family(self) -> bool:
@@ -146,6 +169,26 @@ def _header_key(header: str, *operations: str, in_capitals: bool = False) -> Con
     return ConditionKey(f"s3:{header}", "String", f"that header of {' or '.join(operations)}", read)
 
 
+def _copy_source(facts: RequestFacts, _: str) -> Values | None:
+    """Return the header as sent and in plain form, so that no other spelling evades a Deny."""
+    sent = _text(facts.headers, "x-amz-copy-source")
+    if sent is None or facts.operation not in ("CopyObject", "UploadPartCopy"):
+        return None
+    plain = (unquote(text).lstrip("/") for text in (sent, sent.replace("+", " ")))
+    return tuple(dict.fromkeys((sent, *plain)))
+
+
+def _sts_key(name: str, value_type: ValueType = "String") -> ConditionKey:
+    def read(facts: RequestFacts, _: str) -> str | None:
+        return facts.query.get(name)
+
+    return ConditionKey(f"sts:{name}", value_type, "that parameter of a request to STS", read)
+
+
+def _only_for(actions: Iterable[str], *keys: ConditionKey) -> Iterable[ConditionKey]:
+    return (replace(key, actions=frozenset(actions)) for key in keys)
+
+
 def _object_key(header: str) -> ConditionKey:
     def read(facts: RequestFacts, _: str) -> str | None:
         is_continued = facts.operation in CONTINUING_OPERATIONS
@@ -155,9 +198,9 @@ def _object_key(header: str) -> ConditionKey:
     return ConditionKey(f"s3:{header}", "String", "that header", read, is_of_content=True)
 
 
-def _lock_header(facts: RequestFacts, header: str) -> str | None:
-    """Return it in capitals, as the lock is stored."""
-    return facts.new_object_headers.get(header, "").upper() or None
+def _lock_value(facts: RequestFacts, header: str, in_document: str) -> str | None:
+    """Return a header in capitals, as the lock is stored, or else the document's value."""
+    return facts.new_object_headers.get(header, "").upper() or in_document or None
 
 
 def _retain_until(facts: RequestFacts) -> datetime | None:
@@ -277,93 +320,122 @@ KEYS: tuple[ConditionKey, ...] = (
         )
         for name in ("aws:ResourceTag/", "s3:BucketTag/")
     ),
-    ConditionKey(
-        "s3:ExistingObjectTag/", "String",
-        "a tag of the stored object; absent when it is overwritten or deleted",
-        lambda facts, tag: _tag(facts.object_tags.items(), tag),
+    *_only_for(
+        _ON_OBJECTS - _ON_UPLOADS - _DELETES,
+        ConditionKey(
+            "s3:ExistingObjectTag/", "String",
+            "a tag of the stored object; absent when it is overwritten or deleted",
+            lambda facts, tag: _tag(facts.object_tags.items(), tag),
+        ),
     ),
-    ConditionKey(
-        "s3:versionid", "String", "the version that the request names",
-        lambda facts, _: facts.version_id,
+    *_only_for(
+        _ON_OBJECTS - _ON_UPLOADS - VERSION_ACTIONS.keys(),
+        ConditionKey(
+            "s3:versionid", "String", "the version that the request names",
+            lambda facts, _: facts.version_id,
+        ),
     ),
     # Listings.
-    ConditionKey(
-        "s3:prefix", "String", "that parameter of a listing",
-        lambda facts, _: facts.query.get("prefix") if facts.prefix is None else facts.prefix,
-    ),
-    ConditionKey(
-        "s3:delimiter", "String", "that parameter of a listing",
-        lambda facts, _: facts.query.get("delimiter"),
-    ),
-    ConditionKey(
-        "s3:max-keys", "Numeric", "that parameter of a listing",
-        lambda facts, _: facts.query.get("max-keys"),
+    *_only_for(
+        _LISTINGS,
+        ConditionKey(
+            "s3:prefix", "String", "that parameter of a listing",
+            lambda facts, _: facts.query.get("prefix") if facts.prefix is None else facts.prefix,
+        ),
+        ConditionKey(
+            "s3:delimiter", "String", "that parameter of a listing",
+            lambda facts, _: facts.query.get("delimiter"),
+        ),
+        ConditionKey(
+            "s3:max-keys", "Numeric", "that parameter of a listing",
+            lambda facts, _: facts.query.get("max-keys"),
+        ),
     ),
     # Writes.
-    ConditionKey(
-        "s3:ObjectCreationOperation", "Bool",
-        "`true` for a write that creates an object; `false` for starting an upload and for parts",
-        _creates_object,
+    *_only_for(
+        _WRITES | _DELETES,
+        ConditionKey(
+            "s3:if-match", "String", "the `If-Match` header, or a key's `ETag` in DeleteObjects",
+            _if_match, is_of_content=True,
+        ),
     ),
-    ConditionKey(
-        "s3:if-match", "String", "the `If-Match` header, or a key's `ETag` in DeleteObjects",
-        _if_match, is_of_content=True,
+    *_only_for(_WRITES | _s3("CreateBucket PutBucketAcl"), *map(_object_key, _ACL_HEADERS)),
+    *_only_for(
+        _WRITES,
+        ConditionKey(
+            "s3:ObjectCreationOperation", "Bool",
+            "`true` if the write creates an object; `false` for the start of an upload and parts",
+            _creates_object,
+        ),
+        ConditionKey(
+            "s3:if-none-match", "String", "the `If-None-Match` header",
+            lambda facts, _: _write_condition(facts, "if-none-match"), is_of_content=True,
+        ),
+        ConditionKey(
+            "s3:RequestObjectTag/", "String", "a tag of a new object or of PutObjectTagging",
+            lambda facts, tag: _tag(_request_tags(facts), tag), is_of_content=True,
+        ),
+        ConditionKey(
+            "s3:RequestObjectTagKeys", "Strings", "the keys of those tags",
+            lambda facts, _: tuple(key for key, _value in _request_tags(facts)), is_of_content=True,
+        ),
+        ConditionKey(
+            "s3:object-lock-mode", "String", "the mode of a new object or of PutObjectRetention",
+            lambda facts, _: _lock_value(facts, _LOCK_MODE, facts.document().lock_mode),
+            is_of_content=True,
+        ),
+        ConditionKey(
+            "s3:object-lock-retain-until-date", "Date", "the end of that retention",
+            _retain_until_date, is_of_content=True,
+        ),
+        ConditionKey(
+            "s3:object-lock-remaining-retention-days", "Numeric", "the days until then, rounded up",
+            _retention_days, is_of_content=True,
+        ),
+        ConditionKey(
+            "s3:object-lock-legal-hold", "String",
+            "`ON` or `OFF`, of a new object or of PutObjectLegalHold",
+            lambda facts, _: _lock_value(facts, _LEGAL_HOLD, facts.document().legal_hold),
+            is_of_content=True,
+        ),
+        ConditionKey(
+            "s3:object-lock-event-hold", "String",
+            "`OFF`, if a new object or PutObjectRetention says so; `ON` is not served",
+            lambda facts, _: _lock_value(facts, _EVENT_HOLD, facts.document().event_hold),
+            is_of_content=True,
+        ),
+        *map(_object_key, _OBJECT_HEADERS),
+        ConditionKey(
+            "s3:x-amz-copy-source", "String",
+            "that header of a copy, both as sent and as `BUCKET/KEY` without encoding",
+            _copy_source,
+        ),
+        _header_key("x-amz-metadata-directive", "CopyObject", in_capitals=True),
+        _header_key("x-amz-object-annotation-directive", "CopyObject"),
     ),
-    ConditionKey(
-        "s3:if-none-match", "String", "the `If-None-Match` header",
-        lambda facts, _: _write_condition(facts, "if-none-match"), is_of_content=True,
-    ),
-    ConditionKey(
-        "s3:RequestObjectTag/", "String", "a tag of a new object or of PutObjectTagging",
-        lambda facts, tag: _tag(_request_tags(facts), tag), is_of_content=True,
-    ),
-    ConditionKey(
-        "s3:RequestObjectTagKeys", "Strings", "the keys of those tags",
-        lambda facts, _: tuple(key for key, _value in _request_tags(facts)), is_of_content=True,
-    ),
-    ConditionKey(
-        "s3:object-lock-mode", "String", "the mode of a new object or of PutObjectRetention",
-        lambda facts, _: _lock_header(facts, _LOCK_MODE) or facts.document().lock_mode or None,
-        is_of_content=True,
-    ),
-    ConditionKey(
-        "s3:object-lock-retain-until-date", "Date", "the end of that retention",
-        _retain_until_date, is_of_content=True,
-    ),
-    ConditionKey(
-        "s3:object-lock-remaining-retention-days", "Numeric", "the days until then, rounded up",
-        _retention_days, is_of_content=True,
-    ),
-    ConditionKey(
-        "s3:object-lock-legal-hold", "String",
-        "`ON` or `OFF`, of a new object or of PutObjectLegalHold",
-        lambda facts, _: _lock_header(facts, _LEGAL_HOLD) or facts.document().legal_hold or None,
-        is_of_content=True,
-    ),
-    ConditionKey(
-        "s3:object-lock-event-hold", "String",
-        "`OFF`, if a new object or PutObjectRetention says so; `ON` is not served",
-        lambda facts, _: _lock_header(facts, _EVENT_HOLD) or facts.document().event_hold or None,
-        is_of_content=True,
-    ),
-    *map(_object_key, _OBJECT_HEADERS),
-    _header_key("x-amz-copy-source", "CopyObject", "UploadPartCopy"),
-    _header_key("x-amz-metadata-directive", "CopyObject", in_capitals=True),
-    _header_key("x-amz-object-annotation-directive", "CopyObject"),
     # New buckets.
-    _header_key("x-amz-bucket-namespace", "CreateBucket"),
-    _header_key("x-amz-object-ownership", "CreateBucket"),
-    ConditionKey(
-        "s3:LocationConstraint", "String", "the location in the document of CreateBucket",
-        lambda facts, _: facts.document().location or None, is_of_content=True,
+    *_only_for(
+        _s3("CreateBucket TagResource UntagResource"),
+        _header_key("x-amz-bucket-namespace", "CreateBucket"),
+        _header_key("x-amz-object-ownership", "CreateBucket"),
+        ConditionKey(
+            "s3:LocationConstraint", "String", "the location in the document of CreateBucket",
+            lambda facts, _: facts.document().location or None, is_of_content=True,
+        ),
+        ConditionKey(
+            "aws:RequestTag/", "String", "a tag in the document of CreateBucket",
+            lambda facts, tag: _tag(facts.document().bucket_tags.items(), tag), is_of_content=True,
+        ),
+        ConditionKey(
+            "aws:TagKeys", "Strings", "the keys of those tags",
+            lambda facts, _: tuple(facts.document().bucket_tags), is_of_content=True,
+        ),
     ),
-    ConditionKey(
-        "aws:RequestTag/", "String", "a tag in the document of CreateBucket",
-        lambda facts, tag: _tag(facts.document().bucket_tags.items(), tag), is_of_content=True,
-    ),
-    ConditionKey(
-        "aws:TagKeys", "Strings", "the keys of those tags",
-        lambda facts, _: tuple(facts.document().bucket_tags), is_of_content=True,
+    # Temporary credentials.
+    *_only_for(
+        [action.name for action in KNOWN if action.name.startswith("sts:")],
+        *map(_sts_key, ("ExternalId", "RoleSessionName", "SourceIdentity")),
+        _sts_key("DurationSeconds", "Numeric"),
     ),
     *_never_set(
         "VPCs and EC2 instances",
@@ -371,6 +443,7 @@ KEYS: tuple[ConditionKey, ...] = (
         "aws:VpceOrgID",
         Strings="aws:VpceOrgPaths",
         IpAddress="aws:Ec2InstanceSourcePrivateIPv4 aws:VpcSourceIp",
+        Numeric="ec2:RoleDelivery",
         Arn="aws:SourceVpcArn ec2:SourceInstanceArn",
     ),
     *_never_set(
@@ -382,11 +455,13 @@ KEYS: tuple[ConditionKey, ...] = (
     *_never_set(
         "requests by other services of Amazon",
         String="aws:CalledViaAWSMCP aws:CalledViaFirst aws:CalledViaLast aws:PrincipalServiceName "
-        "aws:SourceAccount aws:SourceOwner s3:logType",
+        "aws:SourceAccount aws:SourceOwner glue:CredentialIssuingService glue:RoleAssumedBy "
+        "identitystore:UserId s3:logType",
         Strings="aws:CalledVia aws:PrincipalServiceNamesList",
         Bool="aws:IsMcpServiceAction aws:ViaAWSMCPService",
         Arn="aws:ChatbotSourceArn aws:SourceArn lambda:SourceFunctionArn s3:deliverySourceArn "
-        "s3:resourceArnBeingAuthorized ssm:SourceInstanceArn",
+        "s3:resourceArnBeingAuthorized ssm:SourceInstanceArn codebuild:BuildArn "
+        "codebuild:ProjectArn",
     ),
     *_never_set(
         "tags of users, source identities and second factors",
@@ -410,6 +485,13 @@ KEYS: tuple[ConditionKey, ...] = (
         String="s3:annotation-prefix s3:destinationRegion s3:x-amz-object-if-match",
         Numeric="s3:max-annotation-results s3:object-lock-event-hold-duration-days",
         Bool="s3:isReplicationPauseRequest",
+    ),
+    *_never_set(
+        "session tags, trusted contexts and other tokens of STS",
+        String="sts:AWSServiceName sts:RequestContext/ sts:SigningAlgorithm",
+        Strings="sts:IdentityTokenAudience sts:RequestContextProviders sts:TransitiveTagKeys",
+        Bool="sts:RoleAuthorizedByIdp",
+        Arn="sts:TaskPolicyArn",
     ),
 )  # fmt: skip
 _BY_NAME = {key.name.lower(): key for key in KEYS}
@@ -440,5 +522,12 @@ class RequestContext:
 
     def get(self, name: str, default: Values, /) -> Values:
         key, member = _split(name)
-        found = None if key is None or key.read is None else key.read(self.facts, member)
+        if key is None or key.read is None:
+            return default
+        facts = self.facts
+        if key.actions is not None:
+            action = facts.action or actions_of(facts.operation, has_version=False)[0]
+            if action not in key.actions:
+                return default
+        found = key.read(facts, member)
         return (found,) if isinstance(found, str) else found or default

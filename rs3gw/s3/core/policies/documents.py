@@ -178,6 +178,7 @@ def _statement(statement: Any, *, bucket: str | None, variables: bool) -> Statem
         not_actions=action == "NotAction",
         not_resources=resource == "NotResource",
         not_principals=principal == "NotPrincipal",
+        source=statement,
     )
 
 
@@ -203,7 +204,8 @@ def _actions(value: Any, *, bucket: str | None) -> tuple[Pattern, ...]:
     actions = _texts(value, "Policy has invalid action")
     for index, action in enumerate(actions):
         if not shape.fullmatch(action):
-            _refuse("Policy has invalid action", index)
+            form = "s3:NAME" if bucket else "SERVICE:NAME"
+            _refuse(f"Policy has invalid action: {action[:100]!a} does not look like {form}", index)
     return tuple(compile_pattern(action.lower(), variables=False) for action in actions)
 
 

@@ -3,9 +3,9 @@
 `decision` combines the answers of all policies and access control lists.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Literal, Protocol
+from typing import Any, Literal, Protocol
 
 from rs3gw.s3.core.policies.conditions import Arn, Check, Condition, Network, Text
 from rs3gw.s3.core.policies.wildcard import Pattern, no_variables
@@ -165,6 +165,7 @@ class Statement:
     Attributes:
         actions: Lower-case patterns.
         principals: None in a user's policy.
+        source: Its JSON object, whose conditions are in the order of `conditions`.
     """
 
     allows: bool
@@ -175,24 +176,25 @@ class Statement:
     not_actions: bool = False
     not_resources: bool = False
     not_principals: bool = False
+    source: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
 
     def applies(self, ask: Ask) -> bool:
         return (
-            self._matches_action(ask.action)
-            and self._matches_principal(ask)
-            and self._matches_resource(ask)
+            self.matches_action(ask.action)
+            and self.matches_principal(ask)
+            and self.matches_resource(ask)
             and all(c.holds(ask.values(c.key), ask.lookup) for c in self.conditions)
         )
 
-    def _matches_action(self, action: str) -> bool:
+    def matches_action(self, action: str) -> bool:
         name = action.lower()
         return any(p.matches(name, no_variables) for p in self.actions) is not self.not_actions
 
-    def _matches_resource(self, ask: Ask) -> bool:
+    def matches_resource(self, ask: Ask) -> bool:
         matches = any(p.matches(ask.resource, ask.lookup) for p in self.resources)
         return matches is not self.not_resources
 
-    def _matches_principal(self, ask: Ask) -> bool:
+    def matches_principal(self, ask: Ask) -> bool:
         if self.principals is None:
             return True
         # NotPrincipal with an account exempts the account itself, not its users.
@@ -204,6 +206,12 @@ class Statement:
     def depends_on_request(self) -> bool:
         """Whether a condition asks for more than who the caller is."""
         return any(condition.key not in _IDENTITY_KEYS for condition in self.conditions)
+
+    def written_conditions(self) -> list[tuple[str, str, Condition]]:
+        """Return each condition with its operator and key as the policy spells them."""
+        blocks = self.source.get("Condition", {})
+        written = [(operator, key) for operator, keys in blocks.items() for key in keys]
+        return [(*names, one) for names, one in zip(written, self.conditions, strict=True)]
 
     def names(self, account: str) -> bool:
         """Return whether an account, or one of its users, is among the principals."""
@@ -220,7 +228,10 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
+    """The statements of a policy; `title` names it to people, such as "the policy readers"."""
+
     statements: tuple[Statement, ...]
+    title: str = field(default="", compare=False)
 
     def decide(self, ask: Ask) -> Decision:
         """Return the answer of the policy: "deny" when any statement denies."""

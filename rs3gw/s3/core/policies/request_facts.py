@@ -55,10 +55,12 @@ class RequestFacts:
 
     Attributes:
         operation: Such as "PutObject"; "" for a request to STS.
+        action: The one that is being decided; "" for that of the operation.
         claim: The signature; None for an anonymous request.
         tls_version: Such as "1.3"; "" when it is not known.
         http_headers: By lower-case name; each character is one byte as sent.
         headers: The same, except for a form upload: there, its fields.
+        query: Its parameters; for STS, those of the form too.
         payload_hash: The `x-amz-content-sha256` of the request or its URL.
         prefix: Replaces the one in the query.
         etag: The condition of one key of DeleteObjects.
@@ -68,6 +70,7 @@ class RequestFacts:
     operation: str
     now: datetime
     rights: Rights
+    action: str = ""
     region: str = ""
     claim: Claim | None = None
     address: str = ""

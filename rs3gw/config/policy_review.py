@@ -1,0 +1,41 @@
+"""Reviews the policies that a plan changes. Those that stay as they are can never stop a plan."""
+
+from collections.abc import Iterable
+
+from rs3gw.config.core.document import BadConfiguration, Fields
+from rs3gw.config.core.plan import Change
+from rs3gw.config.sections.section import text_of
+from rs3gw.s3.core.policies import review
+from rs3gw.s3.core.policies.documents import PolicyError
+
+
+def _policies(fields: Fields) -> dict[tuple[str, ...], Fields]:
+    """Return the policies of an object by their path in it."""
+    inline = {("policies", name): one for name, one in fields.get("policies", {}).items()}
+    return {("policy",): fields["policy"]} if fields.get("policy") else {**inline}
+
+
+def check_changes(changes: Iterable[Change]) -> list[str]:
+    """Return the warnings about new and changed policies.
+
+    Raises:
+        BadConfiguration: One of them would be refused.
+    """
+    problems, warnings = [], []
+    for change in changes:
+        bucket = change.name if change.kind.section == "buckets" else ""
+        before = _policies(change.before)
+        for path, policy in _policies(change.after).items():
+            if policy == before.get(path):
+                continue
+            text = text_of(policy)
+            try:
+                review.check(text, bucket=bucket, stored=text_of(before.get(path, {})))
+            except PolicyError as error:
+                problems.append(change.problem(error.reason, *path, *error.path))
+            else:
+                found = review.warnings(text, bucket=bucket)
+                warnings += [f"{change}, {'.'.join(path)}: {warning}" for warning in found]
+    if problems:
+        raise BadConfiguration(problems)
+    return warnings
