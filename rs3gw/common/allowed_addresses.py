@@ -9,9 +9,17 @@ from collections.abc import Collection
 
 LOOPBACK = "loopback"
 LINK_LOCAL = "link-local"
-# Metadata services outside the link-local ranges.
-_METADATA = frozenset(
-    map(ipaddress.ip_address, ("fd00:ec2::254", "100.100.100.200", "192.0.0.192"))
+# Some container runtimes give the host a link-local address.
+LINK_LOCAL_EXCEPT_METADATA = "link-local except metadata services"
+# Where clouds serve the credentials of a machine or a container.
+METADATA_SERVICES = frozenset(
+    map(
+        ipaddress.ip_address,
+        (
+            *("169.254.169.254", "169.254.170.2", "169.254.170.23"),
+            *("fd00:ec2::254", "100.100.100.200", "192.0.0.192"),
+        ),
+    )
 )
 # Addresses that a translator (NAT64) sends on to the IPv4 address in their last bytes.
 _TRANSLATED = ipaddress.IPv6Network("64:ff9b::/96")
@@ -22,8 +30,8 @@ def refusal_of(address: str, allowed: Collection[str]) -> str:
 
     Args:
         address: A resolved IP address; an IPv6 zone is left out of account.
-        allowed: Kinds of addresses that are allowed beside ordinary ones: `loopback`,
-            `link-local`.
+        allowed: Kinds of addresses that are allowed beside ordinary ones: `LOOPBACK`,
+            `LINK_LOCAL`, `LINK_LOCAL_EXCEPT_METADATA`.
     """
     try:
         found = ipaddress.ip_address(address.partition("%")[0])
@@ -34,7 +42,8 @@ def refusal_of(address: str, allowed: Collection[str]) -> str:
         return f"{ip} is not a unicast address"
     if ip.is_loopback and LOOPBACK not in allowed:
         return f"{ip} is this machine itself"
-    if (ip.is_link_local or ip in _METADATA) and LINK_LOCAL not in allowed:
+    is_link_local = ip.is_link_local and LINK_LOCAL_EXCEPT_METADATA not in allowed
+    if (is_link_local or ip in METADATA_SERVICES) and LINK_LOCAL not in allowed:
         return f"{ip} is link-local, where cloud providers serve a machine's credentials"
     return ""
 

@@ -10,21 +10,28 @@ import hashlib
 import io
 import logging
 import mmap
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import IO, Any
 
-import boto3
-from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError, HTTPClientError
 from django.db import OperationalError
 
-from rs3gw.common import clock, confirmation, trust
+from rs3gw.common import clock
+from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, LOOPBACK
 from rs3gw.common.connection_errors import reason_of
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
+from rs3gw.common.s3_client.client_factory import ClientOptions, Refusal, make_client
+from rs3gw.common.s3_client.error_responses import code_of, is_absent, status_of
+from rs3gw.common.s3_client.multipart_upload import (
+    PARTS_MAX,
+    abort_old_uploads,
+    checksum_argument,
+    upload_in_parts,
+)
 from rs3gw.storage import capabilities
 from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.checksums import multipart_etag
@@ -41,9 +48,6 @@ RESUMES_MAX = 3
 LOG_INTERVAL_SECONDS = 10.0
 # Larger bodies are sent in parts: S3 takes 5 GiB in one request, and 10,000 parts.
 PART_BYTES = 64 * 2**20
-PARTS_MAX = 9000
-UPLOAD_SECONDS_MAX = 2 * 86_400
-ABSENT = frozenset({"404", "NoSuchKey", "NotFound"})
 # Errors about the request itself, not about credentials or load.
 REFUSALS = frozenset({400, 405, 501})
 # Errors for a body that does not match its checksum.
@@ -67,7 +71,7 @@ class S3Endpoint:
     def __init__(self, config: BodyEndpoint, node_id: str) -> None:
         self._config = config
         self._root = f"{config.prefix}{node_id}/"
-        self._client = _client(config)
+        self._client = make_client(self._client_options())
         self._address = config.url.rstrip("/") or f"aws:{config.signing_region}"
         self._capabilities: Capabilities | None = None
         self._logged_at = float("-inf")
@@ -94,14 +98,14 @@ class S3Endpoint:
         self, location: Mapping[str, str], body: io.BufferedReader | io.BytesIO, sha256: str
     ) -> Mapping[str, Any]:
         """Store an object in one request, with its hash unless the endpoint refuses that."""
-        digest = base64.b64encode(bytes.fromhex(sha256)).decode()
+        checksum = checksum_argument(sha256=sha256)
         answer: Mapping[str, Any]
         with self._translated_errors():
             if self._supported().sha256:
                 try:
-                    answer = self._client.put_object(**location, Body=body, ChecksumSHA256=digest)
+                    answer = self._client.put_object(**location, Body=body, **checksum)
                 except ClientError as error:
-                    if _status(error) not in REFUSALS or _code(error) in WRONG_HASH:
+                    if status_of(error) not in REFUSALS or code_of(error) in WRONG_HASH:
                         raise
                     body.seek(0)
                 else:
@@ -123,40 +127,17 @@ class S3Endpoint:
         self, location: Mapping[str, str], file: IO[bytes], size_bytes: int, sha256: str
     ) -> tuple[Mapping[str, Any], str]:
         """Store a file in parts; return the last answer, and the entity tag it should have."""
-        with self._translated_errors():
-            upload_id = self._client.create_multipart_upload(**location)["UploadId"]
-            upload = {**location, "UploadId": upload_id}
-            parts, md5s, whole = [], [], hashlib.sha256()
-            try:
-                for number, part in enumerate(_parts(file, size_bytes), start=1):
-                    whole.update(part)
-                    digest = hashlib.md5(part, usedforsecurity=False)
-                    answer = self._client.upload_part(
-                        **upload,
-                        PartNumber=number,
-                        Body=part,
-                        ContentMD5=base64.b64encode(digest.digest()).decode(),
-                    )
-                    md5s.append(digest.hexdigest())
-                    parts.append({"PartNumber": number, "ETag": answer["ETag"]})
-                self._check_hash(whole.hexdigest(), sha256)
-                done = self._complete(upload, parts)
-            except BaseException:
-                with contextlib.suppress(BotoCoreError, ClientError, HTTPClientError):
-                    self._client.abort_multipart_upload(**upload)
-                raise
-        return done, multipart_etag(md5s)
 
-    def _complete(self, upload: Mapping[str, str], parts: Sequence[Mapping[str, Any]]) -> Any:
-        try:
-            return self._client.complete_multipart_upload(
-                **upload, MultipartUpload={"Parts": parts}
-            )
-        except ClientError as error:
-            if _code(error) != "NoSuchUpload":
-                raise
-            # boto3 may have retried after a lost response; `_confirm` then checks the object.
-            return {}
+        def checked_parts() -> Iterator[mmap.mmap]:
+            whole = hashlib.sha256()
+            for part in _parts(file, size_bytes):
+                whole.update(part)
+                yield part
+            self._check_hash(whole.hexdigest(), sha256)
+
+        with self._translated_errors():
+            answer, md5s = upload_in_parts(self._client, location, checked_parts())
+        return answer, multipart_etag(md5s)
 
     def _confirm(self, sent: Content, answer: Mapping[str, Any], file: io.BufferedReader) -> None:
         """Check that a body is stored: by the response, else by HEAD, else by reading it.
@@ -236,7 +217,7 @@ class S3Endpoint:
             try:
                 return self._client.head_object(**self._location(sha256))
             except ClientError as error:
-                if _code(error) in ABSENT:
+                if is_absent(error):
                     return None
                 raise
 
@@ -252,9 +233,9 @@ class S3Endpoint:
             try:
                 answer = self._get(sha256, start, length)
             except ClientError as error:
-                if _code(error) in ABSENT:
+                if is_absent(error):
                     return iter(()), ""
-                if _code(error) == "InvalidRange":
+                if code_of(error) == "InvalidRange":
                     return iter(()), f"its object ends before byte {start}"
                 raise
         stored_bytes = int(answer["ContentRange"].rpartition("/")[2])
@@ -307,13 +288,8 @@ class S3Endpoint:
 
     def abort_old_uploads(self, now: datetime) -> None:
         """Abort the uploads of processes that died, because their parts take space."""
-        scope = {"Bucket": self._config.bucket, "Prefix": f"{self._root}bodies/"}
         with self._translated_errors():
-            for upload in self._client.list_multipart_uploads(**scope).get("Uploads", []):
-                if (now - upload["Initiated"]).total_seconds() > UPLOAD_SECONDS_MAX:
-                    self._client.abort_multipart_upload(
-                        Bucket=self._config.bucket, Key=upload["Key"], UploadId=upload["UploadId"]
-                    )
+            abort_old_uploads(self._client, self._config.bucket, f"{self._root}bodies/", now)
 
     def owner(self) -> str:
         """Return the id of the node that has claimed the prefix; "" if none has."""
@@ -321,7 +297,7 @@ class S3Endpoint:
             try:
                 answer = self._client.get_object(Bucket=self._config.bucket, Key=self.owner_key)
             except ClientError as error:
-                if _code(error) in ABSENT:
+                if is_absent(error):
                     return ""
                 raise
             return str(answer["Body"].read(1024).decode(errors="replace"))
@@ -342,7 +318,7 @@ class S3Endpoint:
             try:
                 answer = self._client.get_bucket_versioning(Bucket=self._config.bucket)
             except ClientError as error:
-                if _status(error) not in REFUSALS:
+                if status_of(error) not in REFUSALS:
                     raise
                 # The endpoint does not support versioning.
                 return False
@@ -357,7 +333,7 @@ class S3Endpoint:
         try:
             yield
         except ClientError as error:
-            raise self._failure(str(error), is_refused=300 <= _status(error) < 500) from None
+            raise self._failure(str(error), is_refused=300 <= status_of(error) < 500) from None
         except (BotoCoreError, HTTPClientError, OSError) as error:
             raise self._failure(reason_of(error)) from None
 
@@ -369,46 +345,32 @@ class S3Endpoint:
             logger.warning("bodies at %s cannot be used: %s", self, reason)
         return BodyStoreRefused(reason) if is_refused else BodyStoreDown(reason)
 
-
-def _client(config: BodyEndpoint) -> Any:
-    client = boto3.session.Session().client(
-        "s3",
-        endpoint_url=config.url or None,
-        aws_access_key_id=config.access_key,
-        aws_secret_access_key=config.secret_key,
-        region_name=config.signing_region,
-        config=Config(
-            signature_version="s3v4",
+    def _client_options(self) -> ClientOptions:
+        config = self._config
+        return ClientOptions(
+            url=config.url,
+            signing_region=config.signing_region,
+            addressing="path" if config.url else "auto",
+            access_key=config.access_key,
+            secret_key=config.secret_key,
+            connect_timeout_seconds=CONNECT_SECONDS,
+            send_timeout_seconds=READ_TIMEOUT_SECONDS,
+            read_timeout_seconds=READ_TIMEOUT_SECONDS,
+            attempts=ATTEMPTS,
+            connections=CONNECTIONS,
+            make_error=self._error_for,
+            # The address comes from the node's environment, as RS3GW_LOCAL_TARGETS does.
+            also_allowed=(LOOPBACK, LINK_LOCAL_EXCEPT_METADATA),
+            uses_proxy=True,
+            corrects_region=True,
             # Endpoints that know no newer checksums compare bodies with the hash that is signed.
-            s3={
-                "addressing_style": "path" if config.url else "auto",
-                "payload_signing_enabled": True,
-            },
-            connect_timeout=CONNECT_SECONDS,
-            read_timeout=READ_TIMEOUT_SECONDS,
-            retries={"total_max_attempts": ATTEMPTS, "mode": "standard"},
-            max_pool_connections=CONNECTIONS,
-            request_checksum_calculation="when_required",
-            response_checksum_validation="when_required",
-        ),
-    )
-    trust.add_to_boto3(client)
-    client.meta.events.register("before-call.s3", _require_confirmed)
-    return client
+            signs_payload=True,
+        )
 
-
-def _require_confirmed(model: Any, **_: Any) -> None:
-    """Keep a restored or copied node from changing the bodies of the original."""
-    if not confirmation.allows_s3_operation(model.name):
-        raise BodyStoreDown(confirmation.NOTHING_SENT)
-
-
-def _status(error: ClientError) -> int:
-    return int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 500))
-
-
-def _code(error: ClientError) -> str:
-    return str(error.response.get("Error", {}).get("Code", ""))
+    def _error_for(self, refusal: Refusal, message: str) -> BodyStoreDown:
+        if refusal is Refusal.NODE_UNCONFIRMED:
+            return BodyStoreDown(message)
+        return self._failure(message, is_refused=refusal is Refusal.FORBIDDEN_ADDRESS)
 
 
 def _parts(file: IO[bytes], size_bytes: int) -> Iterator[mmap.mmap]:

@@ -168,11 +168,12 @@ def _usage(region: ReplicationRegion, bucket: str) -> Usage:
 def _exists(region: ReplicationRegion, bucket: str) -> bool:
     # Imported here because the S3 client library is large.
     from replication.regions.s3_endpoints import buckets, endpoint, errors
+    from rs3gw.common.s3_client.error_responses import is_absent
 
     try:
         accesses = buckets.accesses_of(region, timeout_seconds=ASK_SECONDS)
         access, client = endpoint.first_that_answers(accesses, bucket)
-        with errors.translated(access.endpoint), errors.ignoring(errors.is_absent):
+        with errors.translated(access.endpoint), errors.ignoring(is_absent):
             client.head_bucket(Bucket=bucket)
             return True
     except (PeerError, EventRefused):

@@ -25,8 +25,9 @@ from replication.regions.core.imports import (
 from replication.regions.core.s3_endpoint import CONTENT_NAME, IDENTITY_NAME
 from replication.regions.s3_endpoints import buckets
 from replication.regions.s3_endpoints.buckets import Connection
-from replication.regions.s3_endpoints.errors import is_absent, is_bucket_missing, translated
+from replication.regions.s3_endpoints.errors import is_bucket_missing, translated
 from rs3gw.common import clock
+from rs3gw.common.s3_client.error_responses import is_absent
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, NULL_VERSION, ObjectHeaders
 
 # Most keys have few versions.

@@ -17,14 +17,9 @@ from replication.regions import pairing_keys, region_rows
 from replication.regions.core.shared_settings import Share
 from replication.regions.s3_endpoints.capabilities import KnownCapabilities
 from replication.regions.s3_endpoints.endpoint import Access, first_that_answers
-from replication.regions.s3_endpoints.errors import (
-    code_of,
-    headers_of,
-    ignoring,
-    is_absent,
-    is_bucket_missing,
-)
+from replication.regions.s3_endpoints.errors import headers_of, ignoring, is_bucket_missing
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.s3_client.error_responses import code_of, is_absent
 from rs3gw.storage.models import Bucket
 
 T = TypeVar("T")

@@ -17,6 +17,7 @@ from botocore.exceptions import ClientError
 from replication.regions.s3_endpoints.errors import ignoring, is_refusal, is_unsupported
 from replication.regions.s3_endpoints.reader import md5_of
 from rs3gw.common import clock
+from rs3gw.common.s3_client.multipart_upload import MultipartUpload
 from rs3gw.storage import capabilities
 from rs3gw.storage.core.capabilities import METADATA_BYTES, Capabilities
 from rs3gw.storage.core.checksums import multipart_etag
@@ -162,26 +163,13 @@ class FeatureTests:
 
     def _upload(self, bodies: Sequence[bytes], name: str, **options: str) -> tuple[str, str]:
         """Upload a test object in parts; return the entity tags of the first part and the whole."""
-        named = self.named(name)
-        upload_id = self._client.create_multipart_upload(**named, **options)["UploadId"]
-        upload = {**named, "UploadId": upload_id}
-        try:
-            tags = [
-                str(self._client.upload_part(**upload, PartNumber=number, Body=body)["ETag"])
-                for number, body in enumerate(bodies, start=1)
-            ]
-            listed = self._client.list_parts(**upload).get("Parts", [])
-            if len(listed) != len(tags):
+        upload = MultipartUpload.begin(self._client, self.named(name), **options)
+        with upload.aborted_on_error():
+            parts, _ = upload.put_parts(bodies)
+            if len(list(upload.list_parts())) != len(parts):
                 raise CheckFailed("the endpoint does not list uploaded parts")
-            parts = [{"PartNumber": number, "ETag": tag} for number, tag in enumerate(tags, 1)]
-            done = self._client.complete_multipart_upload(
-                **upload, MultipartUpload={"Parts": parts}
-            )
-        except BaseException:
-            with contextlib.suppress(Exception):
-                self._client.abort_multipart_upload(**upload)
-            raise
-        return tags[0].strip('"'), str(done.get("ETag", "")).strip('"')
+            done = upload.complete(parts) or self._client.head_object(**upload.location)
+        return parts[0].etag.strip('"'), str(done.get("ETag", "")).strip('"')
 
     def clean_up(self) -> None:
         """Remove the test objects with all their versions. Leftovers are small and do no harm."""

@@ -24,9 +24,10 @@ from replication.regions.s3_endpoints.capabilities import (
     KnownCapabilities,
 )
 from replication.regions.s3_endpoints.endpoint import Access, open_client
-from replication.regions.s3_endpoints.errors import code_of, ignoring, is_absent, translated
+from replication.regions.s3_endpoints.errors import ignoring, translated
 from replication.regions.s3_endpoints.reader import md5_of
 from rs3gw.common import clock, units
+from rs3gw.common.s3_client.error_responses import code_of, is_absent
 from rs3gw.storage.core.capabilities import METADATA_BYTES
 
 __all__ = ["CANARY_KEY", "check_region"]

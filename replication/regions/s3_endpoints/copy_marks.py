@@ -21,7 +21,8 @@ from replication.regions.core.s3_endpoint import (
     sidecar_key,
 )
 from replication.regions.s3_endpoints.buckets import RemoteKey
-from replication.regions.s3_endpoints.errors import ignoring, is_absent
+from replication.regions.s3_endpoints.errors import ignoring
+from rs3gw.common.s3_client.error_responses import is_absent
 from rs3gw.storage.core.capabilities import METADATA_BYTES
 from rs3gw.storage.core.upload_check import Content, parse_content
 

@@ -24,6 +24,7 @@ from replication.log.errors import DestinationRefused, EventRefused, KeyClaimed,
 from replication.log.throttling import Halted
 from rs3gw.common.connection_errors import reason_of
 from rs3gw.common.errors import SealError, SettingError
+from rs3gw.common.s3_client.error_responses import code_of, status_of
 from rs3gw.storage.errors import BodyBroken, BodyMissing, BodySealed, EntryDamaged
 
 logger = logging.getLogger(__name__)
@@ -43,20 +44,10 @@ ACCESS_HINTS = {
 _ELSEWHERE = "it redirects requests: use the endpoint that it redirects to"
 REDIRECTS = frozenset({301, 302, 303, 307, 308})
 DENIED = "the access key lacks permission for this"
-ABSENT_CODES = frozenset({"404", "NoSuchKey", "NotFound", "NoSuchVersion"})
 UNSUPPORTED_CODES = frozenset({"NotImplemented", "XNotImplemented", "MethodNotAllowed"})
 _UNSUPPORTED_WORDS = ("unsupported", "not supported", "not implemented")
 # Words in the refusal to delete a locked object, which is no fault of the credentials.
 _LOCK_WORDS = ("object lock", "worm", "retention", "legal hold")
-
-
-def code_of(error: ClientError) -> str:
-    """Return the S3 error code; the HTTP status as text if the answer had no body."""
-    return str(error.response.get("Error", {}).get("Code", ""))
-
-
-def status_of(error: ClientError) -> int:
-    return int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0))
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,11 +69,6 @@ def headers_of(error: ClientError) -> Any:
 
 def is_bucket_missing(error: ClientError) -> bool:
     return code_of(error) == "NoSuchBucket"
-
-
-def is_absent(error: ClientError) -> bool:
-    """Return whether an object or one of its versions is not there."""
-    return code_of(error) in ABSENT_CODES
 
 
 def is_unsupported(error: ClientError) -> bool:
@@ -149,7 +135,7 @@ def translated(address: str) -> Iterator[None]:
         raise EventRefused(str(error), Cause.NO_REQUEST) from None
     except (BotocoreConnectionError, HTTPClientError, OSError) as error:
         cause = getattr(error, "kwargs", {}).get("error")
-        if isinstance(cause, Halted | DestinationRefused):
+        if isinstance(cause, Halted):
             raise cause from None
         raise PeerUnreachable(f"{address} does not answer: {reason_of(error)}.") from None
     except SettingError as error:

@@ -38,7 +38,6 @@ from replication.regions.s3_endpoints.endpoint import open_client
 from replication.regions.s3_endpoints.errors import (
     Unfinished,
     ignoring,
-    is_absent,
     is_bucket_missing,
     is_unsupported,
 )
@@ -52,6 +51,7 @@ from replication.regions.s3_endpoints.outgoing import (
 )
 from replication.regions.s3_endpoints.uploads import RemoteObject
 from rs3gw.common import clock, hlc
+from rs3gw.common.s3_client.error_responses import is_absent
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import key_context

@@ -26,18 +26,18 @@ from replication.regions.s3_endpoints import copy_marks
 from replication.regions.s3_endpoints.buckets import RemoteKey
 from replication.regions.s3_endpoints.capabilities import PLAIN_ENCRYPTION
 from replication.regions.s3_endpoints.copy_marks import Mark, tag_of
-from replication.regions.s3_endpoints.errors import Unfinished, code_of, is_refusal
+from replication.regions.s3_endpoints.errors import Unfinished, is_refusal
 from replication.regions.s3_endpoints.outgoing import Outgoing
 from replication.regions.s3_endpoints.reader import RangeReader, md5_of, sha256_of
+from rs3gw.common.s3_client.error_responses import is_upload_missing
+from rs3gw.common.s3_client.multipart_upload import MultipartUpload, Part, checksum_argument
 from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.checksums import multipart_etag
 from rs3gw.storage.core.upload_check import Content, difference, is_proved
 
 # Smaller bodies are read into memory once, for the signature and for sending.
 WHOLE_BYTES_MAX = 2**20
-PARTS_PAGE = 1000
 DEFAULT_CLASS = "STANDARD"
-NO_UPLOAD_CODES = frozenset({"NoSuchUpload", "404"})
 # With these encryptions, the entity tag is the MD5 of what was sent.
 PLAIN_ENCRYPTIONS = (None, "", PLAIN_ENCRYPTION)
 _HEADERS = {
@@ -155,7 +155,7 @@ def put_whole(remote: RemoteKey, prepared: Outgoing, rule: Rule) -> int:
         return remote.client.put_object(
             **remote.named(),
             **_arguments_of(remote, prepared, rule, mark),
-            **_checksum_argument(md5, sha256 if remote.features.known.sha256 else ""),
+            **checksum_argument(md5, sha256 if remote.features.known.sha256 else ""),
             Body=_body(prepared, 0, size_bytes),
             ContentLength=size_bytes,
         )
@@ -176,10 +176,6 @@ def _write_sidecar(
 def _body(prepared: Outgoing, start: int, size_bytes: int) -> RangeReader | bytes:
     reader = RangeReader(prepared.open, start, size_bytes)
     return reader.read() if size_bytes <= WHOLE_BYTES_MAX else reader.prime()
-
-
-def _base64(hex_digits: str) -> str:
-    return base64.b64encode(bytes.fromhex(hex_digits)).decode()
 
 
 def _hex(base64_text: str) -> str:
@@ -242,21 +238,13 @@ def _put_piece(
     body = _body(prepared, piece.start, piece.size_bytes)
     md5 = piece.md5 or md5_of(body)
     sha256 = sha256_of(body) if upload.has_sha256 else ""
-    answer = remote.client.upload_part(
-        **remote.named(),
-        UploadId=upload.upload_id,
-        PartNumber=piece.number,
-        Body=body,
-        ContentLength=piece.size_bytes,
-        **_checksum_argument(md5, sha256),
-    )
+    answer = _at_endpoint(remote, upload).put_part(piece.number, body, md5=md5, sha256=sha256)
     _check_content(remote, Content(etag=md5, sha256=sha256), answer)
     return _record_part(upload, piece, md5, str(answer["ETag"]), sha256)
 
 
-def _checksum_argument(md5: str, sha256: str) -> dict[str, str]:
-    """Return the checksum argument of an upload; some endpoints accept only one."""
-    return {"ChecksumSHA256": _base64(sha256)} if sha256 else {"ContentMD5": _base64(md5)}
+def _at_endpoint(remote: RemoteKey, upload: ForeignUpload) -> MultipartUpload:
+    return MultipartUpload(remote.client, remote.named(), upload.upload_id)
 
 
 def _complete(
@@ -273,24 +261,17 @@ def _complete(
     is_plain = all(part.etag.strip('"') == part.md5 for part in chosen)
     upload.etag = multipart_etag([part.md5 for part in chosen]) if is_plain else ""
     upload.save(update_fields=["etag"])
-    named = [
-        {"PartNumber": part.number, "ETag": part.etag}
-        | ({"ChecksumSHA256": _base64(part.sha256)} if upload.has_sha256 else {})
-        for part in chosen
-    ]
+    listed = [Part(number=part.number, etag=part.etag, sha256=part.sha256) for part in chosen]
     seen = remote.features.known
     try:
-        answer = remote.client.complete_multipart_upload(
-            **remote.named(), UploadId=upload.upload_id, MultipartUpload={"Parts": named}
-        )
+        answer = _at_endpoint(remote, upload).complete(listed)
     except ClientError as error:
-        if code_of(error) in NO_UPLOAD_CODES:
-            answer = _completed_before(remote, prepared, upload)
-        elif is_refusal(error) and _wants_even_parts(remote, prepared, seen):
+        if is_refusal(error) and _wants_even_parts(remote, prepared, seen):
             abort(remote)
             raise Unfinished("the endpoint requires parts of equal size") from None
-        else:
-            raise
+        raise
+    if answer is None:
+        answer = _completed_before(remote, prepared, upload)
     try:
         _confirm(remote, Content(etag=upload.etag, size_bytes=prepared.entry.size_bytes), answer)
     except NotStored:
@@ -343,8 +324,8 @@ def _begin(remote: RemoteKey, prepared: Outgoing, rule: Rule) -> ForeignUpload:
         arguments = _arguments_of(remote, prepared, rule, _mark_of(prepared))
         if has_sha256:
             arguments["ChecksumAlgorithm"] = "SHA256"
-        answer = remote.client.create_multipart_upload(**remote.named(), **arguments)
-        return str(answer["UploadId"]), has_sha256
+        begun = MultipartUpload.begin(remote.client, remote.named(), **arguments)
+        return begun.upload_id, has_sha256
 
     upload_id, has_sha256 = remote.features.adapted(remote.bucket, create)
     upload, _ = ForeignUpload.objects.update_or_create(
@@ -376,7 +357,7 @@ def _resume(remote: RemoteKey, prepared: Outgoing) -> tuple[ForeignUpload, dict[
     try:
         return upload, _list_parts(remote, prepared, upload)
     except ClientError as error:
-        if code_of(error) not in NO_UPLOAD_CODES:
+        if not is_upload_missing(error):
             raise
     known = {part.number: part.etag.strip('"') for part in upload.parts.all()}
     return (upload, known) if set(known) >= {piece.number for piece in prepared.pieces} else None
@@ -384,29 +365,18 @@ def _resume(remote: RemoteKey, prepared: Outgoing) -> tuple[ForeignUpload, dict[
 
 def _list_parts(remote: RemoteKey, prepared: Outgoing, upload: ForeignUpload) -> dict[int, str]:
     sizes = {piece.number: piece.size_bytes for piece in prepared.pieces}
-    etags: dict[int, str] = {}
-    marker = 0
-    while True:
-        page = remote.client.list_parts(
-            **remote.named(),
-            UploadId=upload.upload_id,
-            PartNumberMarker=marker,
-            MaxParts=PARTS_PAGE,
-        )
-        for part in page.get("Parts", []):
-            if sizes.get(part["PartNumber"]) == part["Size"]:
-                etags[part["PartNumber"]] = tag_of(part)
-        following = int(page.get("NextPartNumberMarker") or 0)
-        if not page.get("IsTruncated") or following <= marker:
-            return etags
-        marker = following
+    return {
+        part["PartNumber"]: tag_of(part)
+        for part in _at_endpoint(remote, upload).list_parts()
+        if sizes.get(part["PartNumber"]) == part["Size"]
+    }
 
 
 def abort(remote: RemoteKey) -> None:
     """Abort a key's multipart upload and delete its row."""
     for row in _uploads_of(remote):
         with contextlib.suppress(ClientError):
-            remote.client.abort_multipart_upload(**remote.named(), UploadId=row.upload_id)
+            _at_endpoint(remote, row).abort()
         row.delete()
 
 

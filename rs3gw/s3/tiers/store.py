@@ -1,11 +1,9 @@
 """The folder of a storage class at its endpoint. This imports boto3: use `classes.open_store`."""
 
-import base64
 import hashlib
 import secrets
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
-from typing import Any
 
 from botocore.exceptions import ClientError
 from django.db import DatabaseError
@@ -14,16 +12,23 @@ from cluster.errors import PeerError
 from replication.log.errors import ControlError, EventRefused
 from replication.models import RegionKind, ReplicationRegion, StorageClass
 from replication.regions.s3_endpoints import buckets
-from replication.regions.s3_endpoints.errors import code_of, is_absent, is_unsupported, translated
+from replication.regions.s3_endpoints.errors import is_unsupported, translated
 from replication.repair.healing.peers import Paced
 from rs3gw.common import clock
+from rs3gw.common.s3_client.error_responses import code_of, is_absent
+from rs3gw.common.s3_client.multipart_upload import (
+    PARTS_MAX,
+    abort_old_uploads,
+    checksum_argument,
+    upload_in_parts,
+)
 from rs3gw.s3.tiers.core import blocks, copies
 from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage.core.checksums import multipart_etag
-from rs3gw.storage.s3_endpoint import PARTS_MAX, READ_BYTES, UPLOAD_SECONDS_MAX
 
 PART_BYTES = 16 * 2**20
+READ_BYTES = 512 * 1024
 
 
 class Store:
@@ -72,33 +77,17 @@ class Store:
         parts = blocks.pieces(blocks.encode(paced(body), copy.sha256), part_bytes)
         with self._request():
             if stored_bytes <= part_bytes:
-                content, etag = _content(b"".join(parts))
-                self._client.put_object(**self._object(copy), **content)
+                data = b"".join(parts)
+                etag = hashlib.md5(data, usedforsecurity=False).hexdigest()
+                self._client.put_object(**self._object(copy), Body=data, **checksum_argument(etag))
             else:
-                etag = self._put_parts(copy, parts)
+                _, md5s = upload_in_parts(self._client, self._object(copy), parts)
+                etag = multipart_etag(md5s)
         # Entity tags are not MD5 everywhere.
         is_proved = self._head(copy) == (stored_bytes, etag)
         if not is_proved and not self.is_intact(copy, size_bytes, paced):
             raise EndpointFailed(f"{self.tier.endpoint} does not return what was written.")
         self.tier.add(moved_bytes=stored_bytes, stored_bytes=stored_bytes)
-
-    def _put_parts(self, copy: Copy, parts: Iterable[bytes]) -> str:
-        """Return the entity tag that the object should have."""
-        upload = self._object(copy)
-        upload["UploadId"] = self._client.create_multipart_upload(**upload)["UploadId"]
-        sent, md5s = [], []
-        try:
-            for number, part in enumerate(parts, start=1):
-                content, md5 = _content(part)
-                answer = self._client.upload_part(**upload, **content, PartNumber=number)
-                sent.append({"PartNumber": number, "ETag": answer["ETag"]})
-                md5s.append(md5)
-            self._client.complete_multipart_upload(**upload, MultipartUpload={"Parts": sent})
-        except Exception:
-            with suppress(EndpointFailed), self._request():
-                self._client.abort_multipart_upload(**upload)
-            raise
-        return multipart_etag(md5s)
 
     def _head(self, copy: Copy) -> tuple[int, str]:
         with self._request():
@@ -178,14 +167,8 @@ class Store:
 
     def abort_old_uploads(self) -> None:
         """Abort the uploads of nodes that were killed, because their parts take space."""
-        bucket = self.tier.bucket
         with self._request():
-            answer = self._client.list_multipart_uploads(Bucket=bucket, Prefix=self.tier.folder)
-            for upload in answer.get("Uploads", []):
-                if clock.now() - upload["Initiated"].timestamp() > UPLOAD_SECONDS_MAX:
-                    self._client.abort_multipart_upload(
-                        Bucket=bucket, Key=upload["Key"], UploadId=upload["UploadId"]
-                    )
+            abort_old_uploads(self._client, self.tier.bucket, self.tier.folder, clock.utcnow())
 
     def _object(self, copy: Copy) -> dict[str, str]:
         return {"Bucket": self.tier.bucket, "Key": f"{self.tier.folder}{copy}"}
@@ -197,9 +180,3 @@ class Store:
                 yield
         except (PeerError, EventRefused) as error:
             raise EndpointFailed(error.message) from None
-
-
-def _content(data: bytes) -> tuple[dict[str, Any], str]:
-    """Return the arguments that send these bytes, and their MD5."""
-    md5 = hashlib.md5(data, usedforsecurity=False)
-    return {"Body": data, "ContentMD5": base64.b64encode(md5.digest()).decode()}, md5.hexdigest()

@@ -2,10 +2,8 @@
 
 import pytest
 
-from replication.log.errors import DestinationRefused
 from replication.regions.core import imports
 from replication.regions.core.imports import BadListing, Listed, check_page, piece_bytes
-from replication.regions.s3_endpoints import endpoint
 
 MIB = 2**20
 MULTIPART = "0" * 32 + "-3"
@@ -28,23 +26,6 @@ def keys(*names, size_bytes=1):
 def test_a_listing_that_leads_nowhere_is_refused(page):
     with pytest.raises(BadListing):
         check_page(page, "a")
-
-
-def test_an_answer_without_end_is_cut_off():
-    class Endless:
-        is_closed = False
-
-        def stream(self, size_bytes):
-            while True:
-                yield b"x" * size_bytes
-
-        def close(self):
-            self.is_closed = True
-
-    raw = Endless()
-    with pytest.raises(DestinationRefused, match="more than"):
-        endpoint._whole(raw, "http://far/bucket?list-type=2")
-    assert raw.is_closed
 
 
 def test_what_cannot_be_kept_is_named_or_cleaned():

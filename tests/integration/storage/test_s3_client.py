@@ -1,0 +1,166 @@
+"""The client for other S3 servers, as the body store and S3 regions use it, against stand-ins."""
+
+import hashlib
+import ipaddress
+import threading
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from replication.log.errors import DestinationRefused
+from replication.regions.s3_endpoints.endpoint import Access, open_client
+from replication.regions.s3_endpoints.errors import translated
+from rs3gw.common import allowed_addresses
+from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, refusal_of
+from rs3gw.common.environment.body_endpoint import BodyEndpoint
+from rs3gw.common.s3_client.multipart_upload import upload_in_parts
+from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
+from rs3gw.storage.s3_endpoint import S3Endpoint
+
+KEYS = {"access_key": "RSKEY", "secret_key": "0" * 30}
+LOCATION = {"Bucket": "bodies", "Key": "large"}
+BEGUN = b"<InitiateMultipartUploadResult><UploadId>7</UploadId></InitiateMultipartUploadResult>"
+
+pytestmark = pytest.mark.django_db
+
+
+class Handler(BaseHTTPRequestHandler):
+    """Responds with what the server's `respond` returns: status, headers and chunks."""
+
+    def do_GET(self):
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        self.server.requests.append(self)
+        status, headers, chunks = self.server.respond(self)
+        self.send_response(status)
+        for name, value in headers.items():
+            self.send_header(name, value)
+        self.end_headers()
+        with suppress(ConnectionError):
+            for chunk in chunks if self.command != "HEAD" else ():
+                self.wfile.write(chunk)
+
+    do_HEAD = do_PUT = do_POST = do_DELETE = do_GET  # noqa: N815
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def server(settings):
+    settings.RS3GW_LOCAL_TARGETS = []
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as made:
+        made.url, made.requests = f"http://127.0.0.1:{made.server_port}", []
+        made.respond = lambda _: (200, {}, [b"node-1"])
+        thread = threading.Thread(target=made.serve_forever, args=(0.01,))
+        thread.start()
+        yield made
+        made.shutdown()
+        thread.join()
+
+
+def body_store(url):
+    return S3Endpoint(BodyEndpoint(bucket="bodies", url=url, **KEYS), "node-1")
+
+
+def region_client(url):
+    return open_client(Access(endpoint=url, signing_region="us-east-1", addressing="path", **KEYS))
+
+
+def error_body(code):
+    return [f"<Error><Code>{code}</Code></Error>".encode()]
+
+
+def test_loopback_is_allowed_for_the_body_store_but_not_for_regions(server):
+    assert body_store(server.url).owner() == "node-1"
+    with pytest.raises(DestinationRefused, match="this machine itself"):
+        region_client(server.url)
+
+
+def test_body_store_sends_nothing_to_a_metadata_service(server, settings, monkeypatch):
+    stand_in = {ipaddress.ip_address("127.0.0.1")}
+    monkeypatch.setattr(allowed_addresses, "METADATA_SERVICES", stand_in)
+
+    with pytest.raises(BodyStoreRefused) as refused:
+        body_store(server.url).owner()
+
+    assert "RS3GW_LOCAL_TARGETS can allow it" in refused.value.reason
+    assert server.requests == []
+    settings.RS3GW_LOCAL_TARGETS = ["link-local"]
+    assert body_store(server.url).owner() == "node-1"
+
+
+def test_private_and_link_local_hosts_are_not_metadata_services():
+    for address in ("10.0.0.5", "192.168.1.2", "fd12::5", "169.254.1.2", "fe80::1%eth0"):
+        assert refusal_of(address, [LINK_LOCAL_EXCEPT_METADATA]) == ""
+    for address in allowed_addresses.METADATA_SERVICES:
+        assert refusal_of(str(address), [LINK_LOCAL_EXCEPT_METADATA])
+
+
+@pytest.mark.parametrize("status", [200, 403])
+def test_endless_response_is_cut_off(server, settings, status):
+    settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+    server.respond = lambda _: (status, {}, iter(lambda: b" " * 65536, None))
+
+    with pytest.raises(BodyStoreDown) as failed:
+        list(body_store(server.url).names())
+    assert "answers with more than" in failed.value.reason
+    with pytest.raises(DestinationRefused, match="more than"), translated(server.url):
+        region_client(server.url).list_objects_v2(Bucket="bodies")
+
+
+def test_body_store_does_not_follow_redirects(server):
+    server.respond = lambda _: (307, {"Location": f"{server.url}/elsewhere"}, [])
+
+    with pytest.raises(BodyStoreRefused):
+        body_store(server.url).owner()
+
+    assert [request.command for request in server.requests] == ["GET", "HEAD"]
+
+
+def test_body_store_signs_again_for_the_region_that_the_server_names(server):
+    def respond(request):
+        if "/eu-west-1/" in request.headers["Authorization"]:
+            return 200, {}, [b"node-1"]
+        return 301, {"x-amz-bucket-region": "eu-west-1"}, error_body("PermanentRedirect")
+
+    server.respond = respond
+
+    assert body_store(server.url).owner() == "node-1"
+
+
+def test_body_store_uses_the_proxy_of_the_environment(server, monkeypatch):
+    monkeypatch.setenv("http_proxy", server.url)
+    monkeypatch.setenv("no_proxy", "other.test")
+
+    assert body_store("http://127.0.0.1:9").owner() == "node-1"
+    assert server.requests[0].path == "http://127.0.0.1:9/bodies/node-1/owner"
+
+
+@pytest.fixture
+def uploader(server, settings):
+    """A client of a server that takes parts, and has lost the upload when it is completed."""
+    settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+
+    def respond(request):
+        if request.command == "POST" and "uploadId" in request.path:
+            return 404, {}, error_body("NoSuchUpload")
+        return 200, {"ETag": '"tag"'}, [BEGUN] if request.command == "POST" else []
+
+    server.respond = respond
+    return region_client(server.url)
+
+
+def test_lost_completion_returns_an_empty_response(uploader):
+    assert upload_in_parts(uploader, LOCATION, [b"a"]) == ({}, [hashlib.md5(b"a").hexdigest()])
+
+
+def test_unreadable_part_aborts_the_upload(server, uploader):
+    def parts():
+        yield b"a"
+        raise OSError("the disk fails")
+
+    with pytest.raises(OSError, match="the disk fails"):
+        upload_in_parts(uploader, LOCATION, parts())
+
+    assert [request.command for request in server.requests] == ["POST", "PUT", "DELETE"]
