@@ -1,34 +1,35 @@
-"""The two ticks as Celery tasks. A tick is skipped while the previous one is still running."""
+"""Background tasks of the membership."""
 
 import random
-import threading
-from collections.abc import Callable
 
-from celery import shared_task
 from django.conf import settings
 
 from cluster.services import ticks
 from rs3gw.common import clock
+from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
 
-_heartbeat_running = threading.Lock()
-_gossip_running = threading.Lock()
 _rng = random.Random()
 
 
-@shared_task(expires=settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS)
+@background_task(
+    "cluster.tasks.heartbeat",
+    Every(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, "heartbeat"),
+    queue=Queue.PULSE,
+    hangs_after_seconds=60,
+)
 def heartbeat(**_: object) -> None:
-    _skip_if_running(_heartbeat_running, lambda: ticks.heartbeat_tick(clock.monotonic()))
+    """Send heartbeats to the other nodes, and detect failed ones."""
+    ticks.heartbeat_tick(clock.monotonic())
 
 
-@shared_task(expires=settings.RS3GW_GOSSIP_INTERVAL_SECONDS)
+@background_task(
+    "cluster.tasks.gossip",
+    Every(settings.RS3GW_GOSSIP_INTERVAL_SECONDS, "gossip"),
+    queue=Queue.PULSE,
+    hangs_after_seconds=60,
+    # There it only asks the members whether they confirm this node.
+    runs_unconfirmed=True,
+)
 def gossip(**_: object) -> None:
-    _skip_if_running(_gossip_running, lambda: ticks.gossip_tick(clock.monotonic(), _rng))
-
-
-def _skip_if_running(running: threading.Lock, tick: Callable[[], None]) -> None:
-    if not running.acquire(blocking=False):
-        return
-    try:
-        tick()
-    finally:
-        running.release()
+    """Exchange the list of members with other nodes."""
+    ticks.gossip_tick(clock.monotonic(), _rng)

@@ -1,12 +1,8 @@
-"""Celery tasks of replication."""
+"""Background tasks of the event log and of repairs."""
 
 import random
-import threading
-from collections.abc import Callable
 from datetime import timedelta
-from typing import TypeVar
 
-from celery import shared_task
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
@@ -16,65 +12,61 @@ from replication.log import (
     early_changes,
     lanes,
     large_transfers,
-    link_history,
     links,
     multipart_uploads,
     notification_hooks,
 )
-from replication.models import UnconfirmedKey
-from replication.regions import resending
-from replication.regions.copying import worker
-from replication.regions.insight import canaries, topology
+from replication.log.doorbell import TASK_CARRY, TASK_DRAIN_LANE, TASK_HEAL
 from replication.repair import eviction, garbage_collection
 from replication.repair.anti_entropy import comparisons, gaps, index_sums
 from replication.repair.healing.worker import heal_round, scrub_round
 from rs3gw.common import clock
+from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
+from rs3gw.common.background_tasks.steps import run_steps
 
 HEAL_PAUSE_SECONDS = 2.0
-JOB_EXPIRES_SECONDS = 30.0
-T = TypeVar("T")
-_locks: dict[str, threading.Lock] = {}
+TRIM_SECONDS = settings.RS3GW_TRIM_INTERVAL_SECONDS
 
 
-def _unless_running(work: Callable[[], T]) -> T | None:
-    """Do something, unless another thread of this process is doing it."""
-    lock = _locks.setdefault(f"{work.__module__}.{work.__qualname__}", threading.Lock())
-    if not lock.acquire(blocking=False):
-        return None
-    try:
-        return work()
-    finally:
-        lock.release()
-
-
-@shared_task(time_limit=600)
+# A second copy takes a lane over when the first one hangs and its lease has expired.
+@background_task(TASK_DRAIN_LANE, queue=Queue.REPLICATE, copies_max=2)
 def drain_lane(*, lane_id: int, **_: object) -> None:
-    """Send the events of a lane, unless another worker does."""
+    """Send the waiting changes of a lane to its node or region."""
     drain.drain(lane_id, stays=True)
 
 
-@shared_task(time_limit=600)
-def carry(*, lane_id: int, stream: str, **_: object) -> None:
-    """Send a stream of a lane, and ask for another turn if something is left."""
+@background_task(TASK_CARRY, queue=Queue.CARRY, hangs_after_seconds=6 * 3600)
+def send_stream(*, lane_id: int, stream: str, **_: object) -> None:
+    """Send large objects, and changes that a bandwidth limit delays."""
     if large_transfers.carry(lane_id, stream):
         large_transfers.wake_streams([(lane_id, stream)])
 
 
-@shared_task(time_limit=60)
+@background_task(
+    "replication.tasks.sweep",
+    Every(settings.RS3GW_SWEEP_INTERVAL_SECONDS, "sweep"),
+    queue=Queue.REPLICATE,
+    hangs_after_seconds=60,
+)
 def sweep(**_: object) -> bool:
-    """Start the lanes whose wake-up message was lost, and send waiting notifications.
+    """Start to send waiting changes and notifications, and apply postponed changes."""
+    has_work = run_steps(
+        _update_lanes, notification_hooks.wake, early_changes.release_due, _start_lanes
+    )
+    return not any(has_work)
 
-    Returns:
-        Whether nothing waits, so that only a change can bring something; see `rs3gw.server.beat`.
-    """
+
+def _update_lanes() -> None:
     lanes.free_abandoned_lanes()
     cluster_selectors.read()
     lanes.ensure_lanes()
     links.ensure_rows()
-    has_notifications = notification_hooks.wake()
-    has_early_changes = early_changes.release_due()
+
+
+def _start_lanes() -> bool:
+    """Start the lanes whose wake-up message was lost; return whether any events wait."""
     if not lanes.is_anything_waiting():
-        return not (has_notifications or has_early_changes)
+        return False
     for lane_id in lanes.due_lane_ids():
         drain_lane.apply_async(
             kwargs={"lane_id": lane_id}, expires=settings.RS3GW_SWEEP_INTERVAL_SECONDS * 5
@@ -83,109 +75,89 @@ def sweep(**_: object) -> bool:
     waiting = large_transfers.due()
     count = min(len(waiting), settings.RS3GW_CARRY_THREADS)
     large_transfers.wake_streams(random.Random().sample(waiting, count))
-    return False
+    return True
 
 
-@shared_task(time_limit=600)
+@background_task("replication.tasks.trim_log", Every(TRIM_SECONDS, "trim-log"))
 def trim_log(**_: object) -> None:
-    """Delete events that every destination has, and uploads that have ended elsewhere."""
+    """Give up destinations that are too far behind, and delete delivered changes from the log."""
+    before = clock.utcnow() - timedelta(seconds=settings.RS3GW_EVENT_RETENTION_SECONDS)
+    run_steps(garbage_collection.enforce_limits, lambda: garbage_collection.trim_log(before=before))
+
+
+@background_task("replication.tasks.rejoin", Every(TRIM_SECONDS, "rejoin"))
+def rejoin(**_: object) -> None:
+    """Join the region again if this node was evicted."""
     eviction.rejoin()
-    garbage_collection.enforce_limits()
-    retention = timedelta(seconds=settings.RS3GW_EVENT_RETENTION_SECONDS)
-    garbage_collection.trim_log(before=clock.utcnow() - retention)
-    multipart_uploads.settle()
-    multipart_uploads.drop_stale()
 
 
-@shared_task(time_limit=600)
+@background_task("replication.tasks.finish_uploads", Every(TRIM_SECONDS, "finish-uploads"))
+def finish_uploads(**_: object) -> None:
+    """Replicate completed multipart uploads, and delete those that ended on another node."""
+    run_steps(multipart_uploads.settle, multipart_uploads.drop_stale)
+
+
+@background_task(
+    "replication.tasks.close_gaps", Every(settings.RS3GW_GAP_CHECK_SECONDS, "close-gaps")
+)
 def close_gaps(**_: object) -> None:
-    """Get changes from other members whose writer is gone and did not reach this node."""
-    _unless_running(gaps.close_gaps)
+    """Fetch changes that a failed node sent to other nodes but not to this one."""
+    gaps.close_gaps()
 
 
-@shared_task(time_limit=6 * 3600)
+@background_task(
+    "replication.tasks.compare",
+    Every(5.0, "carry-out-comparisons"),
+    Every(settings.RS3GW_COMPARE_INTERVAL_SECONDS, "compare", {"by_schedule": True}),
+    hangs_after_seconds=6 * 3600,
+)
 def compare(*, by_schedule: bool = False, **_: object) -> bool:
-    """Run the waiting comparisons; by schedule, ask for one first.
+    """Compare this node's index with those of other nodes, and repair differences.
 
-    Returns:
-        Whether none is left, so that only a change can bring one; see `rs3gw.server.beat`.
+    Args:
+        by_schedule: Only request the regular comparison; the next run without it does the work.
     """
     if by_schedule:
         comparisons.start_by_schedule(random.Random())
-    _unless_running(comparisons.work)
-    return not by_schedule and not comparisons.open_comparisons().exists()
+        return False
+    comparisons.work()
+    return not comparisons.open_comparisons().exists()
 
 
-@shared_task(time_limit=600)
+@background_task("replication.tasks.sum_index", Every(10.0, "sum-index"), runs_unconfirmed=True)
 def sum_index(**_: object) -> bool:
-    """Add recent changes to the sums of the index; return whether nothing is left to do."""
+    """Update the checksums of the index that comparisons use."""
     return index_sums.update()
 
 
-@shared_task(time_limit=600)
-def send_canaries(**_: object) -> None:
-    _unless_running(canaries.send_canaries)
+@background_task("replication.tasks.forget", Every(TRIM_SECONDS, "forget"))
+def delete_old_tombstones(**_: object) -> None:
+    """Give hidden buckets their names back, and remove old records of deletes."""
+    run_steps(bucket_state.restore_displaced_buckets, garbage_collection.forget_tombstones)
 
 
-@shared_task(time_limit=600)
-def forget(**_: object) -> None:
-    """Remove tombstones that are no longer needed, and give hidden buckets their names back."""
-    bucket_state.restore_displaced_buckets()
-    garbage_collection.forget_tombstones()
-
-
-@shared_task(time_limit=600)
-def tidy(**_: object) -> None:
-    """Remove rows and files that nobody needs any more."""
+@background_task("replication.tasks.tidy", Every(10 * TRIM_SECONDS, "tidy"))
+def delete_obsolete_rows(**_: object) -> None:
+    """Remove obsolete rows of deleted buckets, former nodes and old deliveries."""
     garbage_collection.tidy()
 
 
-@shared_task(time_limit=600)
+@background_task(
+    TASK_HEAL, Every(settings.RS3GW_HEAL_INTERVAL_SECONDS, "heal"), hangs_after_seconds=3600
+)
 def heal(**_: object) -> None:
-    """Fetch missing bodies, and move misplaced ones."""
-    if _unless_running(heal_round):
+    """Fetch missing copies of objects, and move misplaced ones."""
+    if heal_round():
         heal.apply_async(
             countdown=HEAL_PAUSE_SECONDS, expires=settings.RS3GW_HEAL_INTERVAL_SECONDS + 30
         )
 
 
-@shared_task(time_limit=600)
+@background_task(
+    "replication.tasks.scrub",
+    Every(settings.RS3GW_HEAL_INTERVAL_SECONDS, "scrub"),
+    hangs_after_seconds=3600,
+)
 def scrub(**_: object) -> None:
-    """Continue to read all bodies and check them."""
-    _unless_running(scrub_round)
-
-
-@shared_task(time_limit=600)
-def work_on_jobs(**_: object) -> bool:
-    """Continue jobs between regions, watch refused buckets, and settle held deletes.
-
-    Returns:
-        Whether there are none, so that only a change can bring one; see `rs3gw.server.beat`.
-    """
-    is_refused = _unless_running(resending.watch) is not False
-    if not worker.has_work():
-        return not is_refused
-    if _unless_running(worker.work):
-        work_on_jobs.apply_async(expires=JOB_EXPIRES_SECONDS)
-    return False
-
-
-@shared_task(time_limit=600)
-def take_history(**_: object) -> None:
-    """Sample the links once a minute, and ask other regions for their reports."""
-
-    def work() -> None:
-        if link_history.write_samples():
-            topology.ask_links()
-
-    _unless_running(work)
-
-
-@shared_task(time_limit=600)
-def look_again(**_: object) -> None:
-    """Update keys at S3 regions that were sent while too few members answered."""
-    if UnconfirmedKey.objects.exists():
-        # Imported here because the S3 client library is large.
-        from replication.regions.s3_endpoints import unconfirmed
-
-        _unless_running(unconfirmed.recheck_due)
+    """Check stored data for damage, and continue to move objects between storage classes."""
+    scrub_round()

@@ -41,6 +41,23 @@ INSTALLED_APPS = [
     "rs3gw.server",
 ]
 
+# The modules that declare background tasks; see `rs3gw.common.background_tasks.declarations`.
+TASK_MODULES = [
+    "cluster.tasks",
+    "replication.regions.failover.tasks",
+    "replication.regions.tasks",
+    "replication.repair.catch_up",
+    "replication.tasks",
+    "rs3gw.alerts.tasks",
+    "rs3gw.audit.tasks",
+    "rs3gw.console.tasks",
+    "rs3gw.notifications.delivery",
+    "rs3gw.notifications.tasks",
+    "rs3gw.s3.tasks",
+    "rs3gw.storage.tasks",
+    "rs3gw.usage.tasks",
+]
+
 # The control plane's chain; S3 and peer requests run through handlers of their own without it.
 MIDDLEWARE = [
     "rs3gw.console.middleware.client_address",

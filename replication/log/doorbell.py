@@ -1,4 +1,4 @@
-"""Wakes the workers when the log grows, and names the queues of replication.
+"""Wakes the workers when the log grows.
 
 After a commit, the doorbell tells the worker which lanes have new events. It sends from a thread of
 its own, so a slow or dead broker never delays a write. Messages may be lost: the sweep finds every
@@ -22,11 +22,9 @@ from django.conf import settings
 
 from replication.log import lanes
 from rs3gw.common import clock
+from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.database import release_connections
 
-QUEUE_REPLICATE = "replicate"
-QUEUE_CARRY = "carry"
-QUEUE_MAINTAIN = "maintain"
 TASK_DRAIN_LANE = "replication.tasks.drain_lane"
 TASK_CARRY = "replication.tasks.carry"
 TASK_HEAL = "replication.tasks.heal"
@@ -81,7 +79,7 @@ class Doorbell:
                 current_app.send_task(
                     TASK_DRAIN_LANE,
                     kwargs={"lane_id": lane_id},
-                    queue=QUEUE_REPLICATE,
+                    queue=Queue.REPLICATE.value,
                     expires=EXPIRES_SECONDS,
                     ignore_result=True,
                     retry=False,

@@ -30,12 +30,13 @@ from replication.log.core import lanes as core
 from replication.log.core import traffic_classes
 from replication.log.core.circuit_breaker import BreakerState
 from replication.log.core.traffic_classes import Traffic
-from replication.log.doorbell import QUEUE_CARRY, TASK_CARRY
+from replication.log.doorbell import TASK_CARRY
 from replication.log.routes import route_of
 from replication.log.senders import Parcel, Retries, Route, Sender
 from replication.log.throttling import meter
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane, LaneState
 from rs3gw.common import clock, stopping
+from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.logs import request_ids
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.models import ObjectVersion
@@ -137,7 +138,7 @@ def wake_streams(waiting: Iterable[tuple[int, str]]) -> None:
             current_app.send_task(
                 TASK_CARRY,
                 kwargs={"lane_id": lane_id, "stream": stream},
-                queue=QUEUE_CARRY,
+                queue=Queue.CARRY.value,
                 expires=MESSAGE_SECONDS,
                 ignore_result=True,
                 retry=False,

@@ -25,6 +25,8 @@ from replication.log.errors import ReadRefused
 from replication.log.transport import FRONTIER_PATH
 from replication.repair.core.catch_up import Applied, CatchUp, count, lack_of, still_lacking
 from rs3gw.common import clock, identity, shared_state
+from rs3gw.common.background_tasks import run_records
+from rs3gw.common.background_tasks.declarations import background_thread
 from rs3gw.common.database import release_connections
 from rs3gw.storage.models import Bucket
 
@@ -35,6 +37,12 @@ RECHECK_SECONDS = 0.05
 PAUSE_SECONDS = 2.0
 ASK_SECONDS = 1.0
 WAIT_SECONDS_MAX = 2.0
+CHECKS = background_thread(
+    "replication.threads.catch_up",
+    "Check in each web process whether this node has missed changes.",
+    hangs_after_seconds=60,
+    runs_unconfirmed=True,
+)
 NOT_CURRENT = (
     "This node was down and is still catching up with the other nodes. Retry in a moment, or ask "
     "another node."
@@ -90,7 +98,7 @@ class _Watch:
     def _run(self) -> None:
         while True:
             try:
-                self._check()
+                run_records.run(CHECKS, self._check)
             except Exception:
                 # If this thread ended, no request would be answered any more.
                 logger.exception("cannot determine which changes this node is missing")

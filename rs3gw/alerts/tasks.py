@@ -1,26 +1,30 @@
 """Scheduled tasks of alerts."""
 
 import logging
-import threading
 from collections.abc import Mapping
-
-from celery import shared_task
 
 from cluster import selectors as cluster
 from rs3gw.alerts import alert_registers, mail, measuring, selectors, sending
 from rs3gw.alerts.core.decisions import Facts, Key, decide
 from rs3gw.alerts.core.episodes import CALM_SECONDS, GAP_SECONDS
 from rs3gw.common import clock, identity
+from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
-_sending = threading.Lock()
 
 
-@shared_task(time_limit=60)
+@background_task(
+    "rs3gw.alerts.tasks.watch", Every(15.0, "watch-for-alerts"), hangs_after_seconds=60
+)
 def watch(**_: object) -> None:
-    """Measure, decide which alerts begin and end, and queue their messages."""
-    values, now = measuring.take(), clock.now()
+    """Evaluate the alert rules, and share this node's mail server with the other nodes."""
+    run_steps(lambda: _evaluate(measuring.take()), mail.offer_own_server)
+
+
+def _evaluate(values: Mapping[Key, float]) -> None:
+    now = clock.now()
     measuring.store(values, now)
     facts = _facts(values, now)
     rules = {rule.name: rule for rule in facts.rules}
@@ -33,17 +37,12 @@ def watch(**_: object) -> None:
         except Rs3gwError as error:
             # The next round decides the same again, and its message has the same id.
             logger.warning("an alert cannot be replicated now: %s", error.message)
-    mail.offer_own_server()
 
 
-@shared_task(time_limit=600)
+@background_task("rs3gw.alerts.tasks.send", Every(15.0, "send-alerts"))
 def send(**_: object) -> None:
-    """Send waiting messages, unless the previous run is still sending."""
-    if _sending.acquire(blocking=False):
-        try:
-            sending.send_waiting(clock.now())
-        finally:
-            _sending.release()
+    """Send waiting alerts to their channels."""
+    sending.send_waiting(clock.now())
 
 
 def _facts(values: Mapping[Key, float], now: float) -> Facts:

@@ -2,7 +2,6 @@
 
 from datetime import timedelta
 
-from celery import shared_task
 from django.conf import settings
 from django.db import transaction
 from django.db.models import F
@@ -10,11 +9,16 @@ from django.db.models import F
 from rs3gw.audit.models import AuditChain, AuditEntry
 from rs3gw.audit.services import ends_are_intact, ends_code, key_of
 from rs3gw.common import clock
+from rs3gw.common.background_tasks.declarations import Every, background_task
 
 
-@shared_task(time_limit=600)
+@background_task("rs3gw.audit.tasks.trim", Every(3600.0, "trim-audit-log"))
 def trim() -> int:
-    """Remove entries older than RS3GW_AUDIT_RETENTION, and return how many."""
+    """Delete entries of the audit log that are older than RS3GW_AUDIT_RETENTION.
+
+    Returns:
+        The number of deleted entries.
+    """
     if not settings.RS3GW_AUDIT_RETENTION_SECONDS:
         return 0
     before = clock.utcnow() - timedelta(seconds=settings.RS3GW_AUDIT_RETENTION_SECONDS)

@@ -14,6 +14,8 @@ from django.conf import settings
 from cluster import conf
 from cluster import selectors as cluster
 from rs3gw.common import clock, database, identity, stopping
+from rs3gw.common.background_tasks import run_records
+from rs3gw.common.background_tasks.declarations import background_thread
 from rs3gw.notifications import clients, peers, queue
 from rs3gw.notifications.core.messages import Facts, Message, event_message
 from rs3gw.notifications.core.minio_messages import minio_message
@@ -31,6 +33,9 @@ RETRY_SECONDS_MAX = 30
 _WAITING = (
     "SELECT name, next_attempt_at FROM notifications_notificationtarget t "
     "WHERE EXISTS (SELECT 1 FROM notifications_notification n WHERE n.target = t.name)"
+)
+TURNS = background_thread(
+    "rs3gw.notifications.threads.deliver", "Send waiting notifications to their targets."
 )
 # A thread for each target, so that a slow one delays neither another nor replication.
 _threads = ThreadPoolExecutor(TARGETS_MAX, thread_name_prefix="notify")
@@ -50,7 +55,7 @@ def wake() -> bool:
 
 def _run(name: str) -> None:
     try:
-        take_turn(name)
+        run_records.run(TURNS, lambda: take_turn(name), name)
     except Exception:
         logger.exception("sending notifications to %s failed", name)
     finally:

@@ -7,6 +7,7 @@ from celery.signals import worker_init, worker_shutting_down
 from django.conf import settings
 
 from rs3gw.common import identity, shared_state, stopping
+from rs3gw.common.background_tasks import status_socket
 from rs3gw.common.environment.broker_url import redis_program
 from rs3gw.server import migrating, token_startup, unconfirmed_start
 from rs3gw.server.broker import EmbeddedBroker
@@ -43,6 +44,7 @@ def connect_celery_signals() -> None:
 
 def _prepare_worker(**_: Any) -> None:
     prepare()
+    status_socket.serve(status_socket.Role.CONSUMER)
 
 
 def _stop(**_: Any) -> None:

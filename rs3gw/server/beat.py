@@ -10,9 +10,10 @@ commit, for at most `IDLE_SECONDS_MAX`.
 
 import logging
 import threading
-from collections import Counter
-from collections.abc import Mapping
+from collections import defaultdict, deque
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any
 
 from celery import Celery
@@ -20,81 +21,126 @@ from celery.beat import Scheduler
 from django.conf import settings
 
 from rs3gw.common import clock, database, stopping
+from rs3gw.common.background_tasks import status_socket
+from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.logs import request_ids
 from rs3gw.server import background
 
 logger = logging.getLogger(__name__)
-PULSE = "pulse"
 IDLE_SECONDS_MAX = 30.0
+# A longer run no longer counts towards the limit of its queue.
+SLOW_SECONDS = 2.0
 
 
 class _ScheduledTask:
     """An entry of the schedule: its task, and when it is due."""
 
     def __init__(self, application: Celery, entry: Mapping[str, Any]) -> None:
-        self.queue: str = entry["options"]["queue"]
         self._task = application.tasks[entry["task"]]
         self._arguments: Mapping[str, Any] = entry.get("kwargs", {})
         self._interval_seconds: float = entry["schedule"]
-        self._expires_seconds: float = entry["options"]["expires"]
-        self._running = threading.Lock()
         self._idle_mark: object | None = None
         self._idle_since = 0.0
         self.due_at: float = clock.monotonic() + self._interval_seconds
 
-    def begin(self, threads: ThreadPoolExecutor, now: float) -> None:
-        """Submit the task to a thread, unless its last run has not ended."""
+    def reschedule(self, now: float) -> None:
         self.due_at += self._interval_seconds
         if self.due_at <= now:
             # The process was suspended; skip the missed runs.
             self.due_at = now + self._interval_seconds
-        if not self._running.acquire(blocking=False):
-            return
-        try:
-            threads.submit(self._run, now)
-        except RuntimeError:
-            logger.exception("cannot start a thread for %s; retrying later", self._task.name)
-            self._running.release()
 
-    def _run(self, submitted_at: float) -> None:
+    def run(self) -> None:
         try:
-            if clock.monotonic() - submitted_at < self._expires_seconds:
-                request_ids.begin(task=self._task.name)
-                self._work(submitted_at)
-        except Exception:
+            request_ids.begin(task=self._task.name)
+            try:
+                self._run_unless_idle(clock.monotonic())
+            finally:
+                database.release_connections()
+        except BaseException:
             logger.exception("%s failed", self._task.name)
         finally:
             request_ids.end()
-            database.release_connections()
-            self._running.release()
 
-    def _work(self, now: float) -> None:
+    def _run_unless_idle(self, now: float) -> None:
         mark = None
-        if self._idle_mark is not None and now - self._idle_since < IDLE_SECONDS_MAX:
+        # If the database is down, the task runs and records that error itself.
+        with suppress(Exception):
             mark = database.mark()
-            if mark == self._idle_mark:
-                return
-        mark = mark or database.mark()
-        is_idle = self._task(**self._arguments) is True
-        self._idle_mark, self._idle_since = (mark if is_idle else None), now
+        is_unchanged = mark is not None and mark == self._idle_mark
+        if is_unchanged and now - self._idle_since < IDLE_SECONDS_MAX:
+            return
+        self._idle_mark = None
+        if self._task(**self._arguments) is True:
+            self._idle_mark, self._idle_since = mark, now
+
+
+class _TaskPool:
+    """Runs the tasks of one queue in order, each at most once at a time.
+
+    Up to `threads_max` tasks run at once, not counting slow ones. So slow or hanging tasks cannot
+    starve the others, and there is at most about one thread for each task.
+    """
+
+    def __init__(self, name: str, tasks: Sequence[_ScheduledTask], threads_max: int) -> None:
+        self._tasks = tasks
+        self._threads_max = threads_max
+        self._executor = ThreadPoolExecutor(len(tasks), thread_name_prefix=name)
+        self._lock = threading.Lock()
+        self._waiting: deque[_ScheduledTask] = deque()
+        self._started_at: dict[_ScheduledTask, float] = {}
+
+    def start_due(self, now: float) -> float:
+        """Start the due tasks; return when to call again."""
+        with self._lock:
+            for task in (one for one in self._tasks if one.due_at <= now):
+                task.reschedule(now)
+                if task not in self._started_at and task not in self._waiting:
+                    self._waiting.append(task)
+        while (next_task := self._take_next()) is not None:
+            try:
+                self._executor.submit(self._work, next_task)
+            except RuntimeError:
+                # The executor has queued the task, and the next free thread takes it.
+                logger.exception("cannot start a thread for a background task")
+        due_at = min(task.due_at for task in self._tasks)
+        return min(due_at, now + SLOW_SECONDS) if self._waiting else due_at
+
+    def cancel(self) -> None:
+        """Start no further task."""
+        self._threads_max = 0
+
+    def wait(self) -> None:
+        self._executor.shutdown(cancel_futures=True)
+
+    def _take_next(self, ended: _ScheduledTask | None = None) -> _ScheduledTask | None:
+        with self._lock:
+            if ended is not None:
+                del self._started_at[ended]
+            now = clock.monotonic()
+            counted = sum(now - at < SLOW_SECONDS for at in self._started_at.values())
+            if not self._waiting or counted >= self._threads_max:
+                return None
+            task = self._waiting.popleft()
+            self._started_at[task] = now
+            return task
+
+    def _work(self, task: _ScheduledTask | None) -> None:
+        while task is not None:
+            task.run()
+            task = self._take_next(ended=task)
 
 
 class Beat:
-    """Starts scheduled tasks when they are due.
-
-    Each queue has up to `threads_max` threads. Tasks of `pulse` must never wait, so each has its
-    own.
-    """
+    """Starts scheduled tasks when they are due. Those of `Queue.PULSE` never wait for a thread."""
 
     def __init__(self, application: Celery, threads_max: int) -> None:
-        schedule: Mapping[str, Mapping[str, Any]] = application.conf.beat_schedule
-        self._tasks = [_ScheduledTask(application, entry) for entry in schedule.values()]
-        self._threads = {
-            queue: ThreadPoolExecutor(
-                count if queue == PULSE else min(count, threads_max), thread_name_prefix=queue
-            )
-            for queue, count in Counter(task.queue for task in self._tasks).items()
-        }
+        queues = defaultdict[str, list[_ScheduledTask]](list)
+        for entry in application.conf.beat_schedule.values():
+            queues[entry["options"]["queue"]].append(_ScheduledTask(application, entry))
+        self._pools = [
+            _TaskPool(name, tasks, len(tasks) if name == Queue.PULSE else threads_max)
+            for name, tasks in queues.items()
+        ]
         self._stopping = threading.Event()
 
     def start(self) -> None:
@@ -103,16 +149,15 @@ class Beat:
     def stop(self) -> None:
         """Stop scheduling, and wait for the running tasks."""
         self._stopping.set()
-        for threads in self._threads.values():
-            threads.shutdown(cancel_futures=True)
+        for pool in self._pools:
+            pool.cancel()
+        for pool in self._pools:
+            pool.wait()
 
     def turn(self) -> float:
-        """Start the due tasks; return the seconds until the next one is due."""
+        """Start the due tasks; return the seconds until the next turn."""
         now = clock.monotonic()
-        for task in self._tasks:
-            if task.due_at <= now:
-                task.begin(self._threads[task.queue], now)
-        return max(0.0, min(task.due_at for task in self._tasks) - clock.monotonic())
+        return max(0.0, min(pool.start_due(now) for pool in self._pools) - clock.monotonic())
 
     def _run(self) -> None:
         while not self._stopping.wait(self.turn()):
@@ -126,6 +171,7 @@ class NodeScheduler(Scheduler):
         """Wait until the node has its tables."""
         background.prepare()
         self._beat = Beat(self.app, settings.RS3GW_WORKER_THREADS)
+        status_socket.serve(status_socket.Role.SCHEDULER)
 
     def tick(self, *_: Any, **__: Any) -> float:
         return self._beat.turn()

@@ -15,6 +15,7 @@ from cluster.certificates import TlsMode
 from cluster.services import joining
 from replication.repair import catch_up
 from rs3gw.common import clock, stopping
+from rs3gw.common.background_tasks import declarations, status_socket
 from rs3gw.common.environment.cpu_cores import Affinity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
@@ -51,6 +52,7 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
     """Load the code and open the ports, once for all web processes."""
     for urls in (settings.ROOT_URLCONF, "rs3gw.peer_urls"):
         get_resolver(urls).check()
+    declarations.load_all()
     process_metrics.prepare(settings.RS3GW_WEB_PROCESSES)
     # Two ports, and the files and outgoing connections of their requests.
     _allow_open_files(2 * settings.RS3GW_CONNECTIONS_MAX + 4096)
@@ -115,6 +117,7 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     signal.signal(supervisor.FORCE_STOP, lambda *_: signals.forced.set())
     signal.signal(signal.SIGHUP, lambda *_: reload_certificates(certificate))
     catch_up.start()
+    status_socket.serve()
     process_metrics.start_reporting(number)
     if number == 0:
         first_buckets.make_in_region()

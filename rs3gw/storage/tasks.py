@@ -1,36 +1,51 @@
-"""Background work of the object store."""
+"""Background tasks of the object store."""
 
-from celery import shared_task
 from django.conf import settings
 
 from rs3gw.common import clock
+from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.storage import commit, conflicts, garbage_collector, move_bodies, usage, versions
 
 MOVE_SECONDS = 60.0
 
 
-@shared_task(time_limit=3600)
+@background_task(
+    "rs3gw.storage.tasks.collect_unused_blobs",
+    Every(300.0, "collect-bodies"),
+    hangs_after_seconds=3600,
+)
 def collect_unused_blobs(**_: object) -> None:
-    """Delete unused bodies, and move some that are in the wrong store."""
-    garbage_collector.collect(now=clock.now(), grace_seconds=settings.RS3GW_BLOB_GRACE_SECONDS)
-    move_bodies.move_some(MOVE_SECONDS)
+    """Delete data that no object uses, then move data that is in the wrong store."""
+    grace_seconds = settings.RS3GW_BLOB_GRACE_SECONDS
+    run_steps(
+        lambda: garbage_collector.collect(now=clock.now(), grace_seconds=grace_seconds),
+        lambda: move_bodies.move_some(MOVE_SECONDS),
+    )
 
 
-@shared_task(time_limit=600)
-def tend_conflicts(**_: object) -> None:
-    """Apply changed strategies to standing conflicts, and delete old settled ones."""
-    versions.apply_strategies()
+@background_task("rs3gw.storage.tasks.tend_conflicts", Every(10.0, "tend-conflicts"))
+def update_conflicts(**_: object) -> None:
+    """Apply changed strategies to open conflicts, and delete old resolved ones."""
+    run_steps(versions.apply_strategies, _delete_old_conflicts)
+
+
+def _delete_old_conflicts() -> None:
     while commit.run(conflicts.expire) == conflicts.BATCH_ROWS:
         pass
 
 
-@shared_task(time_limit=600)
+@background_task(
+    "rs3gw.storage.tasks.measure_buckets", Every(30.0, "measure-buckets"), runs_unconfirmed=True
+)
 def measure_buckets(**_: object) -> None:
-    """Continue counting the objects and bytes of buckets."""
+    """Count the objects and bytes of buckets."""
     usage.measure()
 
 
-@shared_task(time_limit=3600)
-def make_room(**_: object) -> None:
+@background_task(
+    "rs3gw.storage.tasks.make_room", Every(15.0, "make-room"), hangs_after_seconds=3600
+)
+def free_disk_space(**_: object) -> None:
     """Free the space of deleted objects early if the disk is nearly full."""
     garbage_collector.make_room(now=clock.now())

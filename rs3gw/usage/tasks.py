@@ -1,10 +1,10 @@
-"""Background work of the usage history."""
+"""Background tasks of the usage history."""
 
-from celery import shared_task
-
+from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.usage import history
 
 
-@shared_task(time_limit=600)
+@background_task("rs3gw.usage.tasks.update_history", Every(30.0, "update-usage"))
 def update_history(**_: object) -> None:
+    """Record the size and traffic of each bucket for usage reports."""
     history.update()

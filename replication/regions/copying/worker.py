@@ -30,6 +30,7 @@ from replication.models import (
 from replication.regions import held_deletes, routing
 from replication.regions.copying import removal
 from rs3gw.common import clock, identity
+from rs3gw.common.background_tasks.steps import run_steps
 
 logger = logging.getLogger(__name__)
 ASK_AGAIN_SECONDS = 30.0
@@ -40,10 +41,13 @@ def work() -> bool:
     """Start due jobs and run this node's; return whether the next round should follow at once."""
     if not progress.is_active_member():
         return False
-    held_deletes.settle()
-    begin_resyncs()
-    begin_shared_rules()
-    begin_comparisons()
+    *_, should_repeat = run_steps(
+        held_deletes.settle, begin_resyncs, begin_shared_rules, begin_comparisons, _run_own_jobs
+    )
+    return bool(should_repeat)
+
+
+def _run_own_jobs() -> bool:
     running = CopyJob.objects.filter(state=JobState.RUNNING)
     waiting_longest = running.order_by(F("worked_at").asc(nulls_first=True), "name")
     return work_on_all(job for job in waiting_longest if is_ours(job.name, job.node))

@@ -22,6 +22,9 @@ from replication.regions.core.failover import DRILL_OWNER, DRILL_PREFIX, Decisio
 from replication.regions.failover import decisions, drill_buckets, drills, exchange, reports
 from replication.regions.failover.drill_run import INTERRUPTED, DrillRun
 from rs3gw.common import clock, identity, stopping
+from rs3gw.common.background_tasks import run_records
+from rs3gw.common.background_tasks.declarations import background_thread
+from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.database import release_connections
 from rs3gw.storage import selectors
 
@@ -31,15 +34,29 @@ STEP_SECONDS = 0.5
 COMPARE_AGAIN_MS = 3_600_000
 # By then a drill has ended, even if its node never saved a result.
 ABANDONED_SECONDS = drills.SECONDS_MAX + 120
+ROUNDS = background_thread(
+    "replication.threads.failover",
+    "Exchange reports with partner regions, and take the next steps of fail-overs.",
+    hangs_after_seconds=120,
+)
+DRILLS = background_thread(
+    "replication.threads.drill", "Run a fail-over drill.", hangs_after_seconds=ABANDONED_SECONDS
+)
 _threads: dict[str, threading.Thread] = {}
 
 
 def supervise() -> None:
     """Start missing threads, and clean up after ended agreements and drills."""
-    partners = exchange.partners()
-    for region in partners:
+    run_steps(_start_region_threads, _remove_drill_buckets, _delete_obsolete_decisions)
+
+
+def _start_region_threads() -> None:
+    for region in exchange.partners():
         _start_thread(f"failover {region}", partial(_watch_region, region))
-    _remove_drill_buckets()
+
+
+def _delete_obsolete_decisions() -> None:
+    partners = exchange.partners()
     for region, known in decisions.by_region().items():
         for bucket in known:
             is_stray = bucket.startswith(DRILL_PREFIX) and not selectors.find_bucket(bucket)
@@ -47,7 +64,7 @@ def supervise() -> None:
                 decisions.forget(region, bucket)
 
 
-def _start_thread(name: str, work: Callable[[], None]) -> None:
+def _start_thread(name: str, work: Callable[[], object]) -> None:
     def run() -> None:
         try:
             work()
@@ -78,13 +95,17 @@ def _watch_region(region: str) -> None:
         if clock.monotonic() >= due_at or ((is_urgent or known != seen) and _is_coordinator()):
             if region not in exchange.partners():
                 return
-            exchange.sync(region)
-            if _is_coordinator():
-                take_steps(region)
-            run_drills(region)
+            run_records.run(ROUNDS, partial(_run_round, region), region)
             seen, due_at = known, clock.monotonic() + REPORT_SECONDS
         release_connections()
         clock.sleep(STEP_SECONDS)
+
+
+def _run_round(region: str) -> None:
+    exchange.sync(region)
+    if _is_coordinator():
+        take_steps(region)
+    run_drills(region)
 
 
 def take_steps(region: str) -> None:
@@ -124,7 +145,9 @@ def run_drills(region: str) -> None:
     for drill in (one for one in running if one.name not in alive):
         is_here = drill.node == identity.load().node_id
         if is_here and not drill.steps:
-            _start_thread(drill.name, DrillRun(drill).run)
+            _start_thread(
+                drill.name, partial(run_records.run, DRILLS, DrillRun(drill).run, drill.name)
+            )
         elif is_here or (drill.age_seconds > ABANDONED_SECONDS and _is_coordinator()):
             drills.save(replace(drill, state=drills.FAILED, problem=INTERRUPTED))
     interval = drills.schedules().get(region, drills.DrillSchedule()).interval_seconds

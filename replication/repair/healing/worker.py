@@ -11,12 +11,14 @@ from cluster.core.node import Lifecycle
 from replication.jobs.controls import start_local
 from replication.jobs.turns import work_on_all
 from replication.log.core.body_placement import Plan, WalkHistory, next_walk
-from replication.log.doorbell import QUEUE_MAINTAIN, TASK_HEAL
+from replication.log.doorbell import TASK_HEAL
 from replication.log.placement import current
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair import index_repair
 from replication.repair.healing import scrub, transfers, walk
 from rs3gw.common import clock
+from rs3gw.common.background_tasks.declarations import Queue
+from rs3gw.common.background_tasks.steps import run_steps
 
 CHECK_SECONDS_MAX = 10.0
 WALK_KINDS = (JobKind.AUDIT, JobKind.REBUILD)
@@ -44,7 +46,7 @@ def request_round() -> None:
     with contextlib.suppress(Exception):
         current_app.send_task(
             TASK_HEAL,
-            queue=QUEUE_MAINTAIN,
+            queue=Queue.MAINTAIN.value,
             expires=settings.RS3GW_HEAL_INTERVAL_SECONDS,
             ignore_result=True,
             retry=False,
@@ -56,8 +58,15 @@ def heal_round() -> bool:
     lifecycle = cluster_selectors.read().own.lifecycle
     if lifecycle not in {Lifecycle.ACTIVE, Lifecycle.LEAVING}:
         return False
-    scrub.check_suspects(clock.monotonic() + CHECK_SECONDS_MAX)
-    index_repair.repair_rows(*index_repair.waiting())
+    *_, should_repeat = run_steps(
+        lambda: scrub.check_suspects(clock.monotonic() + CHECK_SECONDS_MAX),
+        lambda: index_repair.repair_rows(*index_repair.waiting()),
+        lambda: _run_jobs(lifecycle),
+    )
+    return bool(should_repeat)
+
+
+def _run_jobs(lifecycle: Lifecycle) -> bool:
     plan = current()
     is_steady = _last_plan[0] == plan.key()
     _last_plan[0] = plan.key()

@@ -18,7 +18,7 @@ from replication.regions.s3_endpoints.endpoint import Access, open_client
 from rs3gw.alerts import webhook
 from rs3gw.alerts.errors import ChannelError
 from rs3gw.audit.models import AuditEntry
-from rs3gw.celery import HARMLESS_TASKS, app
+from rs3gw.celery import app
 from rs3gw.common import confirmation, identity
 from rs3gw.common.confirmation import Cause
 from rs3gw.notifications import clients
@@ -49,7 +49,7 @@ CLIENT_LIBRARY = re.compile(
 HARMLESS_CLIENTS = (
     *("cluster/connections.py", "rs3gw/people/login.py", "rs3gw/s3/sts/provider.py"),
     *("rs3gw/alerts/mail_backend.py", "rs3gw/common/connection_errors.py"),
-    "rs3gw/common/trusting_session.py",
+    *("rs3gw/common/trusting_session.py", "rs3gw/common/background_tasks/status_socket.py"),
     *("rs3gw/remote/", "rs3gw/server/devcluster/"),
 )
 
@@ -62,7 +62,11 @@ def test_only_tasks_that_are_declared_harmless_run(monkeypatch):
         monkeypatch.setattr(task, "run", lambda: "ran")
 
     confirmation.mark_unconfirmed()
-    assert {name for name, task in tasks.items() if task()} == HARMLESS_TASKS
+    assert {name for name, task in tasks.items() if task()} == {
+        "cluster.tasks.gossip",
+        "replication.tasks.sum_index",
+        "rs3gw.storage.tasks.measure_buckets",
+    }
     confirmation.confirm()
     assert all(task() for task in tasks.values())
 

@@ -119,17 +119,6 @@ def test_the_tasks_turn_the_ticks(seeded, network):
     assert tasks.heartbeat.expires <= 5
 
 
-def test_a_tick_is_left_out_while_the_previous_one_runs(seeded, network):
-    seeded("node-2")
-    before = network.requests
-
-    with tasks._gossip_running, tasks._heartbeat_running:
-        tasks.gossip()
-        tasks.heartbeat()
-
-    assert network.requests == before
-
-
 def test_the_metrics_count_every_state(seeded):
     seeded("node-2", "node-3")
     Node.objects.filter(node_id="node-2").update(liveness="failed")

@@ -6,9 +6,9 @@ from datetime import timedelta
 
 import pytest
 
-from replication import tasks
 from replication.jobs import turns
 from replication.models import CopyJob
+from replication.regions import tasks
 from rs3gw.common import clock
 from rs3gw.s3.objects import jobs
 from rs3gw.storage import listing

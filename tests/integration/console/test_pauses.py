@@ -8,10 +8,9 @@ from cluster import selectors as cluster
 from replication.core.filters import ReplicationFilter
 from replication.log import event_log, link_history, rule_backlog, selectors
 from replication.models import Lane, ReplicationEventRecord, ReplicationRegion
-from replication.regions import pauses, region_writes
+from replication.regions import pauses, region_writes, tasks
 from rs3gw.alerts import measuring
 from rs3gw.common import clock
-from rs3gw.console import tasks
 from rs3gw.people import services as people
 from rs3gw.storage import clock_shards
 

@@ -315,7 +315,7 @@ def test_a_bucket_that_an_earlier_release_hid_gets_its_name_back(regions, alices
         hidden = f"photos--conflict-{bobs.incarnation.hex[-6:]}"
         Bucket.objects.filter(owner="bob").update(name=hidden, state="renamed")
         Bucket.objects.filter(owner="alice").update(name="photos", state="live")
-        tasks.forget()
+        tasks.delete_old_tombstones()
         assert find_bucket("photos") == bobs
 
 

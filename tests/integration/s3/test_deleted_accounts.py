@@ -8,8 +8,8 @@ from replication.log import bucket_writes
 from replication.log.doorbell import Doorbell
 from replication.log.register_writes import delete_register
 from rs3gw.common import identity
-from rs3gw.console.tasks import share_people
 from rs3gw.notifications import targets
+from rs3gw.notifications.tasks import remove_deleted_accounts
 from rs3gw.s3.accounts import users
 from rs3gw.storage import clock_shards
 
@@ -52,9 +52,9 @@ def test_an_id_is_not_reused_while_a_bucket_allows_the_deleted_account(alice, se
 
 def test_an_account_that_a_paired_region_deletes_loses_its_notification_targets(alice):
     targets.save("hook", {"endpoint": "http://127.0.0.1:9/", "accounts": ["alice"]}, author="")
-    share_people()
+    remove_deleted_accounts()
     assert targets.of_account("alice")
     delete_register(scope=users.USER_SCOPE, name="alice")
-    share_people()
+    remove_deleted_accounts()
     users.create_user(user_id="alice")
     assert not targets.of_account("alice")

@@ -22,8 +22,8 @@ from replication.models import (
 from replication.regions import earlier_rules, grant_rows, region_writes
 from replication.regions.grants import services
 from replication.regions.s3_endpoints import endpoint
+from replication.regions.tasks import share_grants
 from rs3gw.common import clock, identity
-from rs3gw.console.tasks import share_people
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.tiers import classes
 from rs3gw.server import upgrade_rules
@@ -201,7 +201,7 @@ def test_a_bucket_that_two_nodes_gave_away_stays_with_the_first_account(alice):
     # What another node has accepted meanwhile.
     put_register(scope=grant_rows.CLAIM_SCOPE, name="cloud/alice/fresh", value={})
     admins_rule("cloud", name="app:copy", destination_bucket="fresh")
-    share_people()
+    share_grants()
     assert {name: state[2] for name, state in stored_rules().items()} == {
         "files:copy": True,
         "app:copy": False,

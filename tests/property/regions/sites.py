@@ -28,6 +28,7 @@ from replication import tasks
 from replication.log import lanes, operator_actions
 from replication.models import CopyJob, Delivery, Lane, PeerLink
 from replication.regions import region_writes
+from replication.regions import tasks as region_tasks
 from replication.regions.importing.source import Source
 from rs3gw.backup import services as backups
 from rs3gw.backup.keys import BackupKey
@@ -180,7 +181,8 @@ class Site:
     def work(self):
         """Let the worker send changes and continue jobs, once."""
         with self.entered():
-            tasks.work_on_jobs()
+            region_tasks.retry_refused_buckets()
+            region_tasks.work_on_jobs()
             tasks.sweep()
 
     def has_work(self):

@@ -8,6 +8,7 @@ from celery import Celery, current_app
 from rs3gw.common import clock, database
 from rs3gw.server import beat as beat_module
 from rs3gw.server.beat import Beat
+from tests.probe.cluster import wait_until
 
 INTERVAL_SECONDS = 5.0
 
@@ -20,21 +21,13 @@ class Clocks:
 
 
 class AtOnce:
-    """Runs in the calling thread what is submitted, or keeps it for later."""
+    """An executor that runs everything in the calling thread."""
 
     def __init__(self, *_, **__):
-        self.waiting = []
-        self.is_busy = False
+        pass
 
     def submit(self, work, *arguments):
-        self.waiting.append((work, arguments))
-        if not self.is_busy:
-            self.work_off()
-
-    def work_off(self):
-        while self.waiting:
-            work, arguments = self.waiting.pop(0)
-            work(*arguments)
+        work(*arguments)
 
 
 @pytest.fixture
@@ -110,16 +103,33 @@ def test_ticks_that_were_missed_are_not_made_up_for(beat, clocks, runs):
     assert len(runs) == 1
 
 
-def test_a_tick_that_waits_for_a_thread_is_not_joined_by_others_and_expires(beat, clocks, runs):
-    [threads] = beat._threads.values()
-    threads.is_busy = True
-    pass_time(beat, clocks, 50)
-    assert len(threads.waiting) == 1
-    threads.is_busy = False
-    threads.work_off()
-    assert runs == []
-    pass_time(beat, clocks, 5)
-    assert len(runs) == 1
+def test_hanging_tasks_run_once_and_do_not_starve_the_others(application, clocks, committed, runs):
+    release, started = threading.Event(), []
+
+    @application.task(name="hang", shared=False)
+    def hang(number):
+        started.append(number)
+        release.wait(60)
+
+    look = application.conf.beat_schedule["look"]
+    hanging = {f"hang-{n}": {**look, "task": "hang", "kwargs": {"number": n}} for n in range(6)}
+    application.conf.beat_schedule = {**hanging, "look": look}
+    beat = Beat(application, 2)
+    try:
+        pass_time(beat, clocks, 5)
+        wait_until(lambda: len(started) == 2, 30, "two tasks start")
+        assert runs == []
+        wait_until(lambda: pass_time(beat, clocks, 5) or len(runs) >= 3, 30, "the last task runs")
+        wait_until(lambda: sorted(started) == list(range(6)), 30, "each task starts once")
+    finally:
+        release.set()
+        beat.stop()
+
+
+def test_task_runs_when_the_database_is_down(beat, clocks, runs, monkeypatch):
+    monkeypatch.setattr(database, "mark", lambda: 1 / 0)
+    pass_time(beat, clocks, 10)
+    assert len(runs) == 2
 
 
 def test_a_tick_with_nothing_to_do_rests_until_something_is_committed(

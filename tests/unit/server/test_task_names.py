@@ -1,7 +1,14 @@
-"""A task is named after its module and function; messages and operators rely on these names."""
+"""The declared tasks. Messages and operators rely on their names."""
+
+import re
+from pathlib import Path
+
+import pytest
 
 from rs3gw.celery import app
+from rs3gw.common.background_tasks import declarations
 
+ROOT = Path(__file__).parents[3]
 RELEASED = {
     "cluster": "gossip heartbeat",
     "replication": "carry close_gaps compare drain_lane forget heal look_again scrub send_canaries "
@@ -13,6 +20,12 @@ RELEASED = {
     "rs3gw.storage": "collect_unused_blobs make_room measure_buckets tend_conflicts",
     "rs3gw.usage": "update_history",
 }
+RELEASED_ENTRIES = (
+    "heartbeat gossip sweep close-gaps carry-out-comparisons sum-index work-on-jobs canaries "
+    "compare take-history watch-for-alerts send-alerts share-people end-pauses look-again trim-log "
+    "forget tidy heal scrub trim-audit-log collect-bodies make-room tend-conflicts measure-buckets "
+    "update-usage deliver-access-logs expire-objects"
+)
 
 
 def test_released_tasks_keep_their_names_and_store_no_results():
@@ -22,3 +35,33 @@ def test_released_tasks_keep_their_names_and_store_no_results():
         for function in functions.split():
             task = app.tasks[f"{package}.tasks.{function}"]
             assert (task.ignore_result, task.acks_late) == (True, True)
+
+
+def test_schedule_keeps_released_entries_and_has_each_declared_one():
+    declared = [entry.entry_name for task in declarations.load_all() for entry in task.schedule]
+
+    assert sorted(app.conf.beat_schedule) == sorted(declared)
+    assert {*RELEASED_ENTRIES.split(), "supervise-failover"} <= set(declared)
+    assert app.conf.beat_schedule["compare"]["kwargs"] == {"by_schedule": True}
+
+
+def test_every_task_is_declared_with_a_description_and_loaded():
+    files = [p for name in ("rs3gw", "cluster", "replication") for p in (ROOT / name).rglob("*.py")]
+    declaration = re.compile(r"^(?:@background_task|\w+ = background_thread)\(", re.MULTILINE)
+    described = {task.name: task for task in declarations.load_all() if task.description}
+
+    assert len(described) == sum(len(declaration.findall(path.read_text())) for path in files)
+    assert {name for name in app.tasks if not name.startswith("celery.")} <= described.keys()
+
+
+@pytest.mark.parametrize(
+    ("name", "queue"),
+    [
+        ("replication.tasks.drain_lane", "replicate"),
+        ("replication.tasks.carry", "carry"),
+        ("replication.tasks.heal", "maintain"),
+        ("cluster.tasks.heartbeat", "maintain"),
+    ],
+)
+def test_message_goes_to_a_queue_that_workers_consume(name, queue):
+    assert app.amqp.router.route({}, name)["queue"].name == queue

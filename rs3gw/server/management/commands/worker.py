@@ -14,6 +14,8 @@ from kombu.asynchronous import set_event_loop
 
 from rs3gw.celery import app, make_app
 from rs3gw.common import clock, stopping
+from rs3gw.common.background_tasks import status_socket
+from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
 from rs3gw.server import background
@@ -25,7 +27,7 @@ FINISH_SECONDS_MAX = 30.0
 POLL_SECONDS = 0.05
 _starting = threading.Lock()
 
-TRANSFER_QUEUES = ("replicate", "maintain")
+TRANSFER_QUEUES = (Queue.REPLICATE.value, Queue.MAINTAIN.value)
 
 
 class Command(BaseCommand):
@@ -40,7 +42,9 @@ class Command(BaseCommand):
             raise CommandError(error.message) from None
         workers = [
             SupervisedWorker(app, list(TRANSFER_QUEUES), settings.RS3GW_WORKER_THREADS),
-            SupervisedWorker(make_app("rs3gw-carry"), ["carry"], settings.RS3GW_CARRY_THREADS),
+            SupervisedWorker(
+                make_app("rs3gw-carry"), [Queue.CARRY.value], settings.RS3GW_CARRY_THREADS
+            ),
         ]
         signals = StopSignals()
         signals.install()
@@ -48,6 +52,7 @@ class Command(BaseCommand):
             worker.start()
         beat = Beat(app, settings.RS3GW_WORKER_THREADS)
         beat.start()
+        status_socket.serve(status_socket.Role.SCHEDULER)
         self.stdout.write("working")
         self.stdout.flush()
         signals.wait()

@@ -1,0 +1,14 @@
+"""Background tasks of fail-over."""
+
+from replication.regions.failover import worker
+from rs3gw.common.background_tasks.declarations import Every, background_task
+
+
+@background_task(
+    "replication.tasks.supervise_failover",
+    Every(10.0, "supervise-failover"),
+    hangs_after_seconds=120,
+)
+def supervise_failover(**_: object) -> None:
+    """Start the fail-over thread of each partner region, and clean up after drills."""
+    worker.supervise()

@@ -1,0 +1,74 @@
+"""Background tasks of replication between regions."""
+
+from django.conf import settings
+
+from replication.log import link_history
+from replication.models import UnconfirmedKey
+from replication.regions import grant_rows, pauses, resending
+from replication.regions.copying import worker
+from replication.regions.grants import late_claims
+from replication.regions.insight import canaries, topology
+from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.common.background_tasks.steps import run_steps
+
+JOB_EXPIRES_SECONDS = 30.0
+
+
+@background_task(
+    "replication.tasks.work_on_jobs", Every(5.0, "work-on-jobs"), hangs_after_seconds=3600
+)
+def work_on_jobs(**_: object) -> bool:
+    """Continue jobs such as copies and imports, and apply decisions about held deletes."""
+    if not worker.has_work():
+        return True
+    if worker.work():
+        work_on_jobs.apply_async(expires=JOB_EXPIRES_SECONDS)
+    return False
+
+
+@background_task("replication.tasks.retry_refused_buckets", Every(5.0, "retry-refused-buckets"))
+def retry_refused_buckets(**_: object) -> bool:
+    """Ask other regions whether they now accept the buckets that they refused."""
+    return not resending.watch()
+
+
+@background_task(
+    "replication.tasks.send_canaries", Every(settings.RS3GW_CANARY_INTERVAL_SECONDS, "canaries")
+)
+def send_canaries(**_: object) -> None:
+    """Send test changes that measure the delay to other regions."""
+    canaries.send_canaries()
+
+
+# Three times a minute: the first run of each minute saves the sample.
+@background_task("replication.tasks.take_history", Every(20.0, "take-history"))
+def sample_links(**_: object) -> None:
+    """Record the lag and rate of each link, and fetch the reports of other regions."""
+    if link_history.write_samples():
+        topology.ask_links()
+
+
+@background_task("replication.tasks.look_again", Every(15.0, "look-again"))
+def recheck_unconfirmed_keys(**_: object) -> None:
+    """Update keys at S3 regions that were sent while too few nodes answered."""
+    if UnconfirmedKey.objects.exists():
+        # Imported here because the S3 client library is large.
+        from replication.regions.s3_endpoints import unconfirmed
+
+        unconfirmed.recheck_due()
+
+
+@background_task(
+    "rs3gw.console.tasks.end_pauses", Every(10.0, "end-pauses"), hangs_after_seconds=60
+)
+def end_pauses(**_: object) -> None:
+    """Resume replication when a timed pause has ended."""
+    pauses.end_expired()
+
+
+@background_task(
+    "replication.tasks.share_grants", Every(10.0, "share-grants"), hangs_after_seconds=60
+)
+def share_grants(**_: object) -> None:
+    """Withdraw duplicate claims of buckets, and send changed grants to the other nodes."""
+    run_steps(late_claims.settle, grant_rows.send)

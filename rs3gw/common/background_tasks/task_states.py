@@ -1,0 +1,127 @@
+"""The state of each background task of this node, from the records of all its processes."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import StrEnum
+
+from rs3gw.common import clock, confirmation
+from rs3gw.common.background_tasks import declarations, status_socket
+from rs3gw.common.background_tasks.declarations import Declaration
+from rs3gw.common.background_tasks.run_records import RunReport
+from rs3gw.common.background_tasks.status_socket import ProcessReport, Role
+
+FAILING_AFTER_RUNS = 3
+# Longer than the scheduler skips a task that has no work, plus its wait for a thread.
+LATE_AFTER_SECONDS = 90.0
+
+
+class TaskState(StrEnum):
+    HANGING = "hanging"
+    FAILING = "failing"
+    LATE = "late"
+    STOPPED = "stopped"
+    RUNNING = "running"
+    IDLE = "idle"
+    DISABLED = "disabled"
+
+
+PROBLEM_STATES = (TaskState.HANGING, TaskState.FAILING, TaskState.LATE, TaskState.STOPPED)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TaskStatus:
+    """A background task and its runs since the processes of the node started."""
+
+    name: str
+    description: str
+    state: str
+    queue: str
+    interval_seconds: float | None
+    hangs_after_seconds: float
+    is_running: bool
+    running_seconds: float | None
+    last_run_at: datetime | None
+    last_duration_seconds: float | None
+    runs: int
+    consecutive_failures: int
+    last_error: str
+    last_error_at: datetime | None
+
+
+def of_this_node() -> list[TaskStatus]:
+    processes, now = status_socket.read_all(), clock.utcnow()
+    is_confirmed = confirmation.is_confirmed()
+    return [
+        status_of(task, processes, now, is_confirmed=is_confirmed)
+        for task in declarations.load_all()
+    ]
+
+
+def is_scheduler_stopped(tasks: Sequence[TaskStatus]) -> bool:
+    return any(task.state == TaskState.STOPPED and task.interval_seconds for task in tasks)
+
+
+def status_of(
+    task: Declaration, processes: Sequence[ProcessReport], now: datetime, *, is_confirmed: bool
+) -> TaskStatus:
+    runs = _merge(task, [one.tasks[task.name] for one in processes if task.name in one.tasks])
+    is_enabled = is_confirmed or task.runs_unconfirmed
+
+    def moment(*ages: float | None) -> datetime | None:
+        return None if ages[0] is None else now - timedelta(seconds=sum(filter(None, ages)))
+
+    return TaskStatus(
+        name=task.name,
+        description=task.description,
+        state=_state(task, runs, processes) if is_enabled else TaskState.DISABLED,
+        queue=task.queue or "",
+        interval_seconds=task.interval_seconds,
+        hangs_after_seconds=task.hangs_after_seconds,
+        is_running=runs.running_seconds is not None,
+        running_seconds=runs.running_seconds,
+        last_run_at=moment(runs.ended_seconds, runs.duration_seconds),
+        last_duration_seconds=runs.duration_seconds,
+        runs=runs.runs,
+        consecutive_failures=runs.failures,
+        last_error=runs.error,
+        last_error_at=moment(runs.error_seconds),
+    )
+
+
+def _merge(task: Declaration, reports: Sequence[RunReport]) -> RunReport:
+    """Combine the runs of a task in several processes."""
+    ended = [one for one in reports if one.ended_seconds is not None]
+    last = min(ended, key=lambda one: one.ended_seconds or 0.0, default=RunReport())
+    failed = [one for one in reports if one.error]
+    last_failed = min(failed, key=lambda one: one.error_seconds or 0.0, default=RunReport())
+    running = [one.running_seconds for one in reports if one.running_seconds is not None]
+    # All runs of a scheduled task do the same work, so a success anywhere ends its failures.
+    has_recovered = bool(task.schedule) and not last.failures
+    return RunReport(
+        idle_seconds=min((one.idle_seconds for one in reports), default=float("inf")),
+        running_seconds=max(running, default=None),
+        ended_seconds=last.ended_seconds,
+        duration_seconds=last.duration_seconds,
+        runs=sum(one.runs for one in reports),
+        failures=0 if has_recovered else max((one.failures for one in reports), default=0),
+        error=last_failed.error,
+        error_seconds=last_failed.error_seconds,
+    )
+
+
+def _state(task: Declaration, runs: RunReport, processes: Sequence[ProcessReport]) -> TaskState:
+    role = Role.SCHEDULER if task.schedule else Role.CONSUMER
+    uptimes = [one.uptime_seconds for one in processes if role in one.roles]
+    if (runs.running_seconds or 0.0) > task.hangs_after_seconds:
+        return TaskState.HANGING
+    if task.queue is not None and not uptimes:
+        return TaskState.STOPPED
+    if runs.failures >= FAILING_AFTER_RUNS:
+        return TaskState.FAILING
+    if runs.running_seconds is not None:
+        return TaskState.RUNNING
+    if task.interval_seconds is None:
+        return TaskState.IDLE
+    is_late = min(runs.idle_seconds, max(uptimes)) > task.interval_seconds + LATE_AFTER_SECONDS
+    return TaskState.LATE if is_late else TaskState.IDLE

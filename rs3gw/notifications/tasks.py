@@ -1,0 +1,14 @@
+"""Background tasks of notifications."""
+
+from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.notifications import targets
+
+
+@background_task(
+    "rs3gw.notifications.tasks.remove_deleted_accounts",
+    Every(10.0, "remove-deleted-accounts"),
+    hangs_after_seconds=60,
+)
+def remove_deleted_accounts(**_: object) -> None:
+    """Remove accounts that another region has deleted from notification targets."""
+    targets.withdraw_from_deleted()
