@@ -1,15 +1,19 @@
 """The endpoint where nodes without the cluster secret ask to join with a token."""
 
 import threading
-from functools import partial
+from typing import Any
 
 from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_POST
 
 from cluster.core.membership import MalformedMessage
-from cluster.peer.auth import problem, signed
-from cluster.peer.views import answer_json
+from cluster.peer.auth import SignedRequest, problem, signed
+from cluster.peer.serving import Caller, serve
+from cluster.peer.views import STATUSES
+from cluster.rpc.membership_endpoints import (
+    INTRODUCE,
+)
 from cluster.services import token_admission
 from rs3gw.common import clock, shared_state
 from rs3gw.common.errors import Rs3gwError
@@ -62,13 +66,17 @@ def introduce(request: HttpRequest) -> HttpResponseBase:
     return _admit(request) if is_allowed else problem(429, TooOften())
 
 
-@signed(scopes=(SCOPE,))
+@signed(scopes=INTRODUCE.scopes)
 @require_POST
-def _admit(request: HttpRequest) -> HttpResponse:
-    if len(request.peer_body) > BODY_BYTES_MAX:  # type: ignore[attr-defined]
+def _admit(request: SignedRequest) -> HttpResponse:
+    if len(request.peer_body) > BODY_BYTES_MAX:
         message = f"A request to join may have at most {BODY_BYTES_MAX} bytes."
         return problem(400, MalformedMessage(message))
-    token_id = request.peer.scope.partition(":")[2]  # type: ignore[attr-defined]
-    response = answer_json(request, partial(token_admission.introduce, token_id))
+    response = _answer.respond(request)
     response["Cache-Control"] = "no-store"
     return response
+
+
+@serve(INTRODUCE, STATUSES, malformed=MalformedMessage)
+def _answer(caller: Caller, request: dict[str, Any]) -> dict[str, Any]:
+    return token_admission.introduce(caller.scope.partition(":")[2], caller.node_id, request)

@@ -62,12 +62,13 @@ class Handler(Generic[Request, Answer]):
     endpoint: Endpoint[Request, Answer]
     function: Callable[[Caller, Request], Answer]
     statuses: Mapping[type[Rs3gwError], int]
+    malformed: type[Rs3gwError]
 
     def respond(self, request: SignedRequest, path_argument: str = "") -> HttpResponse:
         caller = Caller(request.peer.node_id, request.peer.scope, path_argument)
         expected, answer = self.endpoint.request, self.endpoint.answer
         try:
-            with parsing_request():
+            with parsing_request(self.malformed):
                 if isinstance(expected, Query):
                     decoded = expected.decode(request.GET)
                 else:
@@ -90,21 +91,27 @@ class Handler(Generic[Request, Answer]):
 
 
 def serve(
-    endpoint: Endpoint[Request, Answer], statuses: Mapping[type[Rs3gwError], int] | None = None
+    endpoint: Endpoint[Request, Answer],
+    statuses: Mapping[type[Rs3gwError], int] | None = None,
+    *,
+    malformed: type[Rs3gwError] = MalformedRequest,
 ) -> Callable[[Callable[[Caller, Request], Answer]], Handler[Request, Answer]]:
-    """Declare the function that answers an endpoint; `statuses` turns its errors into refusals."""
-    return lambda function: Handler(endpoint, function, statuses or {})
+    """Declare the function that answers an endpoint.
+
+    `statuses` turns its errors into refusals. `malformed` is the error for an unreadable request.
+    """
+    return lambda function: Handler(endpoint, function, statuses or {}, malformed)
 
 
 @contextlib.contextmanager
-def parsing_request() -> Iterator[None]:
+def parsing_request(malformed: type[Rs3gwError] = MalformedRequest) -> Iterator[None]:
     """Refuse the request with 400 if the code inside fails to parse it."""
     try:
         yield
     except MalformedMessage:
         raise
     except PARSE_ERRORS as error:
-        raise MalformedRequest(f"This node cannot read the request: {str(error)[:200]}.") from None
+        raise malformed(f"This node cannot read the request: {str(error)[:200]}.") from None
 
 
 def routes(*handlers: Handler[Any, Any]) -> list[URLPattern]:

@@ -3,15 +3,17 @@
 from django.urls import path
 
 from cluster.peer import join_requests, views
-from cluster.services import token_votes
+from cluster.peer.serving import routes
 
 urlpatterns = [
     path("ping", views.ping),
-    path("heartbeat", views.endpoint(views.receive_heartbeat)),
-    path("gossip", views.endpoint(views.receive_gossip)),
-    path("probe", views.endpoint(views.receive_probe)),
-    path("join", views.endpoint(views.receive_join)),
-    path("leave", views.endpoint(views.receive_leave)),
-    path("vote", views.endpoint(token_votes.receive_vote)),
+    *routes(
+        views.receive_heartbeat,
+        views.receive_gossip,
+        views.receive_probe,
+        views.receive_join,
+        views.receive_leave,
+        views.receive_vote,
+    ),
     path("introduce", join_requests.introduce),
 ]

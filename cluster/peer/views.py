@@ -3,40 +3,52 @@
 If both tables are equal, which is the usual case, the answer needs no database.
 """
 
-import json
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
-
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse, JsonResponse
-from django.views.decorators.http import require_GET, require_POST
+from django.views.decorators.http import require_GET
 
 from cluster import selectors
-from cluster.core.gossip import answer, message_from_json
+from cluster.core.gossip import GossipMessage, GossipReply, answer
 from cluster.core.membership import (
     INCARNATION_MAX,
     MalformedMessage,
     MemberRecord,
-    record_from_json,
     whole_number,
 )
 from cluster.core.node import Lifecycle
 from cluster.models import Node
-from cluster.peer.auth import UNCONFIRMED, PeerView, problem, signed
-from cluster.services import hooks, last_seen, member_table, probing
+from cluster.peer.auth import UNCONFIRMED, signed
+from cluster.peer.serving import Caller, serve
+from cluster.rpc.membership_endpoints import (
+    GOSSIP,
+    HEARTBEAT,
+    JOIN,
+    LEAVE,
+    PING,
+    PROBE,
+    Heartbeat,
+    HeartbeatAnswer,
+    MemberTable,
+    NodeIdentity,
+    ProbeAnswer,
+    ProbeRequest,
+)
+from cluster.services import hooks, last_seen, member_table, probing, token_votes
 from cluster.services.errors import ClusterConflict, NodeTaken, require_enabled
+from cluster.services.token_votes import VOTE, VoteAnswer, VoteRequest
 from rs3gw.common import confirmation, identity
+from rs3gw.common.errors import Rs3gwError
 
 PROBED_MAX = 8
-Receiver = Callable[[str, object], dict[str, object]]
+STATUSES: dict[type[Rs3gwError], int] = {ClusterConflict: 409}
 
 
-def receive_heartbeat(sender: str, data: object) -> dict[str, object]:
+@serve(HEARTBEAT, STATUSES, malformed=MalformedMessage)
+def receive_heartbeat(caller: Caller, heartbeat: Heartbeat) -> HeartbeatAnswer:
     """Note that a peer is up; answer with this node's state and a digest of its table."""
     require_enabled()
-    if not isinstance(data, dict):
-        raise MalformedMessage
-    incarnation = whole_number(data, "incarnation", INCARNATION_MAX)
+    sender = caller.node_id
+    incarnation = whole_number(heartbeat, "incarnation", INCARNATION_MAX)
     snapshot = selectors.snapshot()
     row = snapshot.rows.get(sender)
     last_seen.record_contact(sender, incarnation, row)
@@ -50,10 +62,11 @@ def receive_heartbeat(sender: str, data: object) -> dict[str, object]:
     }
 
 
-def receive_gossip(sender: str, data: object) -> dict[str, object]:
+@serve(GOSSIP, STATUSES, malformed=MalformedMessage)
+def receive_gossip(caller: Caller, message: GossipMessage) -> GossipReply:
     """Merge a peer's news, and answer with this node's table if they differ."""
     require_enabled()
-    message = message_from_json(data)
+    sender = caller.node_id
     # Do this first, so that this node does not refute a true report of its own removal.
     for name, value in message.sections.items():
         if name in hooks.gossip_sections:
@@ -68,16 +81,18 @@ def receive_gossip(sender: str, data: object) -> dict[str, object]:
         # The snapshot may be half a second old: read it again before sending the whole table.
         snapshot = selectors.read()
         reply = answer(snapshot.own.node_id, snapshot.table, message)
-    return reply.to_json()
+    return reply
 
 
-def receive_join(sender: str, data: object) -> dict[str, object]:
+@serve(JOIN, STATUSES, malformed=MalformedMessage)
+def receive_join(caller: Caller, record: MemberRecord) -> MemberTable:
     """Add a node that introduces itself; answer with the whole table."""
     require_enabled()
     snapshot = selectors.read()
     if snapshot.own.lifecycle == Lifecycle.LEFT:
         raise ClusterConflict(f"{snapshot.own.node_id} has left the cluster.")
-    record = _senders_record(sender, data)
+    sender = caller.node_id
+    _require_own_record(sender, record)
     row = snapshot.rows.get(sender)
     if row is not None and _is_other_node(row, record):
         raise NodeTaken(
@@ -95,74 +110,48 @@ def _is_other_node(row: Node, record: MemberRecord) -> bool:
     )
 
 
-def receive_probe(sender: str, data: object) -> dict[str, object]:
+@serve(PROBE, STATUSES, malformed=MalformedMessage)
+def receive_probe(caller: Caller, request: ProbeRequest) -> ProbeAnswer:
     """Try to reach nodes that a peer does not hear; answer which of them respond."""
     require_enabled()
-    names = data.get("nodes") if isinstance(data, dict) else None
-    if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
-        raise MalformedMessage("Send {'nodes': [names]}.")
-    known = {node.node_id: node for node in selectors.peers()}
-    asked = [known[name] for name in names[:PROBED_MAX] if name in known and name != sender]
-    with ThreadPoolExecutor(max_workers=max(1, len(asked))) as pool:
-        results = list(pool.map(probing.reaches, asked))
-    return {"heard": [n.node_id for n, is_up in zip(asked, results, strict=True) if is_up]}
+    known = {node.node_id: node for node in selectors.peers() if node.node_id != caller.node_id}
+    asked = [known[name] for name in request["nodes"][:PROBED_MAX] if name in known]
+    return {"heard": probing.reached_from_here(asked)}
 
 
-def receive_leave(sender: str, data: object) -> dict[str, object]:
+@serve(LEAVE, STATUSES, malformed=MalformedMessage)
+def receive_leave(caller: Caller, record: MemberRecord) -> MemberTable:
     """Note that a node is leaving or has left."""
     require_enabled()
-    return _merge_record(_senders_record(sender, data))
+    _require_own_record(caller.node_id, record)
+    return _merge_record(record)
 
 
-def _senders_record(sender: str, data: object) -> MemberRecord:
-    """Return the record of a message; a node may send only its own."""
-    if not isinstance(data, dict):
-        raise MalformedMessage
-    record = record_from_json(data.get("record"))
+def _require_own_record(sender: str, record: MemberRecord) -> None:
     if record.node_id != sender:
         raise MalformedMessage(f"{sender} sent the record of another node, {record.node_id}.")
     if record.facts.region != settings.RS3GW_REGION:
         raise MalformedMessage(f"{sender} belongs to the region {record.facts.region}.")
-    return record
 
 
-def _merge_record(record: MemberRecord) -> dict[str, object]:
+def _merge_record(record: MemberRecord) -> MemberTable:
     if record.node_id != identity.load().node_id:
         member_table.absorb([record])
     snapshot = selectors.read()
     last_seen.record_contact(record.node_id, record.incarnation, snapshot.rows.get(record.node_id))
-    return {"node_id": snapshot.own.node_id, "records": selectors.read().table.to_json()}
+    return snapshot.own.node_id, tuple(selectors.read().table)
 
 
-def endpoint(receive: Receiver) -> PeerView:
-    """Return a view that passes signed JSON of a member to a function, and answers its result."""
-
-    @signed()
-    @require_POST
-    def view(request: HttpRequest) -> HttpResponse:
-        return answer_json(request, receive)
-
-    return view
+@serve(VOTE, STATUSES, malformed=MalformedMessage)
+def receive_vote(caller: Caller, request: VoteRequest) -> VoteAnswer:
+    return token_votes.receive_vote(caller.node_id, request)
 
 
-def answer_json(request: HttpRequest, receive: Receiver) -> JsonResponse:
-    """Call a function with the sender and the JSON of a signed request; answer its result."""
-    try:
-        data = json.loads(request.peer_body)  # type: ignore[attr-defined]
-        return JsonResponse(receive(request.peer.node_id, data))  # type: ignore[attr-defined]
-    except (ValueError, RecursionError):
-        return problem(400, MalformedMessage("The body is not JSON."))
-    except MalformedMessage as error:
-        return problem(400, error)
-    except ClusterConflict as error:
-        return problem(503 if error.retryable else 409, error)
-
-
-@signed(scopes=("cluster", "pair"), needs_confirmation=False)
+@signed(scopes=PING.scopes, needs_confirmation=False)
 @require_GET
 def ping(request: HttpRequest) -> HttpResponse:
     """Return this node's identity; paired regions also use it to test an endpoint."""
-    answer, mark = {"node_id": identity.load().node_id}, confirmation.current_mark()
+    answer, mark = NodeIdentity(node_id=identity.load().node_id), confirmation.current_mark()
     if mark is None:
         return JsonResponse(answer)
     # Senders must choose another endpoint, and members must not take the original for alive.

@@ -1,16 +1,22 @@
 """Sends this node's news to all peers at once."""
 
 from collections.abc import Iterable, Mapping
+from typing import TypeVar
 
 from cluster import selectors
 from cluster.core.gossip import GossipMessage
 from cluster.core.membership import MemberRecord
 from cluster.core.node import NodeInfo
+from cluster.rpc import Endpoint, call_many
+from cluster.rpc.membership_endpoints import (
+    GOSSIP,
+)
 from cluster.services import removal
-from cluster.services.worker_memory import worker_memory
+from cluster.transport import PeerClient
 
 ANSWER_SECONDS_MAX = 1.0
-PATH_GOSSIP = "/_cluster/gossip"
+Request = TypeVar("Request")
+Answer = TypeVar("Answer")
 
 
 def announce(node_id: str = "") -> None:
@@ -31,14 +37,17 @@ def _gossip(records: tuple[MemberRecord, ...], sections: Mapping[str, object]) -
     message = GossipMessage(
         incarnation=snapshot.own.incarnation, records=records, sections=sections
     )
-    post(snapshot.peers, PATH_GOSSIP, message.to_json())
+    post(snapshot.peers, GOSSIP, message)
 
 
 def post(
-    nodes: Iterable[NodeInfo], path: str, body: object, timeout_seconds: float = ANSWER_SECONDS_MAX
-) -> dict[str, object]:
-    """POST a JSON value to each node; return the answers that arrive in time, by node id."""
+    nodes: Iterable[NodeInfo],
+    endpoint: Endpoint[Request, Answer],
+    request: Request,
+    timeout_seconds: float = ANSWER_SECONDS_MAX,
+) -> dict[str, Answer]:
+    """Call whichever node is at each node's address; return the answers by node id."""
     node_ids = {node.address: node.node_id for node in nodes}
-    bodies = dict.fromkeys(node_ids, body)
-    answers, _ = worker_memory().announcements.ask(path, bodies, timeout_seconds=timeout_seconds)
+    clients = map(PeerClient, node_ids)
+    answers = call_many(clients, endpoint, request, timeout_seconds=timeout_seconds).answers
     return {node_ids[address]: answer for address, answer in answers.items()}

@@ -21,13 +21,16 @@ from cluster.core.node import (
     Lifecycle,
     NodeInfo,
 )
+from cluster.rpc.membership_endpoints import (
+    HEARTBEAT,
+    Heartbeat,
+)
 from cluster.selectors import Snapshot
 from cluster.services import broadcast, hooks, member_table
 from cluster.services.worker_memory import WorkerMemory
 from rs3gw.common import clock
 
 logger = logging.getLogger(__name__)
-PATH_HEARTBEAT = "/_cluster/heartbeat"
 ASK_SECONDS_MAX = 3.0
 
 
@@ -41,7 +44,7 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
     # wait for the members that it counts. So a copy made after this announcement is complete.
     broadcast.announce()
     snapshot = selectors.read()
-    own, headers = snapshot.own, _ask_members(snapshot)
+    own, headers = snapshot.own, _counted_by_peers(snapshot)
     member_sets = _member_sets(snapshot, headers).union(before)
     if own.is_member:
         # This node has just begun to count. Other nodes have the writes confirmed before.
@@ -89,14 +92,14 @@ def _start_counting(memory: WorkerMemory, member_sets: Collection[frozenset[str]
     member_table.change_own(Lifecycle.JOINING, is_member=True, reason=reason, labels=labels)
 
 
-def _ask_members(snapshot: Snapshot) -> dict[str, str]:
+def _counted_by_peers(snapshot: Snapshot) -> dict[str, str]:
     """Return which members each peer counts, by node id, of peers that know this node's state."""
-    question = {"incarnation": snapshot.own.incarnation}
-    answers = broadcast.post(snapshot.peers, PATH_HEARTBEAT, question, ASK_SECONDS_MAX)
+    question = Heartbeat(incarnation=snapshot.own.incarnation)
+    answers = broadcast.post(snapshot.peers, HEARTBEAT, question, ASK_SECONDS_MAX)
     headers = {}
     for node_id, answer in answers.items():
-        if isinstance(answer, dict) and answer.get("agrees") and answer.get("node_id") == node_id:
-            members = str(answer.get("members", ""))
+        if answer.get("agrees") and answer["node_id"] == node_id:
+            members = answer.get("members", "")
             if node_id not in joining_from_header(members):
                 headers[node_id] = members
     return headers

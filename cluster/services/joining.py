@@ -7,7 +7,7 @@ from django.db import connection
 
 from cluster import conf, selectors
 from cluster.core.discovery import Situation, Step, next_step
-from cluster.core.membership import MalformedMessage, Status, records_from_json
+from cluster.core.membership import Status
 from cluster.core.node import (
     LABEL_COUNTED,
     LABEL_SET,
@@ -17,6 +17,11 @@ from cluster.core.node import (
     NodeInfo,
 )
 from cluster.models import LeaveState, Node
+from cluster.rpc import call_many
+from cluster.rpc.membership_endpoints import (
+    JOIN,
+    MemberTable,
+)
 from cluster.selectors import Snapshot
 from cluster.services import (
     foreign_seeds,
@@ -30,13 +35,11 @@ from cluster.services.broadcast import announce
 from cluster.services.errors import ClusterConflict, require_enabled
 from cluster.services.initial_copy import catch_up
 from cluster.services.worker_memory import WorkerMemory, worker_memory
-from cluster.transport import PeerError
+from cluster.transport import PeerClient, PeerError
 from rs3gw.common import identity
 
 logger = logging.getLogger(__name__)
 STEPS_MAX = 8
-JOIN_TIMEOUT_SECONDS = 2.0
-PATH_JOIN = "/_cluster/join"
 
 
 def start() -> NodeInfo:
@@ -173,31 +176,20 @@ def _contact_seeds(memory: WorkerMemory, snapshot: Snapshot) -> bool:
     """Introduce this node to the seeds and known members; return whether to go on."""
     seeds = other_seeds(snapshot)
     peers = [node.address for node in snapshot.peers]
-    body = {"record": member_table.own_record().to_json()}
-    answers, failures = memory.gossip.ask(
-        PATH_JOIN,
-        dict.fromkeys([*seeds, *peers], body),
-        timeout_seconds=JOIN_TIMEOUT_SECONDS,
-    )
-    for failure in failures.values():
+    replies = call_many(map(PeerClient, [*seeds, *peers]), JOIN, member_table.own_record())
+    for failure in replies.errors.values():
         logger.info("cannot join yet: %s", failure)
-    foreign_seeds.remember_refusals(failures)
-    for address, answer in answers.items():
-        if _meet(address, answer, is_seed=address in seeds):
+    foreign_seeds.remember_refusals(replies.errors)
+    for address, table in replies.answers.items():
+        if _merge_seed_response(address, table, is_seed=address in seeds):
             memory.has_met_seed = True
     is_first_try, memory.has_tried = not memory.has_tried, True
     return memory.has_met_seed or is_first_try
 
 
-def _meet(address: str, answer: object, *, is_seed: bool) -> bool:
+def _merge_seed_response(address: str, table: MemberTable, *, is_seed: bool) -> bool:
     """Handle the answer of a seed; return whether it is another node that is in the cluster."""
-    try:
-        if not isinstance(answer, dict) or not isinstance(answer.get("node_id"), str):
-            raise MalformedMessage
-        node_id, records = answer["node_id"], records_from_json(answer.get("records"))
-    except MalformedMessage as error:
-        logger.warning("%s did not answer with a membership table: %s", address, error)
-        return False
+    node_id, records = table
     if is_seed:
         member_table.remember_seed(address, node_id)
     member_table.absorb(records)

@@ -11,13 +11,15 @@ from django.db import connection
 from cluster import conf, selectors
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.models import LeaveRun, LeaveState
+from cluster.rpc.membership_endpoints import (
+    LEAVE,
+)
 from cluster.services import broadcast, hooks, leave_progress, member_table, removal
 from cluster.services.errors import ClusterConflict, require_enabled
 from cluster.services.leave_progress import LeaveCancelled, LeaveInterrupted, LeaveProgress
 from cluster.services.worker_memory import WorkerMemory
 
 logger = logging.getLogger(__name__)
-PATH_LEAVE = "/_cluster/leave"
 LAST_STEP = "informing the other nodes"
 
 
@@ -112,7 +114,7 @@ def _stop_leaving() -> bool:
 
 def _send_own_record(peers: list[NodeInfo]) -> list[str]:
     """Return the peers that accepted this node's record."""
-    return list(broadcast.post(peers, PATH_LEAVE, {"record": member_table.own_record().to_json()}))
+    return list(broadcast.post(peers, LEAVE, member_table.own_record()))
 
 
 def resume(memory: WorkerMemory) -> None:

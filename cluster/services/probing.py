@@ -5,35 +5,38 @@ from collections.abc import Sequence
 
 from cluster.core.node import NodeInfo
 from cluster.core.probing import choose_helpers
-from cluster.services.fanout import FanOut
-from cluster.transport import PeerClient, PeerError
+from cluster.rpc import call_many, start_calls
+from cluster.rpc.membership_endpoints import (
+    PING,
+    PROBE,
+    ProbeRequest,
+)
+from cluster.transport import PeerClient
 
-PATH_PROBE = "/_cluster/probe"
-PATH_PING = "/_cluster/ping"
 PING_TIMEOUT_SECONDS = 1.0
 _rng = random.Random()
 
 
 def reached_by_others(
-    fanout: FanOut, silent: Sequence[NodeInfo], peers: Sequence[NodeInfo], timeout_seconds: float
+    silent: Sequence[NodeInfo], peers: Sequence[NodeInfo], timeout_seconds: float
 ) -> set[str]:
     """Return the silent peers that another member reaches now."""
     asked: dict[str, list[str]] = {}
     for peer in silent:
         for helper in choose_helpers(peers, peer.node_id, _rng):
             asked.setdefault(helper.address, []).append(peer.node_id)
-    bodies = {address: {"nodes": names} for address, names in asked.items()}
-    answers, _ = fanout.ask(PATH_PROBE, bodies, timeout_seconds=timeout_seconds)
-    reached: set[str] = set()
-    for address, answer in answers.items():
-        if isinstance(answer, dict) and isinstance(answer.get("heard"), list):
-            reached.update(name for name in asked[address] if name in answer["heard"])
-    return reached
+    requests = [(PeerClient(address), ProbeRequest(nodes=asked[address])) for address in asked]
+    answers = start_calls(PROBE, requests, timeout_seconds=timeout_seconds).wait().answers
+    return {
+        name
+        for address, answer in answers.items()
+        for name in asked[address]
+        if name in answer["heard"]
+    }
 
 
-def reaches(node: NodeInfo) -> bool:
-    try:
-        PeerClient(node.address).request("GET", PATH_PING, timeout_seconds=PING_TIMEOUT_SECONDS)
-    except PeerError:
-        return False
-    return True
+def reached_from_here(nodes: Sequence[NodeInfo]) -> list[str]:
+    """Return the ids of the nodes that answer a ping."""
+    clients = [PeerClient(node.address) for node in nodes]
+    answers = call_many(clients, PING, None, timeout_seconds=PING_TIMEOUT_SECONDS).answers
+    return [node.node_id for node in nodes if node.address in answers]

@@ -4,25 +4,22 @@ The node only asks: it tells the members nothing of itself, or it would displace
 uses requests that every release answers. Unconfirmed members refuse them.
 """
 
-import json
-from concurrent.futures import ThreadPoolExecutor
-
 from cluster import selectors
-from cluster.core.gossip import GossipMessage, reply_from_json
-from cluster.core.membership import MalformedMessage, MemberRecord, Membership, Status
+from cluster.core.gossip import GossipMessage, GossipReply
+from cluster.core.membership import MemberRecord, Membership, Status
 from cluster.core.node import Lifecycle
 from cluster.core.readmission import Occupant, Verdict, decide
-from cluster.services.broadcast import PATH_GOSSIP
+from cluster.rpc import call, call_many
+from cluster.rpc.formats import PARSE_ERRORS
+from cluster.rpc.membership_endpoints import GOSSIP, PING, NodeIdentity
 from cluster.services.joining import other_seeds
-from cluster.services.probing import PATH_PING, PING_TIMEOUT_SECONDS
+from cluster.services.probing import PING_TIMEOUT_SECONDS
 from cluster.transport import PeerClient, PeerError, PeerRefused
 from rs3gw.common import confirmation, identity
-from rs3gw.common.database import release_connections
 
 ASK_SECONDS = 2.0
-ASKERS_MAX = 16
 # No table has this digest, so the answer holds the whole table. Incarnation 0 is no sign of life.
-_QUESTION = json.dumps(GossipMessage(incarnation=0, digest="?").to_json()).encode()
+_QUESTION = GossipMessage(incarnation=0, digest="?")
 OBSTACLES = {
     Verdict.ORIGINAL_RUNS: "The original was running when this node asked, so the other nodes do "
     "not confirm it.",
@@ -33,7 +30,7 @@ OBSTACLES = {
 }
 
 
-def ask_members() -> None:
+def request_confirmation() -> None:
     """Confirm this node if its region accepts it; else record why not."""
     mark, snapshot = confirmation.current_mark(), selectors.read()
     rows = [row for row in snapshot.rows.values() if not row.is_self]
@@ -55,23 +52,16 @@ def ask_members() -> None:
 
 def _verdict(addresses: set[str], mark: confirmation.Mark) -> Verdict:
     own_id = identity.load().node_id
-    with ThreadPoolExecutor(min(ASKERS_MAX, len(addresses))) as pool:
-        tables = [table for table in pool.map(_table_at, addresses) if table is not None]
+    clients = [PeerClient(address, is_harmless=True) for address in addresses]
+    replies = call_many(clients, GOSSIP, _QUESTION, timeout_seconds=ASK_SECONDS).answers.values()
+    tables = [table for table in map(_table_in, replies) if table is not None]
     records: list[MemberRecord | None] = [table.get(own_id) for table in tables]
     former = {record.facts.address for record in records if record} | {mark.original_address}
     return decide(records, {address: occupant_of(address) for address in former if address})
 
 
-def _table_at(address: str) -> Membership | None:
-    """Return the membership table of the confirmed member at an address; None if there is none."""
-    try:
-        client = PeerClient(address, is_harmless=True)
-        answer = client.request("POST", PATH_GOSSIP, body=_QUESTION, timeout_seconds=ASK_SECONDS)
-        reply = reply_from_json(json.loads(answer.body))
-    except (PeerError, MalformedMessage, ValueError):
-        return None
-    finally:
-        release_connections()
+def _table_in(reply: GossipReply) -> Membership | None:
+    """Return the membership table in a reply; None if its sender is no member."""
     table = Membership(reply.records)
     theirs = table.get(reply.node_id)
     return None if theirs is None or theirs.status == Status.LEFT else table
@@ -80,20 +70,19 @@ def _table_at(address: str) -> Membership | None:
 def occupant_of(address: str) -> Occupant:
     """Return whether this node, or another one of its name, answers at a cluster address."""
     try:
-        answer = json.loads(_ping(address))
-    except (PeerError, ValueError):
+        answer = _ping(address)
+    except (PeerError, *PARSE_ERRORS):
         return Occupant.NONE
-    if not isinstance(answer, dict) or answer.get("node_id") != identity.load().node_id:
+    if answer.get("node_id") != identity.load().node_id:
         return Occupant.NONE
     mark = confirmation.current_mark()
     is_own = mark is not None and answer.get("unconfirmed") == mark.token
     return Occupant.THIS_NODE if is_own else Occupant.ORIGINAL
 
 
-def _ping(address: str) -> bytes:
+def _ping(address: str) -> NodeIdentity:
     try:
-        client = PeerClient(address)
-        return client.request("GET", PATH_PING, timeout_seconds=PING_TIMEOUT_SECONDS).body
+        return call(PeerClient(address), PING, None, timeout_seconds=PING_TIMEOUT_SECONDS)
     except PeerRefused as refusal:
         # An unconfirmed node names itself in its refusal.
-        return refusal.body
+        return PING.answer.decode(refusal.body)

@@ -19,11 +19,16 @@ from cluster.core.gossip import (
     choose_peers,
     closing,
     opening,
-    reply_from_json,
 )
-from cluster.core.membership import MalformedMessage
 from cluster.core.node import NOT_ACTIVE_YET, Lifecycle, NodeInfo
 from cluster.models import Node
+from cluster.rpc import call_many, start_calls
+from cluster.rpc.membership_endpoints import (
+    GOSSIP,
+    HEARTBEAT,
+    Heartbeat,
+    HeartbeatAnswer,
+)
 from cluster.selectors import Snapshot
 from cluster.services import (
     foreign_seeds,
@@ -36,10 +41,9 @@ from cluster.services import (
     readmission,
     secret_rotation,
 )
-from cluster.services.broadcast import PATH_GOSSIP
-from cluster.services.initial_copy import PATH_HEARTBEAT
 from cluster.services.joining import advance, join, other_seeds, start
 from cluster.services.worker_memory import WorkerMemory, worker_memory
+from cluster.transport import PeerClient
 from rs3gw.common import confirmation
 
 logger = logging.getLogger(__name__)
@@ -58,12 +62,13 @@ def heartbeat_tick(now: float) -> None:
         _settle(before, {}, [])
         return
     interval = conf.cluster_config().heartbeat_interval.total_seconds()
-    body = {"incarnation": before.own.incarnation}
-    answers, _ = memory.heartbeats.ask(
-        PATH_HEARTBEAT,
-        {peer.address: body for peer in peers},
+    replies = call_many(
+        [PeerClient(peer.address) for peer in peers],
+        HEARTBEAT,
+        Heartbeat(incarnation=before.own.incarnation),
         timeout_seconds=min(HEARTBEAT_WAIT_SECONDS_MAX, 0.8 * interval),
     )
+    answers = replies.answers
     seen = [peer for peer in peers if peer.address in answers]
     behind = [
         p.address for p in seen if not _handle_answer(memory, p, answers[p.address], before, now)
@@ -75,9 +80,7 @@ def heartbeat_tick(now: float) -> None:
     _settle(before, answers, seen)
     _ask_about_silent(memory, peers, now)
     memory.store_verdicts(selectors.read().rows, now)
-    round_trips = memory.heartbeats.round_trips_seconds
-    answered = {peer.address: round_trips.get(peer.address, 0.0) for peer in seen}
-    reachability.store_own(selectors.peers(), answered)
+    reachability.store_own(selectors.peers(), replies.round_trip_seconds)
 
 
 def _ask_about_silent(memory: WorkerMemory, peers: list[NodeInfo], now: float) -> None:
@@ -86,16 +89,16 @@ def _ask_about_silent(memory: WorkerMemory, peers: list[NodeInfo], now: float) -
     if silent:
         interval = conf.cluster_config().heartbeat_interval.total_seconds()
         wait_seconds = min(HEARTBEAT_WAIT_SECONDS_MAX, 0.5 * interval)
-        for node_id in probing.reached_by_others(memory.probes, silent, peers, wait_seconds):
+        for node_id in probing.reached_by_others(silent, peers, wait_seconds):
             memory.vouch(node_id, now)
 
 
 def _handle_answer(
-    memory: WorkerMemory, peer: NodeInfo, answer: object, before: Snapshot, now: float
+    memory: WorkerMemory, peer: NodeInfo, answer: HeartbeatAnswer, before: Snapshot, now: float
 ) -> bool:
     """Handle the answer to a heartbeat; return whether both nodes know each other's state."""
-    if not isinstance(answer, dict) or answer.get("node_id") != peer.node_id:
-        logger.warning("%s answers as %s, not as %s", peer.address, answer, peer.node_id)
+    if answer["node_id"] != peer.node_id:
+        logger.warning("%s answers as %s, not as %s", peer.address, answer["node_id"], peer.node_id)
         return False
     incarnation = answer.get("incarnation", 0)
     last_seen.record_contact(peer.node_id, incarnation, before.rows.get(peer.node_id))
@@ -103,7 +106,9 @@ def _handle_answer(
     return bool(answer.get("agrees")) and incarnation == peer.incarnation
 
 
-def _settle(before: Snapshot, answers: Mapping[str, object], seen: Sequence[NodeInfo]) -> None:
+def _settle(
+    before: Snapshot, answers: Mapping[str, HeartbeatAnswer], seen: Sequence[NodeInfo]
+) -> None:
     """Stop counting former members, once a majority of them knows the present ones.
 
     If nodes are gone, those that stay must first have every write that was confirmed with them.
@@ -113,8 +118,7 @@ def _settle(before: Snapshot, answers: Mapping[str, object], seen: Sequence[Node
         return
     agreeing = [before.own.node_id]
     for node in seen:
-        answer = answers[node.address]
-        if isinstance(answer, dict) and answer.get("digest") == before.table.digest():
+        if answers[node.address].get("digest") == before.table.digest():
             agreeing.append(node.node_id)
     # A node that left on its own knows that, and confirms nothing any more.
     for row in before.rows.values():
@@ -144,7 +148,7 @@ def gossip_tick(now: float, rng: random.Random) -> None:
     if not conf.is_enabled():
         return
     if not confirmation.is_confirmed():
-        readmission.ask_members()
+        readmission.request_confirmation()
         return
     memory, before = worker_memory(), selectors.read()
     if before.own.node_id not in before.rows:
@@ -170,25 +174,17 @@ def _gossip_with(memory: WorkerMemory, addresses: Iterable[str], now: float) -> 
     sections = {name: produce() for name, (produce, _) in hooks.gossip_sections.items()}
     texts = {name: json.dumps(value, sort_keys=True) for name, value in sections.items()}
     due = {address: _due_sections(memory, address, texts, now) for address in addresses}
-    messages = {}
+    messages = []
     for address, names in due.items():
         news = {name: sections[name] for name in names}
-        messages[address] = opening(snapshot.own.node_id, snapshot.table, news).to_json()
-    answers, failures = memory.gossip.ask(
-        PATH_GOSSIP, messages, timeout_seconds=_gossip_wait_seconds()
-    )
-    foreign_seeds.remember_refusals(failures)
-    replies = {}
-    for address, answer in answers.items():
-        try:
-            replies[address] = reply_from_json(answer)
-        except MalformedMessage as error:
-            logger.warning("%s sent a malformed gossip reply: %s", address, error)
-            continue
+        messages.append((PeerClient(address), opening(snapshot.own.node_id, snapshot.table, news)))
+    replies = start_calls(GOSSIP, messages, timeout_seconds=_gossip_wait_seconds()).wait()
+    foreign_seeds.remember_refusals(replies.errors)
+    for address, reply in replies.answers.items():
         for name in due[address]:
             memory.sections_sent[address, name] = (texts[name], now)
-        _merge_reply(memory, address, replies[address], now)
-    _send_missing_records(memory, replies)
+        _merge_reply(memory, address, reply, now)
+    _send_missing_records(replies.answers)
 
 
 def _due_sections(
@@ -216,18 +212,18 @@ def _merge_reply(memory: WorkerMemory, address: str, reply: GossipReply, now: fl
         memory.observe(reply.node_id, now)
 
 
-def _send_missing_records(memory: WorkerMemory, replies: Mapping[str, GossipReply]) -> None:
+def _send_missing_records(replies: Mapping[str, GossipReply]) -> None:
     """Send peers the records that their answer showed to be missing."""
     digest = selectors.snapshot().table.digest()
     if all(reply.digest == digest for reply in replies.values()):
         return
     snapshot = selectors.read()
-    lacking = {
-        address: message.to_json()
+    lacking = [
+        (PeerClient(address), message)
         for address, reply in replies.items()
         if (message := closing(snapshot.own.node_id, snapshot.table, reply)) is not None
-    }
-    memory.gossip.ask(PATH_GOSSIP, lacking, timeout_seconds=_gossip_wait_seconds())
+    ]
+    start_calls(GOSSIP, lacking, timeout_seconds=_gossip_wait_seconds()).wait()
 
 
 def _gossip_wait_seconds() -> float:

@@ -3,6 +3,7 @@
 It asks the seed nodes until one hands over the secret, or refuses for good.
 """
 
+import contextlib
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -14,7 +15,12 @@ from django.db import DatabaseError
 
 from cluster import conf
 from cluster.core.tokens import fingerprint_of, parse
+from cluster.errors import BrokenAnswer
 from cluster.models import Node
+from cluster.rpc import call
+from cluster.rpc.membership_endpoints import (
+    INTRODUCE,
+)
 from cluster.services import handover, tokens
 from cluster.services.errors import ClusterConflict, TokenRefused
 from cluster.transport import PeerClient, PeerError, PeerRefused
@@ -24,11 +30,8 @@ from rs3gw.common.environment.join_grant import Grant
 from rs3gw.common.errors import SealError
 from rs3gw.common.private_file import write_durably
 
-PATH_INTRODUCE = "/_cluster/introduce"
 KEY_FILE_NAME = "join-key.json"
 POLL_SECONDS = 1.0
-# Long enough for two rounds of votes and a broadcast.
-ANSWER_TIMEOUT_SECONDS = 15.0
 SILENCE_SECONDS_MAX = 60.0
 # A token made a moment ago may not have reached the member that is asked.
 UNKNOWN_TOKEN_SECONDS_MAX = 10.0
@@ -167,19 +170,10 @@ def _ask(ticket: _Ticket, seed: str) -> dict[str, object]:
         "region": settings.RS3GW_REGION,
     }
     client = PeerClient(seed, scope=f"join:{ticket.token_id}", secret=ticket.token_key)
-    response = client.request(
-        "POST",
-        PATH_INTRODUCE,
-        body=json.dumps(body).encode(),
-        timeout_seconds=ANSWER_TIMEOUT_SECONDS,
-    )
-    try:
-        answer = json.loads(response.body)
-    except ValueError:
-        answer = None
-    if not isinstance(answer, dict) or not answer:
-        raise PeerError(f"{seed} did not answer like a member. Is this its cluster port?")
-    return answer
+    with contextlib.suppress(BrokenAnswer):
+        if answer := call(client, INTRODUCE, body):
+            return answer
+    raise BrokenAnswer(f"{seed} did not answer like a member. Is this its cluster port?")
 
 
 def _message_of(error: PeerRefused) -> str:

@@ -4,10 +4,10 @@ Two nodes may use copies of one token at two members at the same moment. If each
 alone, both would get in. Votes are stored, so that they survive a restart.
 """
 
-import logging
 import random
 from collections.abc import Mapping
 from dataclasses import astuple
+from typing import Any, NotRequired, TypedDict
 
 from django.db import transaction
 
@@ -16,19 +16,40 @@ from cluster.core.membership import INCARNATION_MAX, MalformedMessage, whole_num
 from cluster.core.paxos import Ballot, Vote, value_to_propose
 from cluster.core.tokens import JoinToken, token_from_json
 from cluster.models import JoinVote
+from cluster.rpc import Endpoint, call_many, json_of
 from cluster.services import tokens
 from cluster.services.errors import ClusterConflict, NotNow
-from cluster.services.fanout import FanOut
+from cluster.transport import PeerClient
 from rs3gw.common import clock
 
-logger = logging.getLogger(__name__)
-PATH_VOTE = "/_cluster/vote"
 VOTE_TIMEOUT_SECONDS = 1.5
 ATTEMPTS_MAX = 4
 PAUSE_SECONDS_MAX = 0.1
 VALUE_CHARS_MAX = 39
-_fanout = FanOut("vote")
 _rng = random.Random()
+
+
+class VoteRequest(TypedDict):
+    token: dict[str, Any]
+    number: NotRequired[int]
+    value: NotRequired[str]
+
+
+class VoteAnswer(TypedDict):
+    is_granted: NotRequired[bool]
+    promised: tuple[int, str]
+    accepted: tuple[int, str]
+    value: NotRequired[str]
+    token: dict[str, Any]
+
+
+VOTE = Endpoint(
+    "POST",
+    "/_cluster/vote",
+    request=json_of(VoteRequest, is_compact=True),
+    answer=json_of(VoteAnswer),
+    timeout_seconds=VOTE_TIMEOUT_SECONDS,
+)
 
 
 def decide(token: JoinToken, wanted: str) -> str:
@@ -63,41 +84,35 @@ def _ask(token: JoinToken, ballot: Ballot, value: str) -> tuple[dict[str, Vote],
     votes, highest = {ballot.node_id: vote}, vote.promised.number
     if not is_granted:
         return {}, highest
-    body = {"token": token.to_json(), "number": ballot.number, "value": value}
+    request = VoteRequest(token=token.to_json(), number=ballot.number, value=value)
     peers = {node.address: node.node_id for node in selectors.registered_peers()}
-    answers, _ = _fanout.ask(
-        PATH_VOTE, dict.fromkeys(peers, body), timeout_seconds=VOTE_TIMEOUT_SECONDS
-    )
-    for address, answer in answers.items():
-        try:
-            if not isinstance(answer, dict):
-                raise MalformedMessage
-            promised, accepted = _ballot_in(answer, "promised"), _ballot_in(answer, "accepted")
-            vote = Vote(promised=promised, accepted=accepted, value=_value_in(answer))
-            tokens.absorb([token_from_json(answer.get("token"))])
-        except MalformedMessage as error:
-            logger.warning("%s sent a malformed vote: %s", address, error)
-            continue
+    replies = call_many(map(PeerClient, peers), VOTE.parsed_by(_parse_vote), request)
+    for address, (vote, is_granted, their_token) in replies.answers.items():
+        tokens.absorb([their_token])
         highest = max(highest, vote.promised.number)
-        if answer.get("is_granted") is True:
+        if is_granted:
             votes[peers[address]] = vote
     return votes, highest
 
 
-def receive_vote(sender: str, data: object) -> dict[str, object]:
+def _parse_vote(answer: VoteAnswer) -> tuple[Vote, bool, JoinToken]:
+    promised, accepted = _ballot_of(*answer["promised"]), _ballot_of(*answer["accepted"])
+    vote = Vote(promised=promised, accepted=accepted, value=_value_in(answer))
+    return vote, answer.get("is_granted", False), token_from_json(answer["token"])
+
+
+def receive_vote(sender: str, data: VoteRequest) -> VoteAnswer:
     """Vote in a decision that another member leads."""
     if not selectors.read().own.is_member:
         raise ClusterConflict("This node is not a member yet and cannot vote.")
-    if not isinstance(data, dict):
-        raise MalformedMessage
-    token = token_from_json(data.get("token"))
+    token = token_from_json(data["token"])
     ballot = Ballot(whole_number(data, "number", INCARNATION_MAX), sender)
     tokens.absorb([token])
     vote, is_granted = cast(token.token_id, ballot, _value_in(data))
     return {
         "is_granted": is_granted,
-        "promised": [vote.promised.number, vote.promised.node_id],
-        "accepted": [vote.accepted.number, vote.accepted.node_id],
+        "promised": (vote.promised.number, vote.promised.node_id),
+        "accepted": (vote.accepted.number, vote.accepted.node_id),
         "value": vote.value,
         "token": tokens.find(token.token_id).to_json(),
     }
@@ -110,11 +125,10 @@ def _value_in(data: Mapping[str, object]) -> str:
     return value
 
 
-def _ballot_in(data: Mapping[str, object], name: str) -> Ballot:
-    match data.get(name):
-        case [int(number), str(node_id)] if 0 <= number <= INCARNATION_MAX:
-            return Ballot(number, node_id)
-    raise MalformedMessage(f"{name} must be a ballot: its number and its node.")
+def _ballot_of(number: int, node_id: str) -> Ballot:
+    if not 0 <= number <= INCARNATION_MAX:
+        raise MalformedMessage("The number of a ballot is out of range.")
+    return Ballot(number, node_id)
 
 
 def cast(token_id: str, ballot: Ballot, value: str) -> tuple[Vote, bool]:

@@ -9,7 +9,6 @@ from cluster.core.failure_detector import FailureDetector
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.models import Node
 from cluster.services import member_table
-from cluster.services.fanout import FanOut
 from rs3gw.common import clock
 
 _SEVERITY = {liveness: rank for rank, liveness in enumerate(Liveness)}
@@ -20,10 +19,6 @@ class WorkerMemory:
 
     def __init__(self) -> None:
         config = conf.cluster_config()
-        self.heartbeats = FanOut("heartbeat")
-        self.gossip = FanOut("gossip")
-        self.announcements = FanOut("announce")
-        self.probes = FanOut("probe")
         # The JSON of each gossip section and when it was sent, by address and name.
         self.sections_sent: dict[tuple[str, str], tuple[str, float]] = {}
         self.advancing = threading.RLock()

@@ -9,6 +9,7 @@ from cluster.core.membership import Membership, Status, record_from_json
 from cluster.core.node import Lifecycle
 from cluster.core.paxos import Ballot, Vote
 from cluster.core.tokens import merge, token_from_json
+from cluster.peer.serving import Caller
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
 from tests.unit.cluster.nodes import address_of, record
 
@@ -132,3 +133,9 @@ class Network:
         with self._lock:
             reply = peer.handle(path, json.loads(body or "{}"))
         return PeerResponse(200, http.client.HTTPMessage(), json.dumps(reply).encode())
+
+
+def deliver(handler, sender, data):
+    """Pass a JSON message of a member to this node's handler; return the answer as JSON."""
+    request = handler.endpoint.request.decode(json.dumps(data).encode())
+    return json.loads(handler.endpoint.answer.encode(handler.function(Caller(sender), request)))

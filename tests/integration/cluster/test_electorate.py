@@ -7,6 +7,7 @@ from cluster.core.membership import Status
 from cluster.models import Node
 from cluster.peer import views
 from cluster.services import leaving
+from tests.integration.cluster.network import deliver
 from tests.unit.cluster.nodes import record
 
 
@@ -33,7 +34,7 @@ def test_members_that_a_majority_has_not_heard_of_do_not_decide_alone(three, net
         peer.learn(*three[0].table, four.own, five.own)
     for peer in three:
         peer.is_down = True
-    views.receive_gossip("node-4", {"records": [four.own.to_json(), five.own.to_json()]})
+    deliver(views.receive_gossip, "node-4", {"records": [four.own.to_json(), five.own.to_json()]})
     ticker.run(5)
     now = electorate()
     assert now.current == {"node-1", "node-2", "node-3", "node-4", "node-5"}
@@ -45,7 +46,7 @@ def test_members_that_a_majority_has_not_heard_of_do_not_decide_alone(three, net
 def test_a_change_is_settled_when_those_before_it_know(three, network, ticker):
     four = network.add("node-4")
     four.learn(*three[0].table)
-    views.receive_gossip("node-4", {"records": [four.own.to_json()]})
+    deliver(views.receive_gossip, "node-4", {"records": [four.own.to_json()]})
     ticker.run(20)
     assert all(peer.knows("node-4") for peer in three)
     assert electorate().settled == {"node-1", "node-2", "node-3", "node-4"}
@@ -56,7 +57,7 @@ def test_the_last_member_decides_alone_when_the_other_one_has_left(seeded, ticke
     ticker.run(10)
     gone = record("node-2", 99, status=Status.LEFT, is_member=False)
 
-    views.receive_leave("node-2", {"record": gone.to_json()})
+    deliver(views.receive_leave, "node-2", {"record": gone.to_json()})
     two.is_down = True
     ticker.run(10)
 
@@ -68,7 +69,7 @@ def test_fewer_members_count_alone_when_they_have_what_was_confirmed(three, tick
     hooks.may_shrink = lambda now: asked.append(now.settled - now.current) or len(asked) > 2
     gone = record("node-3", 99, status=Status.LEFT, is_member=False)
 
-    views.receive_gossip("node-2", {"records": [gone.to_json()]})
+    deliver(views.receive_gossip, "node-2", {"records": [gone.to_json()]})
     three[0].learn(*selectors.read().table)
     ticker.run(10)
     assert len(asked) == 2
@@ -91,6 +92,6 @@ def test_a_removal_by_force_counts_at_once(three, ticker):
 
 def test_a_removal_by_force_counts_at_once_where_it_is_heard_of(three):
     gone = record("node-3", 99, status=Status.LEFT, is_member=False, metadata={"forced": "yes"})
-    views.receive_gossip("node-2", {"records": [gone.to_json()]})
+    deliver(views.receive_gossip, "node-2", {"records": [gone.to_json()]})
     assert not Node.objects.get(node_id="node-3").was_counted
     assert electorate().is_reached({"node-1", "node-2"})

@@ -12,6 +12,7 @@ from cluster.peer import views
 from cluster.services import joining, leaving, member_table, removal
 from cluster.services.errors import ClusterConflict
 from rs3gw.common import identity
+from tests.integration.cluster.network import deliver
 from tests.integration.cluster.test_peer_views import PeerCaller
 from tests.unit.cluster.nodes import record
 
@@ -226,7 +227,7 @@ def test_a_member_with_a_new_disk_stays_in_the_count_and_confirms_nothing(seeded
         metadata=metadata,
     )
 
-    views.receive_join("node-2", {"record": again.to_json()})
+    deliver(views.receive_join, "node-2", {"record": again.to_json()})
 
     now = selectors.read()
     assert now.quorum_size == size
@@ -265,7 +266,7 @@ def test_a_peer_that_stops_is_counted_and_not_relied_on(seeded):
     two, _ = seeded("node-2", "node-3")
     stops = record("node-2", two.own.incarnation + 1, metadata={"rs3gw.stopping": "yes"})
 
-    views.receive_gossip("node-2", {"incarnation": 2, "records": [stops.to_json()]})
+    deliver(views.receive_gossip, "node-2", {"incarnation": 2, "records": [stops.to_json()]})
 
     now = selectors.read()
     assert now.quorum_size == 3

@@ -14,6 +14,7 @@ from cluster.peer import views
 from cluster.services import hooks as service_hooks
 from cluster.services import member_table
 from rs3gw.common import clock
+from tests.integration.cluster.network import deliver
 from tests.servers import patience
 from tests.unit.cluster.nodes import record
 
@@ -88,7 +89,7 @@ def test_a_call_from_a_failed_peer_brings_it_back(seeded, ticker, state_of):
     two.is_down = True
     ticker.run(20)
 
-    answer = views.receive_heartbeat("node-2", {"incarnation": two.own.incarnation})
+    answer = deliver(views.receive_heartbeat, "node-2", {"incarnation": two.own.incarnation})
 
     assert answer["agrees"] is True
     assert state_of("node-2") is NodeState.ACTIVE

@@ -10,6 +10,7 @@ from cluster.peer import views
 from cluster.services import joining, leaving, member_table
 from cluster.services.errors import ClusterConflict
 from rs3gw.common import identity
+from tests.integration.cluster.network import deliver
 from tests.unit.cluster.nodes import record
 
 
@@ -144,7 +145,7 @@ def test_when_the_lost_member_is_removed_the_new_disk_counts(replaced, ticker, c
     ticker.run(3)
     gone = record("node-3", 99, is_member=False, metadata={"forced": "yes"}, status=Status.LEFT)
 
-    views.receive_gossip("node-2", {"records": [gone.to_json()]})
+    deliver(views.receive_gossip, "node-2", {"records": [gone.to_json()]})
     peers["node-2"].learn(gone)
     ticker.run(3)
 
@@ -156,7 +157,7 @@ def test_nodes_with_new_disks_that_wait_for_each_other_can_be_removed(seeded, ne
     seeded("node-2", "node-3")
     labels = {"rs3gw.counted": "yes", "rs3gw.awaits": "1:node-3"}
     waits = record("node-2", 9, lifecycle=Lifecycle.JOINING, actor=768, metadata=labels)
-    views.receive_gossip("node-2", {"records": [waits.to_json()]})
+    deliver(views.receive_gossip, "node-2", {"records": [waits.to_json()]})
     assert Node.objects.get(node_id="node-2").liveness == Liveness.ALIVE
 
     with pytest.raises(ClusterConflict, match="Make it leave the cluster from its own admin"):

@@ -8,6 +8,7 @@ from cluster.models import Node
 from cluster.peer import views
 from cluster.services import joining, leaving, member_table
 from cluster.services.errors import ClusterConflict
+from tests.integration.cluster.network import deliver
 
 
 def test_a_node_that_leaves_tells_its_peers_and_is_counted_no_more(seeded, ticker):
@@ -88,7 +89,7 @@ def test_a_peer_that_leaves_is_counted_no_more(seeded, ticker, state_of):
     two, _ = seeded("node-2", "node-3")
     left = _says(two, Lifecycle.LEFT)
 
-    views.receive_leave("node-2", {"record": left})
+    deliver(views.receive_leave, "node-2", {"record": left})
 
     assert state_of("node-2") is None
     assert selectors.quorum_size() == 2
@@ -98,9 +99,9 @@ def test_a_peer_that_leaves_is_counted_no_more(seeded, ticker, state_of):
 def test_a_peer_that_left_does_not_come_back_by_a_heartbeat(seeded, state_of):
     (two,) = seeded("node-2")
     before = two.own.incarnation
-    views.receive_leave("node-2", {"record": _says(two, Lifecycle.LEFT)})
+    deliver(views.receive_leave, "node-2", {"record": _says(two, Lifecycle.LEFT)})
 
-    answer = views.receive_heartbeat("node-2", {"incarnation": before + 1})
+    answer = deliver(views.receive_heartbeat, "node-2", {"incarnation": before + 1})
 
     assert answer["agrees"] is False
     assert state_of("node-2") is None

@@ -6,13 +6,14 @@ import pytest
 from django.test import Client
 from django.urls import reverse
 
-from cluster.core.membership import MalformedMessage, Status
+from cluster.core.membership import Status
 from cluster.core.node import Liveness, NodeState
 from cluster.models import Node, PeerView
 from cluster.peer import views
 from cluster.services import last_seen, reachability
 from cluster.services.errors import ClusterConflict
 from rs3gw.common import clock
+from tests.integration.cluster.network import deliver
 from tests.unit.cluster.nodes import record
 
 
@@ -61,18 +62,16 @@ def test_a_probe_tells_who_answers(seeded):
     two.on_ping = lambda _: {"node_id": "node-2"}
     three.is_down = True
     wanted = {"nodes": ["node-2", "node-3", "nobody", "node-1"]}
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("cluster.services.probing.reaches", lambda node: node.node_id == "node-2")
-        assert views.receive_probe("node-3", wanted) == {"heard": ["node-2"]}
+    assert deliver(views.receive_probe, "node-3", wanted) == {"heard": ["node-2"]}
     for nonsense in (None, [], {}, {"nodes": "node-2"}, {"nodes": [1]}):
-        with pytest.raises(MalformedMessage):
-            views.receive_probe("node-3", nonsense)
+        with pytest.raises(ValueError, match=r"expected|missing"):
+            deliver(views.receive_probe, "node-3", nonsense)
 
 
 def test_without_a_cluster_nobody_is_probed(settings):
     settings.RS3GW_CLUSTER_ENABLED = False
     with pytest.raises(ClusterConflict):
-        views.receive_probe("node-2", {"nodes": []})
+        deliver(views.receive_probe, "node-2", {"nodes": []})
 
 
 def test_the_view_of_this_node_and_of_others_make_a_matrix(seeded, ticker, admin_client):
@@ -112,7 +111,7 @@ def test_the_views_of_a_node_that_has_left_are_deleted(seeded, ticker):
     reachability.consume("node-3", seen)
     reachability.consume("node-2", {"node-3": ["alive", True, 1.5, 1_700_000_000_000]})
     left = record("node-2", two.own.incarnation + 1, status=Status.LEFT)
-    views.receive_leave("node-2", {"record": left.to_json()})
+    deliver(views.receive_leave, "node-2", {"record": left.to_json()})
     ticker.run(10)
     reachability.consume("node-2", {"node-3": ["alive", True, 1.5, 1_700_000_000_000]})
 
