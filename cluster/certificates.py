@@ -13,11 +13,13 @@ from pathlib import Path
 
 from cryptography import x509
 from django.conf import settings
+from django.core.signals import setting_changed
+from django.dispatch import receiver
 
 from cluster.authority import CERTIFICATE_NAME, KEY_NAME, TRUST_NAME
 from cluster.core import certificate_names
 from cluster.file_reload import Reloading
-from rs3gw.common import clock, identity, trust
+from rs3gw.common import clock, identity, process_state, trust
 from rs3gw.common.errors import SettingError
 
 PROTOCOL = "http/1.1"
@@ -108,6 +110,8 @@ def problem() -> str:
     )
 
 
+@receiver(setting_changed)
+@process_state.on_reset
 def forget(**_: object) -> None:
     own.cache_clear()
     of_regions.cache_clear()

@@ -5,6 +5,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 
 from django.conf import settings
+from django.core.signals import setting_changed
+from django.dispatch import receiver
 
 from cluster.core import protocol
 from cluster.core.config import ClusterConfig, ReplicationMode
@@ -18,7 +20,7 @@ from cluster.core.node import (
 )
 from cluster.core.shared_settings import to_label
 from cluster.request_signing import body_sha256
-from rs3gw.common import identity
+from rs3gw.common import identity, process_state
 from rs3gw.common.build_info import commit
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment import join_grant
@@ -166,6 +168,13 @@ class _Epoch:
 epoch = _Epoch()
 
 
+@process_state.on_reset
+def _reset_epoch() -> None:
+    epoch.known = 0
+
+
+@receiver(setting_changed)
+@process_state.on_reset
 def forget(**_: object) -> None:
     cluster_config.cache_clear()
     cluster_id.cache_clear()

@@ -17,7 +17,7 @@ from django.conf import settings
 from cluster import certificates
 from cluster.certificates import TlsMode
 from cluster.core import certificate_names
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.common.allowed_addresses import LOOPBACK, refusal_of
 
 logger = logging.getLogger(__name__)
@@ -66,7 +66,7 @@ class _Pool:
         _plain_until.clear()
 
 
-pool = _Pool()
+pool = process_state.resettable(_Pool())
 _sessions: dict[tuple[str, int], tuple[ssl.SSLContext, ssl.SSLSession]] = {}
 _plain_until: dict[str, float] = {}
 

@@ -6,6 +6,8 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from django.conf import settings
+from django.core.signals import setting_changed
+from django.dispatch import receiver
 
 from cluster import conf, signing_keys
 from cluster.core import shared_settings
@@ -25,7 +27,7 @@ from cluster.core.node import (
 )
 from cluster.core.removal import Removal, Removals
 from cluster.models import Node, NodeTransition, PeerView, RemovedNode, SeedContact
-from rs3gw.common import clock, confirmation, database, identity, shared_state
+from rs3gw.common import clock, confirmation, database, identity, process_state, shared_state
 from rs3gw.common.prepared_query import prepared
 
 SNAPSHOT_SECONDS = 0.5
@@ -175,6 +177,8 @@ def read() -> Snapshot:
     return _cache.get()
 
 
+@receiver(setting_changed)
+@process_state.on_reset
 def forget(**_: object) -> None:
     """Drop the cached snapshot; call it after this process has changed the table."""
     _cache.clear()

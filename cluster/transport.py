@@ -22,7 +22,7 @@ from cluster.core import protocol
 from cluster.core.node import NodeInfo
 from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, PeerUnreachable
 from cluster.request_signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
-from rs3gw.common import clock, confirmation, database, identity
+from rs3gw.common import clock, confirmation, database, identity, process_state
 from rs3gw.common.errors import SettingError
 from rs3gw.common.logs import request_ids
 from rs3gw.common.slots import Slot
@@ -56,7 +56,7 @@ _STALE = (
 )
 
 # The protocol versions in the latest answer from each address.
-protocol_versions: dict[str, str] = {}
+protocol_versions: dict[str, str] = process_state.resettable({})
 # Called with the body when a member answers 421: this node may have been removed.
 refused_as_removed: Slot[[bytes], None] = Slot()
 

@@ -53,12 +53,9 @@ def _fresh_node(request):
     yield
     if not {"db", "transactional_db"} & set(request.fixturenames):
         return
-    from rs3gw.common import confirmation, data_location
-    from rs3gw.s3 import bucket_settings
-    from tests.caches import forget_node
+    from rs3gw.common import confirmation, data_location, process_state
 
-    forget_node()
-    bucket_settings._kept.clear()
+    process_state.reset()
     for name in (confirmation.FILE_NAME, data_location.FILE_NAME):
         (DATA_DIR / name).unlink(missing_ok=True)
     for name in ("blobs", "trash", "incoming", "s3-unneeded", "s3-deleting"):

@@ -15,7 +15,7 @@ from cluster.rpc.membership_endpoints import (
     INTRODUCE,
 )
 from cluster.services import token_admission
-from rs3gw.common import clock, shared_state
+from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.errors import Rs3gwError
 
 SCOPE = "join"
@@ -46,8 +46,13 @@ class Allowance:
         self._total += 1
         return True
 
+    def clear(self) -> None:
+        self._counts, self._total = {}, 0
 
-_allowance = shared_state.in_supervisor(__name__, Allowance(REQUESTS_PER_MINUTE))
+
+_allowance = process_state.resettable(
+    shared_state.in_supervisor(__name__, Allowance(REQUESTS_PER_MINUTE))
+)
 _counting = threading.Lock()
 
 

@@ -9,7 +9,7 @@ import threading
 from dataclasses import replace
 
 from cluster.core.peer_health import PeerHealth
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 
 PEERS_MAX = 10_000
 _known: dict[str, PeerHealth] = {}
@@ -65,6 +65,7 @@ def snapshot() -> dict[str, PeerHealth]:
         return dict(_known)
 
 
+@process_state.on_reset
 def forget() -> None:
     with _lock:
         _known.clear()

@@ -4,12 +4,15 @@ import threading
 from collections.abc import Mapping
 from datetime import datetime
 
+from django.core.signals import setting_changed
+from django.dispatch import receiver
+
 from cluster import conf
 from cluster.core.failure_detector import FailureDetector
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.models import Node
 from cluster.services import member_table
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 
 _SEVERITY = {liveness: rank for rank, liveness in enumerate(Liveness)}
 
@@ -95,6 +98,8 @@ def worker_memory() -> WorkerMemory:
         return _memory
 
 
+@receiver(setting_changed)
+@process_state.on_reset
 def forget(**_: object) -> None:
     global _memory
     with _lock:

@@ -63,4 +63,3 @@ def _age_seconds(shard: int, cursor: int) -> float:
 
 cached = Expiring(read, REFRESH_SECONDS)
 current = cached.get
-forget = cached.forget

@@ -15,7 +15,7 @@ from cluster.core.peer_health import PeerHealth, reading_order
 from replication.log import moved_bodies, placement
 from replication.log.placement import holder_ids
 from replication.models import HealingItem, ItemKind
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, process_state
 from rs3gw.common.crypto import keyring
 from rs3gw.storage import blobs, commit, file_sums, rows, s3_bodies
 from rs3gw.storage.core import encrypted_bodies
@@ -335,7 +335,7 @@ class _Memory:
             self._known.clear()
 
 
-peer_memory = _Memory()
+peer_memory = process_state.resettable(_Memory())
 
 
 def sources_of(sha256: str) -> list[NodeInfo]:

@@ -19,7 +19,7 @@ from replication.log.core.consistency import (
 )
 from replication.log.errors import WritesHeld
 from replication.models import Register
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
@@ -31,6 +31,7 @@ def of(bucket: Bucket) -> Consistency:
     return _of_revision(bucket.pk, bucket.incarnation, bucket.settings_revision)
 
 
+@process_state.resettable
 @lru_cache(maxsize=10_000)
 def _of_revision(pk: int, _incarnation: UUID, _revision: int) -> Consistency:
     bucket = Bucket.objects.filter(pk=pk).first()

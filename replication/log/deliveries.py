@@ -27,7 +27,7 @@ from replication.log.event_log import LogEntry
 from replication.log.links import LinkKey
 from replication.log.senders import Parcel, Retries, Route, Sender
 from replication.models import Delivery, DeliveryState, Lane
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.common.logs import access_log, log_lines, spans
 from rs3gw.common.logs.log_lines import fields
 from rs3gw.common.logs.request_ids import request_of
@@ -35,7 +35,7 @@ from rs3gw.common.logs.request_ids import request_of
 _RNG = random.SystemRandom()
 _FULL = Window()
 # Links whose batches are not full now.
-_windows: dict[LinkKey, Window] = {}
+_windows: dict[LinkKey, Window] = process_state.resettable({})
 _lock = threading.Lock()
 logger = logging.getLogger(__name__)
 # Keeps lines below the limit of log collectors.
@@ -55,12 +55,6 @@ def begin_trial(link: LinkKey) -> None:
     """Send as little as possible until the destination has shown that it works again."""
     with _lock:
         _windows[link] = Window(share=_limits().floor_share, moved_at=clock.monotonic())
-
-
-def forget_windows() -> None:
-    """For tests."""
-    with _lock:
-        _windows.clear()
 
 
 def connect(link: LinkKey, route: Route) -> Sender | None:

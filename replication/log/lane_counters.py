@@ -10,7 +10,7 @@ from django.db.models import F
 from replication.core.link_history import Ages
 from replication.log.core.bandwidth import BandwidthTracker
 from replication.models import Lane
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 
 WRITE_INTERVAL_SECONDS = 1.0
 
@@ -25,7 +25,7 @@ class _Count:
         self.ages = Ages()
 
 
-_counts: defaultdict[int, _Count] = defaultdict(_Count)
+_counts: defaultdict[int, _Count] = process_state.resettable(defaultdict(_Count))
 _lock = threading.Lock()
 
 
@@ -84,9 +84,3 @@ def is_due(lane_id: int) -> bool:
     with _lock:
         count = _counts.get(lane_id)
         return count is not None and clock.monotonic() - count.written_at >= WRITE_INTERVAL_SECONDS
-
-
-def forget() -> None:
-    """For tests."""
-    with _lock:
-        _counts.clear()

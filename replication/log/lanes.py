@@ -23,7 +23,7 @@ from replication.models import (
     LaneState,
     ReplicationEventRecord,
 )
-from rs3gw.common import clock, database, identity
+from rs3gw.common import clock, database, identity, process_state
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.clock_shards import shard_count
 from rs3gw.storage.models import ClockShard
@@ -222,6 +222,7 @@ def free_abandoned_lanes() -> None:
             update_leased(lane, lease_token="", lease_until=None)
 
 
+@process_state.resettable
 @lru_cache(maxsize=1)
 def _free_leases_of_other_processes() -> None:
     others = Lane.objects.exclude(lease_token__startswith=_PROCESS).exclude(lease_token="")

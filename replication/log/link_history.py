@@ -25,7 +25,7 @@ from replication.core.link_history import (
 from replication.log import failures, lane_counters, link_reports, rpo_targets, selectors
 from replication.log.rpo_targets import MissedTarget
 from replication.models import DestinationKind, Lane, LinkSample, NodeSample, Span, ToldLinks
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 
 KEPT = {Span.MINUTE: timedelta(days=1), Span.QUARTER: timedelta(days=31)}
 Link = tuple[str, str]
@@ -39,7 +39,7 @@ Steps = Sequence[Figures | None]
 
 
 # When each link was last sampled, and the bytes that it had delivered by then.
-_last_totals: dict[Link, tuple[float, int]] = {}
+_last_totals: dict[Link, tuple[float, int]] = process_state.resettable({})
 
 
 def write_samples(now: datetime | None = None) -> bool:

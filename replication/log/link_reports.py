@@ -22,7 +22,7 @@ from replication.log.core.link_reports import (
 )
 from replication.log.selectors import LaneStatus
 from replication.models import DestinationKind, LaneState, ReplicationRegion, ToldLinks
-from rs3gw.common import clock, shared_state
+from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.cache import Expiring
 
 logger = logging.getLogger(__name__)
@@ -50,13 +50,9 @@ class LinkReport:
     nodes: tuple[int, int] = (0, 0)
 
 
-_written: dict[str, tuple[float, list[ReportedLink]]] = shared_state.in_supervisor(__name__, {})
-
-
-def forget() -> None:
-    """For tests."""
-    _own.forget()
-    _written.clear()
+_written: dict[str, tuple[float, list[ReportedLink]]] = process_state.resettable(
+    shared_state.in_supervisor(__name__, {})
+)
 
 
 def _read_own() -> list[ReportedLink]:

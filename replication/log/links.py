@@ -26,7 +26,7 @@ from replication.log.core.circuit_breaker import (
 )
 from replication.log.errors import DestinationRefused
 from replication.models import DestinationKind, Lane, LinkTraffic, PeerLink
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.common.database import release_connections
 from rs3gw.common.prepared_query import prepared
 
@@ -163,7 +163,7 @@ class _Breakers:
         return replace(breaker, failures=counted.failures, recent=counted.recent)
 
     def forget(self) -> None:
-        """For tests, and after rows were created or deleted."""
+        """Drop the cached rows; call it after rows were created or deleted."""
         with self._lock:
             self._read_at = -CACHE_SECONDS
             self._rows, self._counted, self._steady_until = {}, {}, {}
@@ -171,7 +171,7 @@ class _Breakers:
 
 _breakers = _Breakers()
 _probing: set[LinkKey] = set()
-forget = _breakers.forget
+forget = process_state.on_reset(_breakers.forget)
 get = _breakers.get
 
 

@@ -22,7 +22,7 @@ from replication.models import (
     ReplicationEventRecord,
     SkippedEvent,
 )
-from rs3gw.common import clock, database, identity
+from rs3gw.common import clock, database, identity, process_state
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
 from rs3gw.storage.models import ClockShard
@@ -60,7 +60,7 @@ class RegionProgress:
 
 
 # When each member's progress was last saved, and what it was.
-_saved: dict[str, tuple[float, object]] = {}
+_saved: dict[str, tuple[float, object]] = process_state.resettable({})
 _lock = threading.Lock()
 
 

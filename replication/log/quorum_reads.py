@@ -26,7 +26,7 @@ from replication.log.errors import KeyClaimed, ReadRefused
 from replication.log.selectors import frontiers
 from replication.log.session_tokens import is_met
 from replication.log.transport import BATCH_CONTENT_TYPE
-from rs3gw.common import clock, database, identity, shared_state
+from rs3gw.common import clock, database, identity, process_state, shared_state
 from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -244,5 +244,9 @@ class Claims:
             if claim is not None and claim.token == token:
                 del self._claims[bucket, key]
 
+    def clear(self) -> None:
+        with self._lock:
+            self._claims.clear()
 
-claims = shared_state.in_supervisor(__name__, Claims())
+
+claims = process_state.resettable(shared_state.in_supervisor(__name__, Claims()))

@@ -32,7 +32,7 @@ from replication.models import (
     LaneState,
     LimitScope,
 )
-from rs3gw.common import clock, stopping
+from rs3gw.common import clock, process_state, stopping
 from rs3gw.common.cache import Expiring
 from rs3gw.common.prepared_query import prepared
 
@@ -161,8 +161,7 @@ class Meter:
         """Return how long to wait until the bytes counted so far are within the limits."""
         return self.wait_seconds(bounds, traffic, self.take(bounds, traffic, 0)) if bounds else 0.0
 
-    def forget(self) -> None:
-        """For tests."""
+    def clear(self) -> None:
         with self._lock:
             self._levels, self._store, self._retry_at = {}, None, 0.0
 
@@ -183,7 +182,7 @@ class Meter:
         return None
 
 
-meter = Meter()
+meter = process_state.resettable(Meter())
 
 
 class Halted(Exception):

@@ -44,7 +44,7 @@ from replication.regions.core.replication_status import (
     report_to_json,
 )
 from replication.regions.refusals import storing
-from rs3gw.common import clock, database, hlc, identity, shared_state
+from rs3gw.common import clock, database, hlc, identity, process_state, shared_state
 from rs3gw.common.cache import Expiring
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.objects import Entry
@@ -268,16 +268,15 @@ class _Reports:
                 self._version = version
         return by_disk
 
-    def forget(self) -> None:
+    def clear(self) -> None:
         with self._lock:
             self._by_disk, self._stored = None, {}
-            _newest.clear()
 
 
 # Gossip reaches one web process, and clients ask any.
-_newest: dict[int, Report] = shared_state.in_supervisor(__name__, {})
+_newest: dict[int, Report] = process_state.resettable(shared_state.in_supervisor(__name__, {}))
 _newest_version = shared_state.numbers()
-_reports = _Reports()
+_reports = process_state.resettable(_Reports())
 
 
 def for_gossip() -> dict[str, object]:
@@ -309,9 +308,3 @@ def save_from_gossip(node_id: str, section: object) -> None:
     for region in reached:
         # A member has reached the region, so probe it now instead of after the backoff.
         links.on_region_message(region)
-
-
-def forget() -> None:
-    """Clear the caches; for tests."""
-    for cache in (_refusals, _not_copied, _rules, _remote_writers, _own, _reports):
-        cache.forget()

@@ -20,7 +20,7 @@ from replication.models import CopyKind, Delivery, DeliveryState, DestinationKin
 from replication.regions.core.refusals import NO_LONGER_REFUSED, Resends, describe
 from replication.regions.gate import permission
 from replication.regions.refusals import refused_buckets, storing
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.selectors import find_bucket
 
@@ -30,8 +30,8 @@ ROUND_SECONDS_MAX = 20.0
 # For each refused bucket. Status and lag of all buckets are read from the table of these rows.
 PARKED_MAX = 10_000
 LEFT_THE_LOG = "It was refused for as long as the log keeps a change. A copy job makes up for it."
-_asked_at: dict[tuple[str, str], float] = {}
-_resends = Resends()
+_asked_at: dict[tuple[str, str], float] = process_state.resettable({})
+_resends = process_state.resettable(Resends())
 
 
 def watch() -> bool:
@@ -75,12 +75,6 @@ def refusal_of(rule: Rule, *, refused_with: str = "") -> str:
     if reason:
         refused_buckets.note(rule, reason, since=clock.utcnow())
     return reason
-
-
-def forget() -> None:
-    """For tests."""
-    _asked_at.clear()
-    _resends.clear()
 
 
 def _review(region: str, bucket: str) -> None:

@@ -15,7 +15,7 @@ from replication.regions import pairing_keys
 from replication.regions.core.shared_settings import Share
 from replication.regions.delete_guard import GuardedSender
 from replication.regions.region_sender import RegionSender
-from rs3gw.common import database, identity
+from rs3gw.common import database, identity, process_state
 
 # Each object is a request of its own there, and a lane's lease lasts a minute.
 S3_EVENTS_MAX = 100
@@ -28,7 +28,7 @@ _SETTINGS = (
     "LEFT JOIN replication_bucketreplicationconfig c ON c.region_id = r.id AND c.is_enabled "
     "WHERE r.name = %s AND r.is_enabled ORDER BY c.id"
 )
-_routes: dict[str, tuple[list[database.Row], Route | None]] = {}
+_routes: dict[str, tuple[list[database.Row], Route | None]] = process_state.resettable({})
 
 
 def region_route(name: str, former: Sequence[Rule] = ()) -> Route | None:

@@ -58,7 +58,7 @@ from replication.models import (
 )
 from replication.repair import eviction
 from replication.repair.anti_entropy import index_sums
-from rs3gw.common import clock, database, hlc
+from rs3gw.common import clock, database, hlc, process_state
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import commit, conflicts, resolution, rows, versions
 from rs3gw.storage.core.placing import STAND_IN, decided_hlc
@@ -96,6 +96,11 @@ _cursor: list[tuple[int, int]] = [(-1, 0)]
 EVENTS_AT_ONCE = 1000
 OPEN_STATES = (DeliveryState.RETRY, DeliveryState.PARKED)
 SKIPS_KEPT = timedelta(days=30)
+
+
+@process_state.on_reset
+def _reset() -> None:
+    _cursor[0] = (-1, 0)
 
 
 def forget_tombstones() -> int:

@@ -22,7 +22,7 @@ from replication.log import ask_members, backfill
 from replication.log.core.envelope import Batch, MalformedBatch, decode_batch
 from replication.log.quorum_reads import KEY_PATH
 from replication.models import DamagedBody
-from rs3gw.common import clock, database
+from rs3gw.common import clock, database, process_state
 from rs3gw.storage import clock_shards, commit, damaged_rows, rows, versions
 from rs3gw.storage.core import row_sums
 from rs3gw.storage.errors import EntryDamaged
@@ -40,14 +40,8 @@ _SURROGATE = re.compile("[\ud800-\udfff]")
 _NAMES = [name.strip('"') for name in rows.ENTRY_COLUMNS.split(", ")]
 
 # When to try each row again that could not be repaired, in monotonic seconds.
-_retry_at: dict[int, float] = {}
+_retry_at: dict[int, float] = process_state.resettable({})
 _lock = threading.Lock()
-
-
-def forget() -> None:
-    """Reset this process's record of damaged rows; for tests."""
-    damaged_rows.take_noted()
-    _retry_at.clear()
 
 
 def repair_rows(*row_ids: int) -> bool:

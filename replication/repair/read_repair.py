@@ -22,7 +22,7 @@ from replication.log.errors import ReadRefused
 from replication.log.selectors import frontiers
 from replication.repair import catch_up
 from replication.repair.core.missing_changes import Shortfall
-from rs3gw.common import clock, shared_state
+from rs3gw.common import clock, process_state, shared_state
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
@@ -41,8 +41,8 @@ _shortfall = shared_state.in_supervisor(__name__, Shortfall(clock.monotonic()))
 _lock = threading.Lock()
 
 
-def forget() -> None:
-    """Reset this process's state; for tests."""
+@process_state.on_reset
+def _reset() -> None:
     with _lock:
         _shortfall.forget(clock.monotonic())
 

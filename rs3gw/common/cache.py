@@ -19,7 +19,7 @@ from django.core.signals import setting_changed
 from django.db import OperationalError, transaction
 from django.dispatch import receiver
 
-from rs3gw.common import clock, database
+from rs3gw.common import clock, database, process_state
 
 logger = logging.getLogger(__name__)
 FILE_NAME = "cache-version"
@@ -62,6 +62,7 @@ class Expiring(Generic[T]):
         self.seconds = seconds
         self._read_at = float("-inf")
         self._known: tuple[T] | None = None
+        process_state.on_reset(self.forget)
 
     def get(self) -> T:
         now, known = clock.monotonic(), self._known
@@ -83,6 +84,7 @@ def invalidate() -> None:
     transaction.on_commit(forget)
 
 
+@process_state.on_reset
 def forget() -> None:
     """Empty the caches of all processes now."""
     _version()[:] = os.urandom(VERSION_BYTES)

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.private_file import locked_directory, sync_directory, write_durably
@@ -30,7 +30,7 @@ EFFECT = "It serves reads, but does not replicate, expire or move objects, or se
 NOTHING_SENT = f"This node was restored or copied, and sends nothing. {HOW_TO_CONFIRM}"
 _S3_READS = ("Get", "Head", "List")
 # When each data directory was last found without a mark.
-_confirmed_at: dict[Path, float] = {}
+_confirmed_at: dict[Path, float] = process_state.resettable({})
 
 
 class NodeUnconfirmed(Rs3gwError):

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import ids
+from rs3gw.common import ids, process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.private_file import sync_directory, write_durably
 
@@ -43,6 +43,7 @@ def path() -> Path:
     return Path(settings.RS3GW_DATA_DIR) / FILE_NAME
 
 
+@process_state.resettable
 @lru_cache(maxsize=1)
 def load() -> Identity:
     """Return this node's identity.

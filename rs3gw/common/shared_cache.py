@@ -5,10 +5,12 @@ from typing import Any
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
 from django.core.cache.backends.locmem import LocMemCache
 
-from rs3gw.common import shared_state
+from rs3gw.common import process_state, shared_state
 
-_cache = shared_state.in_supervisor(
-    __name__, LocMemCache("shared", {"OPTIONS": {"MAX_ENTRIES": 10_000}})
+_cache = process_state.resettable(
+    shared_state.in_supervisor(
+        __name__, LocMemCache("shared", {"OPTIONS": {"MAX_ENTRIES": 10_000}})
+    )
 )
 
 

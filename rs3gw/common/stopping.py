@@ -4,10 +4,12 @@ import signal
 import threading
 from types import FrameType
 
+from rs3gw.common import process_state
+
 # Python runs signal handlers only in the main thread, which does not wake up if the kernel delivers
 # the signal to another one.
 POLL_SECONDS = 1.0
-_asked = threading.Event()
+_asked = process_state.resettable(threading.Event())
 
 
 def begin() -> None:
@@ -17,11 +19,6 @@ def begin() -> None:
 
 def is_stopping() -> bool:
     return _asked.is_set()
-
-
-def forget() -> None:
-    """Cancel the stop request; for tests, which share one process."""
-    _asked.clear()
 
 
 class StopSignals:

@@ -16,14 +16,14 @@ from cluster.services import LeaveProgress
 from replication.log import ask_members
 from replication.log.errors import ControlError
 from replication.log.peer_views import refuse
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.notifications import queue
 from rs3gw.notifications.models import Notification, NotificationTarget
 from rs3gw.notifications.queue import Item
 from rs3gw.storage import commit
 
 ASK_SECONDS = 5.0
-_silent_since: dict[str, float] = {}
+_silent_since: dict[str, float] = process_state.resettable({})
 
 
 class RegionQueue(NamedTuple):

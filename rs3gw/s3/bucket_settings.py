@@ -13,6 +13,7 @@ from typing import TypeVar, cast
 from replication.log import backlog, bucket_writes, selectors
 from replication.log.core.backpressure import BackpressureLimits, limits_from_json
 from replication.regions.serving import allowed_buckets
+from rs3gw.common import process_state
 from rs3gw.s3.core.cors_rules import CorsRule
 from rs3gw.s3.core.cors_rules import from_json as cors_from_json
 from rs3gw.s3.core.errors import S3Error
@@ -83,7 +84,7 @@ def acl_of_object(entry: Entry, bucket: Bucket) -> Acl:
     return canned_acl("private", owner=owner, bucket_owner=bucket.owner)
 
 
-_kept: dict[int, tuple[int, BucketSettings]] = {}
+_kept: dict[int, tuple[int, BucketSettings]] = process_state.resettable({})
 
 
 def of(bucket: Bucket) -> BucketSettings:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.common.units import format_bytes
 from rs3gw.s3.accounts import cache
 from rs3gw.s3.core.errors import S3Error
@@ -31,8 +31,7 @@ class _Held:
     is_exact: bool
 
 
-_held: dict[str, _Held] = {}
-forget = _held.clear
+_held: dict[str, _Held] = process_state.resettable({})
 
 
 def check_request(request: S3Request, key: str = "") -> None:

@@ -5,7 +5,7 @@ from functools import lru_cache
 
 from django.db import connection, transaction
 
-from rs3gw.common import identity, ids
+from rs3gw.common import identity, ids, process_state
 from rs3gw.storage.models import (
     ClockShard,
 )
@@ -61,6 +61,7 @@ def change_actor(actor: int) -> list[tuple[int, int]]:
     return former
 
 
+@process_state.resettable
 @lru_cache(maxsize=1)
 def shard_count() -> int:
     """Return the number of shards of this node's log, fixed when the node was made."""

@@ -9,12 +9,14 @@ from functools import lru_cache
 
 from django.db.migrations.recorder import MigrationRecorder
 
+from rs3gw.common import process_state
+
 logger = logging.getLogger(__name__)
 NOTED_MAX = 1000
 OVERLAP_SECONDS = 3600.0
 _FIRST, _OWN = "0001_initial", "0010_rows_know_themselves"
-_noted: set[int] = set()
-_logged: set[int] = set()
+_noted: set[int] = process_state.resettable(set())
+_logged: set[int] = process_state.resettable(set())
 _lock = threading.Lock()
 
 
@@ -38,6 +40,7 @@ def take_noted() -> set[int]:
     return found
 
 
+@process_state.resettable
 @lru_cache(maxsize=1)
 def sums_begin_at() -> float:
     """Return from when on rows get sums, in seconds since 1970.

@@ -7,7 +7,7 @@ from functools import lru_cache
 from django.conf import settings
 from django.db import connection
 
-from rs3gw.common import database
+from rs3gw.common import database, process_state
 
 RESERVE_BYTES = 256 * 2**20
 RESERVE_SHARE = 0.05
@@ -24,6 +24,7 @@ def has_room(reserves: float = 1, *, more_bytes: int = 0) -> bool:
     return disk.free + more_bytes >= reserves * min(RESERVE_BYTES, RESERVE_SHARE * disk.total)
 
 
+@process_state.resettable
 @lru_cache(maxsize=1)
 def has_room_in_database(_moment: int) -> bool:
     """Return whether small objects fit; the answer is kept while `_moment` stays the same."""

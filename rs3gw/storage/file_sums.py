@@ -12,7 +12,7 @@ import threading
 from collections.abc import Iterator
 from typing import IO, NamedTuple, TypeVar
 
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.storage.core.block_sums import BlockSums, Summing, crc, unpack
 
 ATTRIBUTE = "user.rs3gw.sums"
@@ -30,9 +30,9 @@ class _Buffer(threading.local):
 
 
 _buffer = _Buffer()
-_checked_at: dict[tuple[object, ...], float] = {}
+_checked_at: dict[tuple[object, ...], float] = process_state.resettable({})
 # For file systems without extended attributes.
-_sums_in_memory: dict[tuple[object, ...], BlockSums] = {}
+_sums_in_memory: dict[tuple[object, ...], BlockSums] = process_state.resettable({})
 
 
 def keep_sums(file: IO[bytes], sums: BlockSums) -> None:

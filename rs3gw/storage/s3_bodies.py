@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 
 from django.conf import settings
 
-from rs3gw.common import clock, confirmation, identity
+from rs3gw.common import clock, confirmation, identity, process_state
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage.errors import BodyDiffers, BodyStoreRefused
@@ -46,6 +46,7 @@ def endpoint() -> "S3Endpoint | None":
     return None if config is None else _opened(config)
 
 
+@process_state.resettable
 @lru_cache(maxsize=1)
 def _opened(config: BodyEndpoint) -> "S3Endpoint":
     # Import boto3 only if it is needed: it takes time and memory.

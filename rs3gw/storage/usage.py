@@ -17,7 +17,7 @@ from datetime import timedelta
 
 from django.db.models import Count, F, Min, Q, Sum
 
-from rs3gw.common import clock, database
+from rs3gw.common import clock, database, process_state
 from rs3gw.storage import commit, uploads
 from rs3gw.storage.core.listing import successor
 from rs3gw.storage.core.quotas import Amount
@@ -61,8 +61,8 @@ class _NewestIds:
 _newest = _NewestIds()
 
 
-def forget() -> None:
-    """For tests."""
+@process_state.on_reset
+def _reset() -> None:
     _newest.now = _newest.before = 0
 
 

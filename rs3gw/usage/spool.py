@@ -18,7 +18,7 @@ from typing import Any
 
 from django.conf import settings
 
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 
 logger = logging.getLogger(__name__)
 TRAFFIC, ACCESS_LOGS = "traffic", "access-logs"
@@ -29,7 +29,7 @@ TAKEN_BYTES_MAX = 32 * 2**20
 HELD_BYTES_MAX = 64 * 2**20
 
 _lock = threading.Lock()
-_counts: dict[tuple[str, str], list[int]] = {}
+_counts: dict[tuple[str, str], list[int]] = process_state.resettable({})
 
 
 @dataclass
@@ -42,6 +42,11 @@ class _Lines:
 
 
 _lines = _Lines()
+
+
+@process_state.on_reset
+def _reset() -> None:
+    _lines.held, _lines.size_bytes, _lines.dropped = [], 0, 0
 
 
 def count(bucket: str, user: str, bytes_in: int, bytes_out: int) -> None:

@@ -21,7 +21,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions import region_writes
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from tests.browser import axe
 from tests.browser.test_console import overflow, shoot
 
@@ -166,7 +166,7 @@ def test_running_work_is_paused_and_cancelled(work, open_page):
 @pytest.fixture
 def world(busy_node):
     """Four regions that write to each other; each tells of its links."""
-    link_reports.forget()
+    process_state.reset()
     for name, label in (("ap-south-1", "Mumbai"), ("b2-archive", "Backblaze B2")):
         region_writes.save_region(
             name=name, label=label, endpoints=["127.0.0.1:9"], pairing_key="p" * 40

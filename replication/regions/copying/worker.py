@@ -29,12 +29,12 @@ from replication.models import (
 )
 from replication.regions import held_deletes, routing
 from replication.regions.copying import removal
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, process_state
 from rs3gw.common.background_tasks.steps import run_steps
 
 logger = logging.getLogger(__name__)
 ASK_AGAIN_SECONDS = 30.0
-_asked_at: dict[str, float] = {}
+_asked_at: dict[str, float] = process_state.resettable({})
 
 
 def work() -> bool:

@@ -4,14 +4,14 @@ from replication.core.rules import Rule
 from replication.models import BucketReplicationConfig
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.gate import permission
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.storage.selectors import find_bucket
 
 BUCKETS_MAX = 200
 SECONDS_MAX = 20.0
 # The preview is repeated while somebody types, and must not wait for a silent region each time.
 SILENT_SECONDS = 30.0
-_silent_at: dict[str, float] = {}
+_silent_at: dict[str, float] = process_state.resettable({})
 
 
 def warnings_of(rule: Rule) -> list[str]:

@@ -22,7 +22,7 @@ from replication.models import BucketReplicationConfig, Lane, LaneState, Replica
 from replication.regions.insight import rule_states
 from replication.regions.serving import region_requests
 from replication.regions.serving.source import is_being_copied
-from rs3gw.common import clock, shared_state
+from rs3gw.common import clock, process_state, shared_state
 
 logger = logging.getLogger(__name__)
 PATH = "/_cluster/lag"
@@ -33,7 +33,7 @@ WAIT_SECONDS = 0.5
 RuleLag = tuple[str, float | None, float]
 # By bucket: the monotonic time up to which all writes have arrived (or None), and the target.
 Report = Mapping[str, tuple[float | None, float]]
-_reports: dict[str, Report] = shared_state.in_supervisor(__name__, {})
+_reports: dict[str, Report] = process_state.resettable(shared_state.in_supervisor(__name__, {}))
 _asked_at_ms = shared_state.numbers()
 
 

@@ -16,7 +16,7 @@ from replication.models import BucketReplicationConfig, Lane, RegionKind, Replic
 from replication.regions import copy_policies, routing
 from replication.regions.core.preview import Leaving, Sample, Tally, time_left_seconds, winning_rule
 from replication.regions.core.rewriting import choose_former, may_leave
-from rs3gw.common import clock, database
+from rs3gw.common import clock, database, process_state
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import BodyMissing
@@ -29,7 +29,7 @@ SPACE_PATH = "/_cluster/space"
 SPACE_SECONDS = 2.0
 # The preview is repeated while somebody types, so the free space is remembered.
 SPACE_KEPT_SECONDS = 30.0
-_spaces: dict[str, tuple[float, int | None]] = {}
+_spaces: dict[str, tuple[float, int | None]] = process_state.resettable({})
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE bucket_id = %s AND key > %s AND is_latest AND state = 'live' ORDER BY key LIMIT %s"

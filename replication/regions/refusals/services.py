@@ -11,15 +11,15 @@ from replication.log import registers
 from replication.models import Refusal, RefusalCause
 from replication.regions.core import refusals as core
 from replication.regions.refusals import storing
-from rs3gw.common import cache, clock
+from rs3gw.common import cache, clock, process_state
 from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
 SCOPE = "refusal"
 _UNSTORED_MAX = 1000
 # Changes that this process has refused since it last stored their refusal.
-_unstored: dict[tuple[str, int], int] = {}
-_clearings = core.Clearings()
+_unstored: dict[tuple[str, int], int] = process_state.resettable({})
+_clearings = process_state.resettable(core.Clearings())
 
 
 def define_registers() -> None:
@@ -73,12 +73,6 @@ def dismiss_all(region: str, *, author: str, **fields: str) -> int:
     for slot in slots:
         _store(region, slot, None, author)
     return len(slots)
-
-
-def forget() -> None:
-    """For tests."""
-    _unstored.clear()
-    _clearings.clear()
 
 
 @cache.cached

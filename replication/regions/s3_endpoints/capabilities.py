@@ -16,7 +16,7 @@ from botocore.exceptions import ClientError
 
 from replication.regions.s3_endpoints.errors import ignoring, is_refusal, is_unsupported
 from replication.regions.s3_endpoints.reader import md5_of
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.common.s3_client.multipart_upload import MultipartUpload
 from rs3gw.storage import capabilities
 from rs3gw.storage.core.capabilities import METADATA_BYTES, Capabilities
@@ -35,7 +35,7 @@ T = TypeVar("T")
 # Detection is not repeated within this time, even if requests keep failing.
 PAUSE_SECONDS = 60.0
 _detection_locks: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
-_detected_at: dict[tuple[str, str, bool], float] = {}
+_detected_at: dict[tuple[str, str, bool], float] = process_state.resettable({})
 
 
 class CheckFailed(Exception):

@@ -15,14 +15,14 @@ from replication.log.core import frames
 from replication.log.peer_views import refuse, sender_of
 from replication.models import ReplicationRegion
 from replication.regions import pairing_keys, routing
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 
 WAIT_SECONDS = 3.0
 # An address that did not answer is skipped for so long, so that not every client waits for it.
 SKIP_SECONDS = 5.0
 PLAIN_BYTES_MAX = 16 * 2**20
 Question = Mapping[str, Any]
-_skipped_until: dict[str, float] = {}
+_skipped_until: dict[str, float] = process_state.resettable({})
 
 
 def ask(region: str, path: str, question: Question, wait_seconds: float = WAIT_SECONDS) -> bytes:

@@ -34,7 +34,7 @@ from replication.models import AppliedActor
 from replication.repair import index_repair
 from replication.repair.anti_entropy.compare import CONTROL_PATH
 from replication.repair.core.missing_changes import have_applied, highest_applied
-from rs3gw.common import clock, identity, ids
+from rs3gw.common import clock, identity, ids, process_state
 
 logger = logging.getLogger(__name__)
 WRITTEN_PATH = "/_cluster/written"
@@ -51,6 +51,9 @@ class GapWatch:
 
     _since: dict[int, float] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
+
+    def clear(self) -> None:
+        self._since.clear()
 
     def overdue(
         self,
@@ -84,7 +87,7 @@ class GapWatch:
             self._since.pop(actor, None)
 
 
-watch = GapWatch()
+watch = process_state.resettable(GapWatch())
 
 
 def close_gaps() -> int:
@@ -182,6 +185,12 @@ class _HandOver:
 
 
 _hand_over = _HandOver()
+
+
+@process_state.on_reset
+def _reset() -> None:
+    _hand_over.wanted = _hand_over.marked = _hand_over.done = None
+    _hand_over.mark = {}
 
 
 def is_handed_over(electorate: Electorate) -> bool:

@@ -16,7 +16,7 @@ from replication.log.placement import current
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair import index_repair
 from replication.repair.healing import scrub, transfers, walk
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.background_tasks.steps import run_steps
 
@@ -24,6 +24,11 @@ CHECK_SECONDS_MAX = 10.0
 WALK_KINDS = (JobKind.AUDIT, JobKind.REBUILD)
 # The placement at the last round. A walk begins when it is stable, so several new nodes cause one.
 _last_plan = [""]
+
+
+@process_state.on_reset
+def _reset() -> None:
+    _last_plan[0] = ""
 
 
 def _open_jobs(*kinds: str) -> Any:

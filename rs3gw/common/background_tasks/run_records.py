@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from rs3gw.common import clock, confirmation
+from rs3gw.common import clock, confirmation, process_state
 from rs3gw.common.background_tasks.declarations import Declaration
 from rs3gw.common.background_tasks.error_summary import summarize
 
@@ -81,7 +81,7 @@ class _Record:
 
 
 _changed = threading.Condition()
-_records: dict[str, _Record] = {}
+_records: dict[str, _Record] = process_state.resettable({})
 
 
 def run(task: Declaration, work: Callable[[], T], arguments: str = "") -> T | None:

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from django.db import DatabaseError
 from django.db.models import Q
 
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared
 from rs3gw.s3.models import AccessKey
@@ -23,7 +23,7 @@ SENT_FOR = timedelta(hours=1)
 SENT_MAX = 500
 KEYS_MAX = 10_000
 
-_noted: dict[str, float] = {}
+_noted: dict[str, float] = process_state.resettable({})
 _last_used = prepared(
     AccessKey.objects.exclude(last_used_at=None)
     .order_by("-last_used_at")
@@ -74,8 +74,3 @@ def save_from_gossip(node_id: str, section: object) -> None:
     for key_id, last_used_at in known.values_list("access_key_id", "last_used_at"):
         if last_used_at is None or last_used_at < reported[key_id]:
             _raise(key_id, reported[key_id])
-
-
-def forget() -> None:
-    """Store the next use of each key again; for tests."""
-    _noted.clear()

@@ -15,7 +15,7 @@ from urllib3.exceptions import HTTPError
 
 from cluster.errors import PeerError
 from replication.regions import addresses
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.common.trusting_session import trusting
 from rs3gw.s3.sts.core.claims import texts
 from rs3gw.s3.sts.core.protocol import StsError
@@ -124,7 +124,7 @@ class _Provider:
         return dict(json.loads(body))
 
 
-_provider = lru_cache(maxsize=1)(_Provider)
+_provider = process_state.resettable(lru_cache(maxsize=1)(_Provider))
 
 
 def verify(token: str, access_token: str = "") -> tuple[dict[str, Any], str]:

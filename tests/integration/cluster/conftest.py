@@ -4,12 +4,12 @@ import random
 
 import pytest
 
-from cluster import conf, selectors, transport
+from cluster import selectors, transport
 from cluster.core.node import NodeState
 from cluster.models import Node
 from cluster.services import hooks as service_hooks
 from cluster.services import joining, ticks, worker_memory
-from rs3gw.common import identity
+from rs3gw.common import identity, process_state
 from tests.integration.cluster.network import Network
 
 HEARTBEAT_EVERY_SECONDS = 5
@@ -22,17 +22,11 @@ def own_node(transactional_db, settings):
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = "node-1:9001"
     settings.RS3GW_CLUSTER_SEED_NODES = []
     settings.ROOT_URLCONF = "tests.integration.cluster.urls"
-    _forget()
+    process_state.reset()
     kept = identity.ensure()
     yield
     if identity.load() != kept:
         identity.write(kept)
-    _forget()
-
-
-def _forget():
-    for module in (conf, selectors, worker_memory):
-        module.forget()
 
 
 @pytest.fixture
@@ -123,7 +117,7 @@ def seeded(settings, network, ticker):
 
     def make(*names):
         settings.RS3GW_CLUSTER_SEED_NODES = [f"{name}:9001" for name in names]
-        _forget()
+        process_state.reset()
         peers = [network.add(name) for name in names]
         network.introduce()
         joining.start()

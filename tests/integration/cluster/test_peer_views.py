@@ -132,20 +132,19 @@ def test_a_body_over_the_limit_is_refused(caller, active, monkeypatch):
     assert caller.post("heartbeat", {"incarnation": 1}).status_code == 413
 
 
-def test_a_paired_region_may_ping_and_no_more(settings, active):
-    auth.register_scope_secret("pair", lambda name: ["p" * 40] if name == "eu-west-1" else [])
-    try:
-        paired = PeerCaller("far-1", "p" * 40)
-        scope = {"scope": "pair:eu-west-1"}
-        ping = paired.headers("GET", "/_cluster/ping", **scope)
-        gossip = paired.headers("POST", "/_cluster/gossip", b"{}", **scope)
-        unknown = paired.headers("GET", "/_cluster/ping", scope="pair:")
+def test_a_paired_region_may_ping_and_no_more(settings, active, monkeypatch):
+    monkeypatch.setitem(
+        auth._resolvers, "pair", lambda name: ["p" * 40] if name == "eu-west-1" else []
+    )
+    paired = PeerCaller("far-1", "p" * 40)
+    scope = {"scope": "pair:eu-west-1"}
+    ping = paired.headers("GET", "/_cluster/ping", **scope)
+    gossip = paired.headers("POST", "/_cluster/gossip", b"{}", **scope)
+    unknown = paired.headers("GET", "/_cluster/ping", scope="pair:")
 
-        assert paired.send("GET", "/_cluster/ping", headers=ping).status_code == 200
-        assert paired.send("POST", "/_cluster/gossip", b"{}", gossip).status_code == 401
-        assert paired.send("GET", "/_cluster/ping", headers=unknown).status_code == 401
-    finally:
-        auth._resolvers.pop("pair")
+    assert paired.send("GET", "/_cluster/ping", headers=ping).status_code == 200
+    assert paired.send("POST", "/_cluster/gossip", b"{}", gossip).status_code == 401
+    assert paired.send("GET", "/_cluster/ping", headers=unknown).status_code == 401
 
 
 def test_the_wrong_method_is_refused(caller):

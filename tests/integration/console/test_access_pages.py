@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from django.urls import reverse
 
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.common.cache import forget
 from rs3gw.s3.accounts import access_keys, last_use, users
 from rs3gw.s3.models import AccessKey, S3User
@@ -65,7 +65,7 @@ def test_a_key_is_replaced_and_ended_by_rest(console):
 
 def test_the_use_of_a_key_is_known_to_every_node(node):
     key, _ = access_keys.create_access_key()
-    last_use.forget()
+    process_state.reset()
     last_use.note(key.access_key_id)
     told = last_use.for_gossip()
     assert list(told) == [key.access_key_id]

@@ -40,7 +40,7 @@ from replication.models import (
 )
 from replication.regions import region_writes
 from replication.regions.insight import topology
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.tasks import measure_buckets
 
@@ -204,7 +204,7 @@ def test_many_links_cost_as_many_queries_as_few(console, region, make_events, pa
     def cost():
         # What is read once a second is read now, however slow the machine is.
         throttling.forget_limits()
-        backlog.forget()
+        backlog.cached.forget()
         with CaptureQueriesContext(connection) as captured:
             page = console.get("/admin/").content.decode()
         return len(captured), page
@@ -247,8 +247,7 @@ def test_what_waits_on_another_node_or_comes_from_another_region_is_shown(
             last_seen=now,
             state_changed_at=now,
         )
-    cluster_selectors.forget()
-    link_reports.forget()
+    process_state.reset()
     late = ReportedLink(kind="region", destination="eu-west-1", waiting=7, lag_seconds=60)
     link_reports.save_from_gossip("node-2", [late.to_json()])
     link_reports.save_from_gossip("node-2", "nonsense")
@@ -270,7 +269,7 @@ def test_what_waits_on_another_node_or_comes_from_another_region_is_shown(
 def test_another_region_hears_of_links_that_concern_it(console, region, bucket):
     region_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
-    link_reports.forget()
+    process_state.reset()
     assert [link[:3] for link in topology.links_answer("eu-west-1")["links"]] == [
         ["region", "eu-west-1", "goes"]
     ]

@@ -10,19 +10,12 @@ from django.core.management import CommandError, call_command
 
 from replication.log import link_history
 from rs3gw.alerts import measuring
-from rs3gw.s3 import quotas
+from rs3gw.common import process_state
 from rs3gw.s3.models import S3User
 from rs3gw.storage import quota_usage, usage
 from rs3gw.storage.models import Bucket
 from tests.integration.s3.in_process import client_of_views
 from tests.servers import wait_until
-
-
-@pytest.fixture(autouse=True)
-def _nothing_is_known():
-    quotas.forget()
-    yield
-    quotas.forget()
 
 
 @pytest.fixture
@@ -93,7 +86,7 @@ def test_what_was_counted_in_the_background_is_not_counted_twice(api, s3):
     patch(api, "buckets/photos", quota_bytes=1000)
     assert fits(s3, "b", 300)
     usage.measure(seconds_max=60)
-    quotas.forget()
+    process_state.reset()
     assert fits(s3, "c", 400)
     assert not fits(s3, "d", 1)
 

@@ -12,7 +12,6 @@ from cluster import conf, selectors
 from cluster import transport as cluster_transport
 from replication import models as rows
 from replication.log import (
-    deliveries,
     event_log,
     lanes,
     links,
@@ -111,7 +110,6 @@ class Regions:
         clock_shards.shard_count.cache_clear()
         for module in (conf, selectors, links):
             module.forget()
-        deliveries.forget_windows()
 
     @contextlib.contextmanager
     def at(self, name):

@@ -19,7 +19,7 @@ from replication.models import AppliedActor, CopyJob, ReplicationEventRecord, Re
 from replication.regions import region_writes, replication_status, tracing
 from replication.regions.copying import copy_answers
 from replication.regions.insight import preview
-from rs3gw.common import identity
+from rs3gw.common import identity, process_state
 from rs3gw.storage import clock_shards, conflicts, selectors
 from rs3gw.storage.core.attributes import RETENTION, TAGGING
 from rs3gw.storage.core.placing import STAND_IN
@@ -250,7 +250,7 @@ def test_another_region_cannot_send_a_stand_in(regions, photos):
 
 
 def status():
-    replication_status.forget()
+    process_state.reset()
     return replication_status.of_version("photos", selectors.find_entry(bucket(), "b")).status
 
 

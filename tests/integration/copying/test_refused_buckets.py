@@ -37,7 +37,7 @@ from replication.regions.insight import canaries, destination_checks, rule_state
 from replication.regions.openings import selectors as incoming
 from replication.regions.openings import services as openings
 from replication.repair import garbage_collection
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.storage.models import ObjectVersion
 from rs3gw.storage.selectors import find_bucket, find_entry
 from tests.integration.copying.regions import EAST, WEST, put, texts
@@ -95,7 +95,7 @@ def state_of(name):
 
 
 def status_of(bucket, key):
-    replication_status.forget()
+    process_state.reset()
     return replication_status.of_version(bucket.name, find_entry(bucket, key)).status
 
 

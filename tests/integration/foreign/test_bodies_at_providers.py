@@ -6,6 +6,7 @@ import os
 import pytest
 
 from replication.log import bodies, bucket_writes, object_writes
+from rs3gw.common import process_state
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage import blobs, capabilities, checks, s3_bodies, s3_endpoint
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -29,11 +30,11 @@ def keep(node, settings):
         settings.RS3GW_BODY_ENDPOINT = BodyEndpoint(
             bucket="bodies", url=server.url, access_key="RSKEY", secret_key="0" * 30
         )
-        s3_bodies._opened.cache_clear()
+        process_state.reset()
         return server
 
     yield at
-    s3_bodies._opened.cache_clear()
+    process_state.reset()
     for server in servers:
         server.close()
 

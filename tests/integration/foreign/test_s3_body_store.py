@@ -17,7 +17,7 @@ from replication.repair.healing import scrub, walk
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables
 from rs3gw.backup.keys import BackupKey
-from rs3gw.common import clock, confirmation
+from rs3gw.common import clock, confirmation, process_state
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.errors import SettingError
@@ -58,7 +58,7 @@ def at_endpoint(node, place, settings):
     """Let this node keep its bodies at the server."""
     settings.RS3GW_BODY_STORE = "s3"
     settings.RS3GW_BODY_ENDPOINT = place
-    s3_bodies._opened.cache_clear()
+    process_state.reset()
     return s3_bodies.endpoint()
 
 
@@ -232,7 +232,7 @@ def test_a_body_that_is_renewed_waits_for_another_grace_period(at_endpoint, put)
 def test_an_endpoint_that_is_away_refuses_large_objects_only(at_endpoint, put, server, monkeypatch):
     monkeypatch.setattr(s3_endpoint, "READ_TIMEOUT_SECONDS", 1.0)
     monkeypatch.setattr(s3_endpoint, "CONNECT_SECONDS", 1.0)
-    s3_bodies._opened.cache_clear()
+    process_state.reset()
     entry = put("before")
     server.stop()
     try:
@@ -344,7 +344,7 @@ def test_a_prefix_belongs_to_one_node_whatever_its_secret_key(at_endpoint, setti
     def start_with(secret_key, *former):
         settings.SECRET_KEY, settings.SECRET_KEY_FALLBACKS = secret_key, list(former)
         secretbox.derive_key.cache_clear()
-        s3_bodies._opened.cache_clear()
+        process_state.reset()
         return s3_bodies.endpoint()
 
     assert start_with(first)

@@ -6,10 +6,10 @@ import shutil
 import pytest
 from django.conf import settings as django_settings
 
-from cluster import conf, selectors, transport
-from replication.log import bodies, bucket_writes, object_writes
+from cluster import transport
+from replication.log import bucket_writes, object_writes
 from replication.log.doorbell import Doorbell
-from rs3gw.common import identity
+from rs3gw.common import identity, process_state
 from rs3gw.storage import blobs, body_upkeep, clock_shards
 from rs3gw.storage.core.objects import ObjectHeaders
 from tests.integration.healing.region import Region, create_row
@@ -24,8 +24,7 @@ def region(db, settings, monkeypatch):
     settings.RS3GW_CLUSTER_SEED_NODES = []
     settings.RS3GW_REPLICATION_FACTOR = 2
     settings.RS3GW_BLOB_GRACE_SECONDS = 0.0
-    for forget in (conf.forget, selectors.forget, bodies.peer_memory.clear):
-        forget()
+    process_state.reset()
     identity.ensure()
     clock_shards.init_clock()
     create_row(identity.load().node_id, is_self=True)
@@ -39,7 +38,6 @@ def region(db, settings, monkeypatch):
         monkeypatch.setattr(transport.PeerClient, name, call)
     monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
     yield made
-    bodies.peer_memory.clear()
     shutil.rmtree(body_upkeep.quarantine_directory(), ignore_errors=True)
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster import conf, selectors
+from cluster import selectors
 from cluster.models import Node
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import bucket_writes, object_writes
@@ -11,7 +11,7 @@ from replication.log.core.envelope import Batch
 from replication.log.doorbell import Doorbell
 from replication.log.transport import bucket_records
 from replication.models import MemberFrontier
-from rs3gw.common import clock, hlc, identity
+from rs3gw.common import clock, hlc, identity, process_state
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import blobs, clock_shards
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -96,13 +96,10 @@ def region(db, settings, monkeypatch):
     monkeypatch.setattr(Doorbell, "ring", lambda *_, **__: None)
     identity.ensure()
     clock_shards.init_clock()
-    for module in (conf, selectors):
-        module.forget()
+    process_state.reset()
     made = Region()
     made.add(made.own.node_id, made.own.actor, is_self=True)
-    yield made
-    for module in (conf, selectors):
-        module.forget()
+    return made
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from django.db import OperationalError
 from replication.log import lanes
 from replication.models import DestinationKind, Lane
 from replication.tasks import sweep
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, process_state
 from rs3gw.storage import clock_shards
 
 pytestmark = pytest.mark.django_db
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.django_db
 def lane(db):
     identity.ensure()
     clock_shards.init_clock()
-    lanes._free_leases_of_other_processes.cache_clear()
+    process_state.reset()
     return Lane.objects.create(destination_kind=DestinationKind.REGION, destination="west", shard=0)
 
 

@@ -375,7 +375,7 @@ def test_the_command_says_what_differs_and_repairs_it(bucket, peer, capsys):
 
 def test_changes_of_a_writer_that_is_gone_are_taken_from_who_has_them(bucket, peer, settings):
     settings.RS3GW_GAP_GRACE_SECONDS = 0
-    gaps.watch = gaps.GapWatch()
+    gaps.watch.clear()
     rows = [row for row in peer.rows[ObjectVersion] if row.key in {"k0", "k1"}]
     for seq, row in enumerate(rows, start=1):
         row.actor, row.seq, row.context = LOST_WRITER, seq, {}
@@ -435,7 +435,7 @@ def test_who_leaves_waits_until_the_others_have_what_it_took_in(bucket, peer, mo
 
 def test_a_writer_that_is_there_brings_its_changes_itself(bucket, peer, settings, monkeypatch):
     settings.RS3GW_GAP_GRACE_SECONDS = 0
-    gaps.watch = gaps.GapWatch()
+    gaps.watch.clear()
     alive = NodeInfo(
         node_id="east-2",
         address="127.0.0.2:9",

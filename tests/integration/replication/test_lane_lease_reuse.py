@@ -13,7 +13,7 @@ from replication.log.core.envelope import EVENTS_MAX, ItemResult
 from replication.log.transport import PeerSender
 from replication.models import BucketReplicationConfig, Lane, LaneState
 from replication.regions import region_writes, routing
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from tests.integration.replication.test_bandwidth import Clock
 
 pytestmark = pytest.mark.usefixtures("one_shard")
@@ -142,7 +142,7 @@ def test_what_a_killed_worker_had_not_noted_is_sent_once_more(
         drain_and_stay()
     assert lane().cursor == 0
     Lane.objects.exclude(lease_token="").update(lease_token="of another process")
-    lanes._free_leases_of_other_processes.cache_clear()
+    process_state.reset()
     lanes.free_abandoned_lanes()
     drain_and_stay()
     assert taker.keys == ["one", "one"]

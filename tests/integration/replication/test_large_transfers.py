@@ -17,7 +17,7 @@ from replication.log.throttling import meter
 from replication.models import Delivery, DeliveryState, Lane
 from replication.regions import region_writes, routing
 from replication.repair import garbage_collection
-from rs3gw.common import clock, stopping
+from rs3gw.common import clock, process_state, stopping
 
 LARGE = "x" * (2 * 2**20)
 MEDIUM = "x" * 100_000
@@ -139,7 +139,7 @@ def test_a_worker_that_stops_leaves_a_body_for_later(region, bucket, taker):
     drain_all()
     stopping.begin()
     carry_all()
-    stopping.forget()
+    process_state.reset()
     assert taker.keys == []
     assert Delivery.objects.get().state == DeliveryState.RETRY
     carry_all()

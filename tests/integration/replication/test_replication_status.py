@@ -17,7 +17,7 @@ from replication.models import (
 )
 from replication.regions import region_writes, replication_status
 from replication.regions.core.replication_status import ArrivalStatus, Progress, report_to_json
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ClockShard
 
@@ -43,7 +43,7 @@ def add_rule(region_name, **options):
 
 
 def status(entry):
-    replication_status.forget()
+    process_state.reset()
     found = replication_status.of_version("photos", entry)
     return None if found is None else found.status
 

@@ -13,9 +13,9 @@ from cluster import conf
 from cluster.request_signing import PeerRequest, body_sha256, sign
 from replication.log import bucket_writes, lanes
 from replication.models import Lane
-from replication.regions import region_writes, replication_status, tracing
+from replication.regions import region_writes, tracing
 from replication.regions.tracing import TraceQuery, entry_of, served_of
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.storage.models import ClockShard
 from tests.answers import peers_answer
 
@@ -32,7 +32,7 @@ def photos(region, settings):
     )
     region_writes.save_rule(name="to-west", bucket="photos", region=west)
     lanes.ensure_lanes()
-    replication_status.forget()
+    process_state.reset()
     return bucket
 
 

@@ -5,10 +5,10 @@ import json
 import pytest
 from django.contrib.auth.models import User
 
-from cluster import conf, selectors
+from cluster import conf
 from cluster.models import Node
 from cluster.transport import PeerClient, PeerResponse, PeerUnreachable
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, process_state
 from rs3gw.common.errors import SettingError
 from rs3gw.s3.models import AccessKey
 from rs3gw.server import first_start
@@ -34,11 +34,9 @@ def seeds(db, settings, monkeypatch):
         return PeerResponse(200, None, json.dumps({"registers": known[client.address]}).encode())
 
     monkeypatch.setattr(PeerClient, "request", request)
-    for module in (conf, selectors):
-        module.forget()
+    process_state.reset()
     yield known
-    for module in (conf, selectors):
-        module.forget()
+    process_state.reset()
 
 
 def test_a_node_that_joins_others_makes_no_key_and_names_theirs(seeds, settings):

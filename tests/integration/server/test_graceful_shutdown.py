@@ -6,7 +6,7 @@ import time
 import pytest
 from django.test import RequestFactory
 
-from rs3gw.common import stopping
+from rs3gw.common import process_state
 from rs3gw.common.stopping import StopSignals
 from rs3gw.console import health
 from rs3gw.server import web_process
@@ -19,7 +19,7 @@ LONG_SECONDS = 60
 @pytest.fixture(autouse=True)
 def _forgotten():
     yield
-    stopping.forget()
+    process_state.reset()
 
 
 class Told:

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.storage import usage
 from rs3gw.storage.models import BucketUsage
 
@@ -44,10 +44,10 @@ def test_a_write_that_is_committed_after_a_later_one_is_counted(counted, put):
 
 
 def test_writes_while_the_worker_was_away_are_counted(counted, put):
-    usage.forget()
+    process_state.reset()
     assert measure() == 0
     put("b")
-    usage.forget()
+    process_state.reset()
     assert measure() == 1
 
 

@@ -32,13 +32,12 @@ from replication.regions import tasks as region_tasks
 from replication.regions.importing.source import Source
 from rs3gw.backup import services as backups
 from rs3gw.backup.keys import BackupKey
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, process_state
 from rs3gw.people import services as people
 from rs3gw.s3 import tasks as s3_tasks
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import clock_shards
-from tests.caches import forget_node
 from tests.integration.s3.signing import Answer, Signed
 
 US, EU = "us-east-1", "eu-west-1"
@@ -209,7 +208,7 @@ def _switch(database, region, directory):
         assert not connection.in_atomic_block, "A request to another node holds a transaction."
         connection.connection = database
         settings.RS3GW_REGION, settings.RS3GW_DATA_DIR = region, directory
-        forget_node()
+        process_state.reset()
 
 
 def _create_key(account, bucket=""):

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from rs3gw.common import stopping
+from rs3gw.common import process_state, stopping
 from rs3gw.common.stopping import StopSignals
 
 SIGNAL_TO_ANOTHER_THREAD = """
@@ -25,7 +25,7 @@ signals.wait()
 @pytest.fixture(autouse=True)
 def _forgotten():
     yield
-    stopping.forget()
+    process_state.reset()
 
 
 def test_the_first_signal_asks_and_the_second_insists():

@@ -1,0 +1,41 @@
+"""One way to reset what a process remembers of its node: caches, counters and timestamps.
+
+State registers itself where it is declared. Tests call `reset` between two nodes.
+"""
+
+from collections.abc import Callable
+from typing import Protocol, TypeVar
+
+
+class _Container(Protocol):
+    def clear(self) -> None: ...
+
+
+class _CachedFunction(Protocol):
+    def cache_clear(self) -> None: ...
+
+
+State = TypeVar("State", bound=_Container | _CachedFunction)
+Reset = Callable[[], object]
+Function = TypeVar("Function", bound=Reset)
+_resets: list[Reset] = []
+
+
+def resettable(state: State) -> State:
+    """Register an `lru_cache` or anything with `clear`, such as a dict; return it unchanged."""
+    # Look the method up late: on a proxy of `shared_state` it changes when the process forks.
+    name = "cache_clear" if callable(state) else "clear"
+    _resets.append(lambda: getattr(state, name)())
+    return state
+
+
+def on_reset(function: Function) -> Function:
+    """Register a function that resets other state; return it unchanged."""
+    _resets.append(function)
+    return function
+
+
+def reset() -> None:
+    """Reset all registered state of this process."""
+    for function in _resets:
+        function()
