@@ -10,24 +10,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from replication.core.events import EventKind
+from replication.core.setting_table import SETTINGS
 
 _SETTING_KINDS = frozenset({EventKind.PUT_BUCKET_SETTING, EventKind.DELETE_BUCKET_SETTING})
-_SETTINGS = {
-    # These rules delete objects.
-    "lifecycle": "a bucket's lifecycle rules stay in their region",
-    # This setting protects a region from the deletes of others.
-    "delete_guard": "each region sets its own safety limit for deletes",
-    # No other region may end this protection.
-    "history": "each region sets how long it keeps history",
-    # Each region has disks of its own.
-    "quota": "each region sets its own quotas",
-    # This setting names another bucket of the region.
-    "logging": "access logs are set up in each region",
-    # This setting names targets of the region.
-    "notification": "notifications are set up in each region",
-    # This setting describes the rules, which lead elsewhere in another region.
-    "replication": "a bucket's replication document stays in the region of its rules",
-}
 
 
 def why_it_stays(kind: str, payload: Mapping[str, Any]) -> str:
@@ -38,7 +23,9 @@ def why_it_stays(kind: str, payload: Mapping[str, Any]) -> str:
         return "each region has its own storage classes"
     if kind not in _SETTING_KINDS:
         return ""
-    name = str(payload.get("name", ""))
-    if name == "versioning" and payload.get("text") != "Enabled":
-        return "versioning is suspended only in the region where that was requested"
-    return _SETTINGS.get(name, "")
+    setting = SETTINGS.get(str(payload.get("name", "")))
+    if setting is None:
+        # It is from a later release. A receiver that knows it decides.
+        return ""
+    is_sent = setting.only_sent_value and payload.get("text") == setting.only_sent_value
+    return "" if is_sent else setting.why_local

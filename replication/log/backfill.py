@@ -111,7 +111,7 @@ def inline_of(events: Iterable[ReplicationEvent]) -> dict[str, bytes]:
 
 def control_snapshot(bucket_name: str = "") -> dict[str, Any]:
     """Return this node's buckets, registers and frontiers, or those of one bucket."""
-    buckets, wanted = Bucket.objects.order_by("id"), Register.objects.order_by("id")
+    buckets, wanted = Bucket.objects.order_by("id"), registers.replicated().order_by("id")
     if bucket_name:
         buckets = buckets.filter(name=bucket_name)
         wanted = wanted.filter(scope__in=[f"bucket:{bucket.incarnation}" for bucket in buckets])

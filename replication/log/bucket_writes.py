@@ -13,6 +13,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from replication.core.events import EventKind, ReplicationEvent
+from replication.core.setting_table import SETTINGS, Scope
 from replication.log import backlog, bucket_state, consistency, engine, event_log, registers
 from replication.log.core.backpressure import limits_from_json
 from replication.log.core.consistency import Consistency
@@ -41,34 +42,8 @@ SETTING_KINDS = {
 }
 OTHER_KINDS = (EventKind.PUT_BUCKET_SETTING, EventKind.DELETE_BUCKET_SETTING)
 TEXT_FIELDS = {"policy": "policy", "tagging": "tags"}
-SETTINGS = frozenset(
-    {
-        "accelerate",
-        "acl",
-        "conflict_resolution",
-        "consistency",
-        "backpressure",
-        "cors",
-        "delete_guard",
-        "encryption",
-        "history",
-        "lifecycle",
-        "logging",
-        "notification",
-        "object_lock",
-        "ownership",
-        "policy",
-        "public_access_block",
-        "quota",
-        "replication",
-        "request_payment",
-        "tagging",
-        "versioning",
-        "website",
-    }
-)
 BACKPRESSURE = "backpressure"
-_ACCESS = ("policy", "acl")
+_ACCESS = [name for name, setting in SETTINGS.items() if setting.grants_access]
 
 
 def setting_scope(bucket: Bucket) -> str:
@@ -207,6 +182,9 @@ def save_quota(*, bucket: Bucket, quota: Quota, author: str = "") -> None:
 def _change_setting(bucket: Bucket, name: str, value: registers.Value, author: str) -> None:
     if name not in SETTINGS:
         raise ControlError(f"A bucket has no setting {name!r}.")
+    if SETTINGS[name].scope is Scope.NODE:
+        commit.run(lambda: registers.write_on_this_node(setting_scope(bucket), name, value, author))
+        return
     mode = consistency.write_mode(bucket)
     # A wrong lifecycle rule of a restored region must be removable before its confirmation.
     if not cluster_selectors.snapshot().is_apart:

@@ -7,19 +7,16 @@ this node, in the transaction of the write.
 
 from collections.abc import Callable, Iterable, Mapping
 
+from django.db.models import QuerySet
+
+from replication.core.setting_table import SETTINGS, Scope
 from replication.models import Register, RegisterRevision
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
 from rs3gw.storage.core.siblings import Stamp
 
 # Settings that are also columns of the bucket's row.
-IN_BUCKET_ROW = {
-    "versioning": "versioning",
-    "conflict_resolution": "resolution",
-    "quota": "quota",
-    "history": "history",
-    "notification": "notification",
-}
+IN_BUCKET_ROW = {name: setting.column for name, setting in SETTINGS.items() if setting.column}
 Value = Mapping[str, object] | None
 Apply = Callable[[str, Value], None]
 # Given the current and the new value, returns whether the current one must stay.
@@ -45,6 +42,12 @@ def defined_scopes() -> list[str]:
 
 def is_defined(scope: str) -> bool:
     return scope.partition(":")[0] in _scopes
+
+
+def replicated() -> QuerySet[Register]:
+    """Return the registers that all nodes of the region have in common."""
+    of_node = [name for name, setting in SETTINGS.items() if setting.scope is Scope.NODE]
+    return Register.objects.exclude(scope__startswith="bucket:", name__in=of_node)
 
 
 def read(scope: str, name: str) -> Value:
@@ -89,6 +92,11 @@ def read_all(scopes: Iterable[str]) -> dict[str, Mapping[str, object]]:
         for name, row in newest.items()
         if row.value is not None and not row.is_deleted
     }
+
+
+def write_on_this_node(scope: str, name: str, value: Value, author: str) -> None:
+    """Write a register that is not replicated, in the caller's transaction."""
+    write(scope, name, value, stamp=Stamp(0, 0, hlc_of(scope, name) + 1), author=author)
 
 
 def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> bool:

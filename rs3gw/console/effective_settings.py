@@ -80,7 +80,6 @@ def _buckets_with_settings() -> list[dict[str, object]]:
     buckets = [
         {
             "name": bucket.name,
-            "pk": bucket.pk,
             "backpressure": backpressure.get(str(bucket.incarnation), ""),
             "strategy": _strategy(bucket.resolution),
         }

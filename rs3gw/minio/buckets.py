@@ -10,14 +10,12 @@ from rs3gw.minio.core.bucket_settings import SETTINGS, UNUSED_FILE, Converter
 from rs3gw.minio.import_request import Order
 from rs3gw.minio.report import Report, Result, Skipped
 from rs3gw.notifications import targets
-from rs3gw.s3 import setting_documents
+from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage import selectors
 from rs3gw.storage.core.names import check_new_bucket_name
 from rs3gw.storage.models import Bucket
 
 Files = Mapping[str, bytes]
-# Without these, objects would arrive with less protection than they have.
-_PROTECTING = ("versioning", "object_lock", "encryption")
 
 
 def import_buckets(
@@ -77,19 +75,12 @@ def _import_setting(order: Order, report: Report, name: str, setting: str, data:
         elif bucket and registers.hlc_of(bucket_writes.setting_scope(bucket), setting):
             item.result = Result.EXISTS
         elif bucket and not report.is_dry_run:
-            _write(bucket, setting, document, order.author)
+            handlers.of(setting).write(bucket, document, author=order.author)
     if item.result == Result.SKIPPED and not item.notes:
         # MinIO also exports settings that are empty.
         report.items.pop()
-    elif item.result == Result.SKIPPED and setting in _PROTECTING:
+    elif item.result == Result.SKIPPED and handlers.of(setting).setting.protects_objects:
         raise Skipped(f"Its objects are not copied without its {label}.")
-
-
-def _write(bucket: Bucket, setting: str, document: str, author: str) -> None:
-    if setting == "quota":
-        bucket_writes.put_bucket_setting(bucket=bucket, name=setting, value=document, author=author)
-    else:
-        setting_documents.write(bucket, setting, document, author=author)
 
 
 def _start(order: Order, name: str) -> None:

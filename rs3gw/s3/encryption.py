@@ -269,14 +269,24 @@ def get_encryption(request: S3Request) -> HttpResponse:
             "ServerSideEncryptionConfigurationNotFoundError",
             "The server side encryption configuration was not found",
         )
+    return xml_answer(setting_xml(text))
+
+
+def setting_xml(text: str) -> bytes:
+    """Return the S3 document of a bucket's stored default encryption."""
     algorithm, has_bucket_key = text.partition(" ")[0], text.endswith(" true")
     default = xml.element("ApplyServerSideEncryptionByDefault", xml.tag("SSEAlgorithm", algorithm))
     enabled = xml.tag("BucketKeyEnabled", str(has_bucket_key).lower())
-    return xml_answer(xml.document(_ROOT, f"<Rule>{default}{enabled}</Rule>"))
+    return xml.document(_ROOT, f"<Rule>{default}{enabled}</Rule>")
 
 
 def put_encryption(request: S3Request) -> HttpResponse:
-    root = xml.parse(read_document(request))
+    return put_setting(request, SETTING, parse_setting(read_document(request)))
+
+
+def parse_setting(body: bytes) -> str:
+    """Return a bucket's default encryption as it is stored."""
+    root = xml.parse(body)
     xml.expect(root, _ROOT)
     rules = root.findall("Rule")
     if len(rules) != 1:
@@ -289,4 +299,4 @@ def put_encryption(request: S3Request) -> HttpResponse:
         raise S3Error("InvalidArgument", "A KMSMasterKeyID is not applicable with AES256.")
     check_algorithm(algorithm)
     has_bucket_key = (rules[0].findtext("BucketKeyEnabled") or "").strip().lower() == "true"
-    return put_setting(request, SETTING, f"{algorithm} {str(has_bucket_key).lower()}")
+    return f"{algorithm} {str(has_bucket_key).lower()}"

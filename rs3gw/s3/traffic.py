@@ -77,28 +77,35 @@ def get_logging(request: S3Request) -> HttpResponse:
     return xml_answer(logging_xml(target_of(request.bucket)))
 
 
-def put_logging(request: S3Request) -> HttpResponse:
-    root = xml.parse(read_document(request))
+def parse_logging(body: bytes) -> dict[str, str]:
+    """Return the target of a BucketLoggingStatus as it is stored; nothing if logs are off."""
+    root = xml.parse(body)
     xml.expect(root, "BucketLoggingStatus")
     enabled = xml.children(root, "LoggingEnabled").get("LoggingEnabled")
     if enabled is None:
-        author = request.caller.access_key_id
-        bucket_writes.delete_bucket_setting(bucket=request.bucket, name=SETTING, author=author)
-        return Answer()
+        return {}
     xml.children(enabled, "TargetBucket TargetPrefix TargetGrants TargetObjectKeyFormat")
     formats = {element.tag for element in enabled.findall("TargetObjectKeyFormat/*")}
     if enabled.findall("TargetGrants/*") or formats - {"SimplePrefix"}:
         raise S3Error("NotImplemented", "TargetGrants and PartitionedPrefix are not supported.")
-    target = selectors.find_bucket(enabled.findtext("TargetBucket", ""))
-    prefix = enabled.findtext("TargetPrefix", "")
+    bucket, prefix = enabled.findtext("TargetBucket", ""), enabled.findtext("TargetPrefix", "")
+    return {"bucket": bucket, "prefix": prefix} | ({"format": "simple"} if formats else {})
+
+
+def put_logging(request: S3Request) -> HttpResponse:
+    wanted = parse_logging(read_document(request))
+    if not wanted:
+        author = request.caller.access_key_id
+        bucket_writes.delete_bucket_setting(bucket=request.bucket, name=SETTING, author=author)
+        return Answer()
+    target, prefix = selectors.find_bucket(wanted["bucket"]), wanted["prefix"]
     if target is None or target.owner != request.bucket.owner:
         message = "The bucket for the logs must exist and belong to the same account."
         raise S3Error("InvalidTargetBucketForLogging", message)
     if len(prefix.encode()) > PREFIX_BYTES_MAX:
         raise S3Error("InvalidArgument", f"TargetPrefix has at most {PREFIX_BYTES_MAX} bytes.")
     authorization.require(request, "s3:PutObject", authorization.Target(target, _log_key(prefix)))
-    named = {"format": "simple"} if formats else {}
-    return put_json_setting(request, SETTING, {"bucket": target.name, "prefix": prefix, **named})
+    return put_json_setting(request, SETTING, wanted)
 
 
 def _log_key(prefix: str) -> str:

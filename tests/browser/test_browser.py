@@ -9,11 +9,11 @@ import pytest
 from replication.log import bodies, bucket_writes, object_writes
 from replication.regions import region_writes
 from rs3gw.common import clock
-from rs3gw.s3 import setting_documents
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.core.policies.templates import bucket_policy_text
 from rs3gw.s3.objects import emptying
 from rs3gw.s3.objects import presigned_links as objects_links
+from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage import blobs, listing, selectors, usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.core.quotas import Quota
@@ -176,7 +176,7 @@ def lived_in(photos):
         "lifecycle": f"<LifecycleConfiguration><Rule>{rule}</Rule></LifecycleConfiguration>",
         "policy": bucket_policy_text("Anybody may download", "photos"),
     }.items():
-        setting_documents.write(photos, name, document, author="olga")
+        handlers.of(name).write(photos, document, author="olga")
     emptying.start(bucket=photos, prefix="2026/may/")
     UsageDay.objects.bulk_create(
         UsageDay(
@@ -208,10 +208,20 @@ PAGES = {
     "move": "buckets/move/?bucket=photos&key=2026/plan.txt",
     "job": "buckets/job/?name=empty:photos",
     "settings": "buckets/settings/?bucket=photos&due=1",
+    "settings-access": "buckets/settings/?bucket=photos#tab-access",
+    "settings-replication": "buckets/settings/?bucket=photos&rollout=1#tab-replication",
     "no-settings": "buckets/settings/?bucket=empty",
     **{
         name: f"buckets/setting/?bucket=photos&name={name}&rule=0"
-        for name in ("lifecycle", "object_lock", "policy", "cors", "logging")
+        for name in (
+            "lifecycle",
+            "object_lock",
+            "policy",
+            "cors",
+            "logging",
+            "conflict_resolution",
+            "backpressure",
+        )
     },
     "usage": "usage/?days=90",
     "growth": "usage/?show=growth_bytes&by=user",

@@ -1,6 +1,4 @@
-"""Backpressure on the pages of buckets."""
-
-import json
+"""The action that sets the backpressure of several buckets at once."""
 
 from django import forms
 from django.contrib import admin, messages
@@ -31,12 +29,7 @@ class BackpressureForm(ActionForm):
 
 
 class BackpressureAdmin:
-    """Adds backpressure settings to the admin pages of buckets."""
-
-    @admin.display(description="Backpressure")
-    def backpressure(self, bucket: Bucket) -> str:
-        limits = bucket_writes.get_backpressure(bucket)
-        return json.dumps(limits) if limits else "the cluster's default"
+    """Adds the action to the list of buckets."""
 
     @admin.action(description="Set backpressure", permissions=["backpressure"])
     def set_backpressure(self, request: HttpRequest, queryset: QuerySet[Bucket]) -> None:

@@ -12,6 +12,7 @@ from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failures import Cause
+from replication.core.setting_table import SETTINGS, Scope
 from replication.log import entries
 from replication.regions import copy_policies
 from replication.regions.core.refusals import SETTINGS_STAY
@@ -25,13 +26,6 @@ from rs3gw.storage.core.attributes import ACL, LEGAL_HOLD, RETENTION
 from rs3gw.storage.core.siblings import NULL_VERSION
 from rs3gw.storage.models import Bucket
 
-ACCESS_SETTINGS = {
-    "policy": "policy",
-    "acl": "access control list",
-    "ownership": "object ownership",
-    "public_access_block": "public access block",
-    "object_lock": "Object Lock configuration",
-}
 _DELETE_KINDS = entries.OBJECT_KINDS - {EventKind.PUT_OBJECT}
 _LOCK_KINDS = frozenset({EventKind.PUT_OBJECT_RETENTION, EventKind.PUT_OBJECT_LEGAL_HOLD})
 _LOCK_WITHOUT_DEFAULT = (
@@ -58,8 +52,8 @@ def _check_bucket_change(event: ReplicationEvent, admitted: Admitted) -> Replica
     name = copy_policies.setting_of(event)
     if name == "object_lock" and "text" in event.payload and _needs_object_lock(admitted):
         return replace(event, payload={**event.payload, "text": _LOCK_WITHOUT_DEFAULT})
-    if name in ACCESS_SETTINGS:
-        reason = f"{event.bucket} is not a copy, so it keeps its own {ACCESS_SETTINGS[name]}"
+    if name in SETTINGS and SETTINGS[name].scope is Scope.COPIES:
+        reason = f"{event.bucket} is not a copy, so it keeps its own {SETTINGS[name].label}"
         return Refusal("superseded", SETTINGS_STAY, reason)
     return _IGNORED if admitted.is_of_other_account else event
 

@@ -10,7 +10,7 @@ from typing import Any
 from django.db import connection
 
 from replication.core.digest import LEAVES, Digest, add_entries, hash_of, leaf_of
-from replication.models import Register
+from replication.log import registers
 from replication.repair.anti_entropy import index_sums
 from replication.repair.core.index_sums import SPAN_ENTRIES, Range
 from replication.repair.index_repair import is_text
@@ -111,8 +111,8 @@ def compared_buckets(name: str = "") -> dict[int, str]:
 def control_root(through: int) -> str:
     """Return one sum of this node's registers, and of the buckets that exist."""
     total = 0
-    registers = Register.objects.filter(hlc__lte=through)
-    for row in registers.values_list("scope", "name", "actor", "seq", "is_deleted").iterator():
+    shared = registers.replicated().filter(hlc__lte=through)
+    for row in shared.values_list("scope", "name", "actor", "seq", "is_deleted").iterator():
         total ^= hash_of(*row)
     buckets = Bucket.objects.filter(create_hlc__lte=through).exclude(delete_hlc__gt=through)
     for incarnation, deleted in buckets.values_list("incarnation", "delete_hlc"):

@@ -69,6 +69,7 @@ class Kind:
         defaults: Every field with its default, which also gives its type.
         default_to_name: Fields whose default is the object's name.
         kept: Fields that stay as they are when they are left out.
+        not_exported: Kept fields that an export leaves out.
         create_only: Fields that count only when the object is created.
         fixed: Fields that cannot change afterwards, and stay when they are left out.
         refers: Fields that name an object, and the section that it is in.
@@ -83,6 +84,7 @@ class Kind:
     defaults: Fields
     default_to_name: frozenset[str] = frozenset()
     kept: frozenset[str] = frozenset()
+    not_exported: frozenset[str] = frozenset()
     create_only: frozenset[str] = frozenset()
     fixed: frozenset[str] = frozenset()
     refers: Mapping[str, str] = field(default_factory=dict)
@@ -212,4 +214,5 @@ def write_document(document: Document, kinds: Iterable[Kind]) -> dict[str, dict[
 
 def _without_defaults(kind: Kind, name: str, fields: Fields) -> Fields:
     defaults = kind.defaults_of(name)
-    return {key: fields[key] for key in defaults if key in fields and fields[key] != defaults[key]}
+    keys = [key for key in defaults if key in fields and key not in kind.not_exported]
+    return {key: fields[key] for key in keys if fields[key] != defaults[key]}

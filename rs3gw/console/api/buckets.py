@@ -4,7 +4,8 @@ from typing import Any
 
 from django.conf import settings
 from drf_spectacular.utils import OpenApiParameter, extend_schema, extend_schema_field
-from rest_framework import mixins, serializers
+from rest_framework import mixins, serializers, viewsets
+from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
@@ -12,7 +13,6 @@ from replication.log import bucket_writes
 from replication.repair import read_repair
 from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
-from rs3gw.console.api.bucket_settings import BucketSettingViews, bucket_action
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.names import check_bucket_name
 from rs3gw.storage.models import Bucket
@@ -118,7 +118,7 @@ class BucketViewSet(
     mixins.RetrieveModelMixin,
     mixins.CreateModelMixin,
     mixins.DestroyModelMixin,
-    BucketSettingViews,
+    viewsets.GenericViewSet[Any],
 ):
     """Buckets of this region."""
 
@@ -159,7 +159,7 @@ class BucketViewSet(
         ],
         responses=ObjectPageSerializer,
     )
-    @bucket_action()
+    @action(detail=True, filter_backends=[])
     def objects(self, request: Request, name: str) -> Response:
         """List a bucket's objects in key order."""
         query = ListingQuerySerializer(data=request.query_params)

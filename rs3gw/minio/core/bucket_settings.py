@@ -5,26 +5,16 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from xml.etree.ElementTree import Element, SubElement, tostring
 
+from replication.core import setting_table
 from rs3gw.minio.core import policies
 from rs3gw.minio.core.exports import SHAPE_ERRORS
 from rs3gw.s3.core import object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.documents import parse_lifecycle
 from rs3gw.s3.notifications.core.documents import parse_notification
-from rs3gw.storage.core.quotas import Quota
 
 # The setting of each file, in the order in which they can be set.
-SETTINGS = {
-    "versioning.xml": "versioning",
-    "object-lock.xml": "object_lock",
-    "bucket-encryption.xml": "encryption",
-    "tagging.xml": "tagging",
-    "quota.json": "quota",
-    "lifecycle.xml": "lifecycle",
-    "policy.json": "policy",
-    "notification.xml": "notification",
-    "replication.xml": "replication",
-}
+SETTINGS = {row.minio_file: name for name, row in setting_table.SETTINGS.items() if row.minio_file}
 # Only replication.xml refers to it.
 UNUSED_FILE = "bucket-targets.json"
 TAGS_MAX = 50
@@ -32,7 +22,9 @@ TAGS_MAX = 50
 
 @dataclass(frozen=True, slots=True)
 class Converter:
-    """Has a method for each setting, which returns its document; "" if there is nothing to set.
+    """Has a method for each setting that differs in MinIO; other files are taken as they are.
+
+    A method returns the setting's document; "" if there is nothing to set.
 
     Attributes:
         notes: Gets a sentence for each part that does not fit.
@@ -48,7 +40,7 @@ class Converter:
     def convert(self, setting: str, data: bytes) -> str:
         """Return the document of a setting, or raise `S3Error` if none of it fits."""
         try:
-            return str(getattr(self, f"_{setting}")(data))
+            return str(getattr(self, f"_{setting}", bytes.decode)(data))
         except SHAPE_ERRORS:
             raise S3Error("InvalidArgument", "The file has an unknown format.") from None
 
@@ -76,7 +68,8 @@ class Converter:
 
     def _quota(self, data: bytes) -> str:
         quota = json.loads(data)
-        return Quota(max(0, int(quota.get("size") or quota.get("quota") or 0))).to_text()
+        size_bytes = int(quota.get("size") or quota.get("quota") or 0)
+        return json.dumps({"quota_bytes": size_bytes}) if size_bytes > 0 else ""
 
     def _policy(self, data: bytes) -> str:
         return policies.convert(json.loads(data), self.notes, bucket=self.bucket)

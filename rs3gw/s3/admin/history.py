@@ -13,13 +13,13 @@ from replication.regions import delete_guard
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import page, respond
-from rs3gw.s3.admin import setting_summaries
 from rs3gw.s3.admin.addresses import address, require_permission
 from rs3gw.s3.admin.browser import ITEMS_A_PAGE, asked_prefix
 from rs3gw.s3.admin.bucket_jobs import asked_selection, folder_context, redirect_to_job
 from rs3gw.s3.admin.rows import DELIMITER, code_of, crumbs_of, folder_of, folders_to, item_of
 from rs3gw.s3.objects import restoring
 from rs3gw.s3.objects.selection import Selection, zip_response
+from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage import history, listing, selectors
 from rs3gw.storage.core.names import past_name
 from rs3gw.storage.core.objects import Entry
@@ -43,7 +43,7 @@ def show(request: HttpRequest) -> Any:
         "title": f"History of {bucket.name}",
         "form": form,
         "prefix_code": code_of(prefix),
-        "lines": setting_summaries.of(bucket),
+        "lines": {name: handlers.of(name).summary(bucket) for name in ("history", "object_lock")},
         "guard": delete_guard.limits_of(bucket),
         "holds": DeleteHold.objects.filter(bucket=bucket.name, state=HoldState.HELD),
     }

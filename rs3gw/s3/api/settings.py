@@ -1,7 +1,6 @@
-"""The S3 settings and the history of a bucket by REST, without an access key of its owner."""
+"""The settings of a bucket by REST, without an access key of its owner."""
 
 import secrets
-from dataclasses import asdict
 
 from drf_spectacular.types import OpenApiTypes
 from drf_spectacular.utils import extend_schema
@@ -10,36 +9,21 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from replication.log import bucket_history
 from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation, serializer_of
-from rs3gw.s3 import setting_documents
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.documents import parse_lifecycle
 from rs3gw.s3.lifecycle.preview import Preview, preview
 from rs3gw.s3.lifecycle.run import RunResult, run_now
 from rs3gw.s3.lifecycle.versions import known_classes
-from rs3gw.s3.setting_documents import PARAMETERS
-from rs3gw.storage import history, selectors
-from rs3gw.storage.core.history import History
+from rs3gw.s3.setting_handlers import handlers
+from rs3gw.storage import selectors
 
 
 class SettingDocumentSerializer(Serializer):
-    """A setting as S3 has it: XML, or JSON for a policy. Empty if it is not set."""
+    """A setting as S3's document, or as JSON if S3 has no such setting. Empty if it is not set."""
 
     document = serializers.CharField(allow_blank=True)
-
-
-class BucketHistorySerializer(Serializer):
-    """How long overwritten and deleted versions are protected."""
-
-    days = serializers.IntegerField(help_text="0 turns history off.")
-    delete_older = serializers.BooleanField(
-        default=False, help_text="Delete versions older than the history."
-    )
-    complete_since = serializers.DateTimeField(
-        read_only=True, allow_null=True, help_text="No version is missing since this time."
-    )
 
 
 LifecyclePreviewSerializer = serializer_of(
@@ -76,19 +60,19 @@ LifecycleRunResultSerializer = serializer_of(
 
 
 class SettingsView(APIView):
-    """All S3 settings of a bucket."""
+    """All settings of a bucket."""
 
     access = Access(read=ANY_LOGIN)
 
     @extend_schema(operation_id="buckets_settings_list", responses=OpenApiTypes.OBJECT)
     def get(self, request: Request, name: str) -> Response:
-        """Return the S3 document of each setting by its name; empty if it is not set."""
+        """Return the document of each setting by its name; empty if it is not set."""
         bucket = selectors.get_bucket(name)
-        return Response({one: setting_documents.read(bucket, one) for one in PARAMETERS})
+        return Response({key: one.read(bucket) for key, one in handlers.EDITABLE.items()})
 
 
 class SettingView(APIView):
-    """One S3 setting of a bucket."""
+    """One setting of a bucket."""
 
     access = Access(change="storage.change_bucket")
 
@@ -97,11 +81,11 @@ class SettingView(APIView):
     )
     def put(self, request: Request, data: Data, name: str, setting: str) -> Data:
         """Set a setting such as lifecycle or policy; an empty document removes it."""
-        if setting not in PARAMETERS:
-            raise S3Error("InvalidArgument", f"The settings are {', '.join(PARAMETERS)}.")
+        if setting not in handlers.EDITABLE:
+            raise S3Error("InvalidArgument", f"The settings are {', '.join(handlers.EDITABLE)}.")
         bucket, author = selectors.get_bucket(name), request.user.get_username()
-        setting_documents.write(bucket, setting, data["document"], author=author)
-        return {"document": setting_documents.read(selectors.get_bucket(name), setting)}
+        handlers.of(setting).write(bucket, data["document"], author=author)
+        return {"document": handlers.of(setting).read(selectors.get_bucket(name))}
 
 
 class LifecyclePreviewView(APIView):
@@ -132,28 +116,3 @@ class LifecycleRunView(APIView):
     def post(self, request: Request, data: Data, name: str) -> RunResult:
         """Delete and abort now what the saved rules ask for, for about 20 seconds at most."""
         return run_now(selectors.get_bucket(name), after=data["after"])
-
-
-class BucketHistoryView(APIView):
-    """The history setting of a bucket."""
-
-    access = Access(read=ANY_LOGIN, change="storage.change_bucket")
-
-    @operation("buckets_history_retrieve", answer=BucketHistorySerializer)
-    def get(self, request: Request, name: str) -> Data:
-        """Return how long the bucket keeps its history."""
-        return _history_of(name)
-
-    @operation(
-        "buckets_history_update", body=BucketHistorySerializer, answer=BucketHistorySerializer
-    )
-    def put(self, request: Request, data: Data, name: str) -> Data:
-        """Set how long the bucket keeps its history in this region. This turns versioning on."""
-        bucket_history.save(selectors.get_bucket(name), **data, author=request.user.get_username())
-        return _history_of(name)
-
-
-def _history_of(name: str) -> Data:
-    bucket = selectors.get_bucket(name)
-    setting = History.from_text(bucket.history)
-    return asdict(setting) | {"complete_since": history.complete_since(bucket)}

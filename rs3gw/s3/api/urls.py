@@ -3,13 +3,14 @@
 from django.urls import re_path
 from rest_framework.routers import SimpleRouter
 
-from rs3gw.s3.api import objects, policies, sessions, settings
+from rs3gw.s3.api import objects, policies, sessions, setting_routes, settings
 from rs3gw.s3.api.access_keys import AccessKeyViewSet
 from rs3gw.s3.api.users import S3UserViewSet
 
 router = SimpleRouter()
 router.trailing_slash = "/?"
 router.register("access-keys", AccessKeyViewSet, basename="access-key")
+router.register("buckets", setting_routes.BucketSettingViews, basename="bucket")
 router.register("s3-users", S3UserViewSet, basename="s3-user")
 router.register("s3-groups", policies.S3GroupViewSet, basename="s3-group")
 router.register("s3-policies", policies.S3PolicyViewSet, basename="s3-policy")
@@ -19,7 +20,7 @@ urlpatterns = [
     re_path(r"^s3-sessions/?$", sessions.SessionsView.as_view()),
     re_path(r"^s3-sessions/end/?$", sessions.EndSessionsView.as_view()),
     re_path(rf"{_BUCKET}/empty/?$", objects.EmptyView.as_view()),
-    re_path(rf"{_BUCKET}/history/?$", settings.BucketHistoryView.as_view()),
+    re_path(rf"{_BUCKET}/history/?$", setting_routes.BucketHistoryView.as_view()),
     re_path(rf"{_BUCKET}/move/?$", objects.MoveView.as_view()),
     re_path(rf"{_BUCKET}/delete-objects/?$", objects.DeleteView.as_view()),
     re_path(rf"{_BUCKET}/restore/?$", objects.RestoreBucketView.as_view()),

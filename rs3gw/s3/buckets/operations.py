@@ -1,7 +1,7 @@
 """Operations on buckets: create and delete them, and read and change most of their settings."""
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 
 from django.conf import settings
 from django.http import HttpResponse
@@ -179,36 +179,3 @@ def put_object_lock(request: S3Request) -> HttpResponse:
             "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration",
         )
     return put_setting(request, "object_lock", body.decode())
-
-
-# --- features that do not exist here: answered as S3 does where they are off ---------------------
-
-
-def _fixed_answer(name: str, content: str = "") -> Callable[[S3Request], HttpResponse]:
-    """Return an operation that always answers with the same document."""
-    return lambda _: xml_answer(xml.document(name, content))
-
-
-get_accelerate = _fixed_answer("AccelerateConfiguration")
-get_request_payment = _fixed_answer("RequestPaymentConfiguration", "<Payer>BucketOwner</Payer>")
-
-
-def put_request_payment(request: S3Request) -> HttpResponse:
-    root = xml.parse(read_document(request))
-    xml.expect(root, "RequestPaymentConfiguration")
-    payer = root.findtext("Payer")
-    if payer == "Requester":
-        raise S3Error("NotImplemented", "Requester Pays is not supported: nobody is billed here.")
-    if payer != "BucketOwner":
-        raise S3Error("MalformedXML", "The Payer must be BucketOwner or Requester.")
-    return Answer()
-
-
-def get_website(_: S3Request) -> HttpResponse:
-    raise S3Error(
-        "NoSuchWebsiteConfiguration", "The specified bucket does not have a website configuration"
-    )
-
-
-def delete_website(_: S3Request) -> HttpResponse:
-    return Answer(status=204)

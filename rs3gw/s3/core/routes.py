@@ -4,18 +4,17 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from urllib.parse import unquote_to_bytes
 
+from replication.core.setting_table import S3_APIS
 from rs3gw.s3.core.errors import S3Error
 
 # Query parameters that select an operation. Most combinations are answered with 501.
 SUB_RESOURCES = frozenset(
     {
-        "abac", "accelerate", "acl", "analytics", "annotation", "attributes", "cors", "delete",
-        "encryption", "intelligent-tiering", "inventory", "legal-hold", "lifecycle", "location",
-        "logging", "metadataAnnotationTable", "metadataConfiguration", "metadataInventoryTable",
-        "metadataJournalTable", "metadataTable", "metrics", "notification", "object-lock",
-        "ownershipControls", "partNumber", "policy", "policyStatus", "publicAccessBlock",
-        "renameObject", "replication", "requestPayment", "restore", "retention", "select",
-        "tagging", "torrent", "uploadId", "uploads", "versioning", "versions", "website",
+        "abac", "acl", "analytics", "annotation", "attributes", "delete", "intelligent-tiering",
+        "inventory", "legal-hold", "location", "metadataAnnotationTable", "metadataConfiguration",
+        "metadataInventoryTable", "metadataJournalTable", "metadataTable", "metrics", "partNumber",
+        "policyStatus", "renameObject", "restore", "retention", "select", "tagging", "torrent",
+        "uploadId", "uploads", "versions", *(api.parameter for api in S3_APIS),
     }
 )  # fmt: skip
 READS = frozenset({"GET", "HEAD"})
@@ -49,50 +48,16 @@ BUCKET = {
     ("PUT", ""): "CreateBucket",
     ("DELETE", ""): "DeleteBucket",
     ("GET", "location"): "GetBucketLocation",
-    ("GET", "versioning"): "GetBucketVersioning",
     ("GET", "versions"): "ListObjectVersions",
     ("GET", "uploads"): "ListMultipartUploads",
     ("POST", ""): "PostObject",
     ("POST", "delete"): "DeleteObjects",
-    ("GET", "acl"): "GetBucketAcl",
-    ("GET", "policy"): "GetBucketPolicy",
-    ("PUT", "policy"): "PutBucketPolicy",
-    ("DELETE", "policy"): "DeleteBucketPolicy",
-    ("GET", "tagging"): "GetBucketTagging",
-    ("PUT", "tagging"): "PutBucketTagging",
-    ("DELETE", "tagging"): "DeleteBucketTagging",
-    ("PUT", "acl"): "PutBucketAcl",
-    ("GET", "encryption"): "GetBucketEncryption",
-    ("PUT", "encryption"): "PutBucketEncryption",
-    ("DELETE", "encryption"): "DeleteBucketEncryption",
     ("GET", "policyStatus"): "GetBucketPolicyStatus",
-    ("GET", "ownershipControls"): "GetBucketOwnershipControls",
-    ("PUT", "ownershipControls"): "PutBucketOwnershipControls",
-    ("DELETE", "ownershipControls"): "DeleteBucketOwnershipControls",
-    ("GET", "publicAccessBlock"): "GetPublicAccessBlock",
-    ("PUT", "publicAccessBlock"): "PutPublicAccessBlock",
-    ("DELETE", "publicAccessBlock"): "DeletePublicAccessBlock",
-    ("PUT", "versioning"): "PutBucketVersioning",
-    ("GET", "object-lock"): "GetObjectLockConfiguration",
-    ("PUT", "object-lock"): "PutObjectLockConfiguration",
-    ("GET", "website"): "GetBucketWebsite",
-    ("DELETE", "website"): "DeleteBucketWebsite",
-    ("GET", "logging"): "GetBucketLogging",
-    ("PUT", "logging"): "PutBucketLogging",
-    ("GET", "notification"): "GetBucketNotificationConfiguration",
-    ("PUT", "notification"): "PutBucketNotificationConfiguration",
-    ("GET", "accelerate"): "GetBucketAccelerateConfiguration",
-    ("GET", "requestPayment"): "GetBucketRequestPayment",
-    ("PUT", "requestPayment"): "PutBucketRequestPayment",
-    ("GET", "replication"): "GetBucketReplication",
-    ("PUT", "replication"): "PutBucketReplication",
-    ("DELETE", "replication"): "DeleteBucketReplication",
-    ("GET", "cors"): "GetBucketCors",
-    ("PUT", "cors"): "PutBucketCors",
-    ("DELETE", "cors"): "DeleteBucketCors",
-    ("GET", "lifecycle"): "GetBucketLifecycleConfiguration",
-    ("PUT", "lifecycle"): "PutBucketLifecycleConfiguration",
-    ("DELETE", "lifecycle"): "DeleteBucketLifecycle",
+    **{
+        (method, api.parameter): name
+        for api in S3_APIS
+        for method, name in api.operations().items()
+    },
 }
 OBJECT = {
     ("GET", ""): "GetObject",

@@ -47,7 +47,7 @@ def test_a_bucket_is_created_with_its_event(console):
     assert answer.status_code == 302
     assert bucket.owner == "olga"
     assert ReplicationEventRecord.objects.get(bucket="photos").kind == "create_bucket"
-    page = console.get(reverse("admin:storage_bucket_change", args=[bucket.pk]))
+    page = console.get(reverse("admin:storage_bucket_change", args=[bucket.pk]), follow=True)
     assert "photos" in page.content.decode()
 
 
@@ -290,7 +290,7 @@ def test_changes_by_a_link_in_a_foreign_page_are_refused(operator, lane):
 
 
 def test_the_consistency_of_a_bucket_is_changed_on_its_page(console, bucket):
-    url = reverse("admin:storage_bucket_change", args=[bucket.pk])
+    url = reverse("admin:bucket-setting", query={"bucket": bucket.name, "name": "consistency"})
     assert b"A write succeeds when" in console.get(url).content
     form = {"write": "sync", "read": "quorum", "degrade_after_seconds": 60}
     answer = console.post(url, form, follow=True)

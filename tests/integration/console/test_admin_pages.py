@@ -226,4 +226,5 @@ def test_a_viewer_can_open_all_that_the_menu_offers(client, operator, bucket, re
         rows = reverse(f"admin:{model._meta.app_label}_{model._meta.model_name}_changelist")
         first = model._default_manager.first()
         if first is not None and client.get(rows).status_code == 200:
-            assert client.get(rows + f"{quote(str(first.pk))}/change/").status_code == 200, model
+            page = client.get(rows + f"{quote(str(first.pk))}/change/", follow=True)
+            assert page.status_code == 200 and "login" not in page.request["PATH_INFO"], model

@@ -10,8 +10,8 @@ from rs3gw.audit.models import AuditEntry
 from rs3gw.common import cache, clock
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
-from rs3gw.s3.admin.settings import SETTINGS
 from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES
+from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage.core.history import History
 from rs3gw.storage.models import Bucket
 from tests.integration.s3.in_process import client_of_views
@@ -196,10 +196,10 @@ def test_rest_sets_and_removes_documents(api, s3):
 
 def test_a_viewer_sees_every_setting_and_changes_none(client, bucket):
     client.force_login(people.make_person(username="vera", role=Role.VIEWER))
-    assert "keep the newest" in client.get(f"/admin/storage/bucket/{bucket.pk}/change/").text
+    assert "keep the newest" in client.get(PAGE).text
     for page in (PAGE, "/admin/usage/"):
         assert client.get(page).status_code == 200
-    for name in SETTINGS:
+    for name in handlers.EDITABLE:
         assert ">Save<" not in client.get(FORM + name).text
         assert client.post(FORM + name, {"is_on": "on"}).status_code == 403
     assert client.put(REST + "policy/").status_code == 403

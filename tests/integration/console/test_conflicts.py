@@ -142,12 +142,12 @@ def test_the_list_settles_what_was_chosen(console, conflict):
 
 
 def test_the_strategy_is_on_the_page_of_the_bucket(console, bucket):
-    path = f"/admin/storage/bucket/{bucket.pk}/change/"
-    assert b"in effect on 1 of 1 nodes" in console.get(path).content
-    form = {"write": "", "read": "local", "degrade_after_seconds": 0}
-    wrong = {**form, "conflict_resolution": "custom", "conflict_resolver": "import os"}
+    page = console.get(f"/admin/buckets/settings/?bucket={bucket.name}&rollout=1")
+    assert b"in effect on 1 of 1 nodes" in page.content
+    path = f"/admin/buckets/setting/?bucket={bucket.name}&name=conflict_resolution"
+    wrong = {"strategy": "custom", "resolver": "import os"}
     assert b"not a preference" in console.post(path, wrong).content
-    right = {**form, "conflict_resolution": "first_write_wins"}
+    right = {"strategy": "first_write_wins"}
     assert console.post(path, right).status_code == 302
     bucket.refresh_from_db()
     assert str(conflicts.get_strategy(bucket).kind) == "first_write_wins"

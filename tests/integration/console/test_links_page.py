@@ -75,7 +75,7 @@ def test_backpressure_of_a_bucket_by_rest_and_on_its_page(console, bucket):
     data = {"action": "set_backpressure", "_selected_action": [bucket.pk], "policy": "delay"}
     console.post(reverse("admin:storage_bucket_changelist"), data)
     assert console.get(url).json() == {"policy": "delay", "hard_age_seconds": 30}
-    shown = console.get(reverse("admin:storage_bucket_change", args=[bucket.pk]))
-    assert "&quot;delay&quot;" in shown.content.decode()
+    shown = console.get(reverse("admin:bucket-settings", query={"bucket": "photos"}))
+    assert "or 30 s behind: delay writes" in shown.content.decode()
     assert console.delete(url).status_code == 204
     assert console.get(url).json() == {}

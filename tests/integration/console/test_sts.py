@@ -19,9 +19,9 @@ from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
-from rs3gw.s3 import setting_documents
 from rs3gw.s3.accounts import access_keys, policies, sessions, users
 from rs3gw.s3.models import S3Session
+from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.sts import provider
 from rs3gw.s3.views import endpoint
 from tests.integration.console.test_api_users import send
@@ -90,7 +90,7 @@ def test_roles_and_session_policies_only_narrow(sts):
 
 @pytest.mark.parametrize("bucket_policy", ["", policy("s3:*", Principal={"AWS": "root"})])
 def test_a_session_policy_binds_the_owner_of_the_bucket(bucket, bucket_policy):
-    setting_documents.write(bucket, "policy", bucket_policy, author="")
+    handlers.of("policy").write(bucket, bucket_policy, author="")
     key, secret = access_keys.create_access_key()
     sts = client_with(key.access_key_id, secret, service="sts")
     s3 = using(sts.assume_role(**ROLE, Policy=WRITE))
@@ -335,7 +335,7 @@ def test_many_groups_work_and_policies_see_those_that_they_name(issuer, exchange
     assert allowed(using(exchange(token))) == BOTH
 
     denial = for_group("Deny", "s3:GetObject", "interns", Principal="*")
-    setting_documents.write(bucket, "policy", denial.replace("jwt", "\\u006awt"), author="")
+    handlers.of("policy").write(bucket, denial.replace("jwt", "\\u006awt"), author="")
     assert reading(before) == "ExpiredToken"
     assert allowed(using(exchange(token))) == {"write"}
 

@@ -24,9 +24,8 @@ from rs3gw.backup.keys import BackupKey
 from rs3gw.common import identity
 from rs3gw.config import services as config
 from rs3gw.notifications import delivery, targets
-from rs3gw.s3 import setting_documents
-from rs3gw.s3.admin.setting_forms import LifecycleForm
 from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.tiers import classes, job, moved_versions
 from rs3gw.storage import blobs, clock_shards, commit, rows, selectors, versions
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -83,9 +82,9 @@ def move_to(name):
         "move_to": name,
         "move_days": "0",
     }
-    form = LifecycleForm(rule, photos(), "lifecycle", 0)
+    form = handlers.of("lifecycle").form(rule, photos(), "", 0)
     assert form.is_valid(), form.errors
-    form.save("")
+    handlers.of("lifecycle").save_form(form, "")
     return tier
 
 
@@ -365,10 +364,10 @@ def test_class_and_endpoint_stay_until_the_objects_are_back(tier, minio):
     classes.remove(tier, author="")
     delete_region(region=region)
     assert read("old/a") == DATA
-    document = setting_documents.read(photos(), "lifecycle")
-    setting_documents.write(photos(), "lifecycle", document, author="")
+    document = handlers.of("lifecycle").read(photos())
+    handlers.of("lifecycle").write(photos(), document, author="")
     with pytest.raises(S3Error, match="StorageClass must be"):
-        setting_documents.write(photos(), "lifecycle", document.replace("COLD", "X"), author="")
+        handlers.of("lifecycle").write(photos(), document.replace("COLD", "X"), author="")
 
 
 def test_objects_stay_readable_if_another_node_removed_the_endpoint_meanwhile():

@@ -2,27 +2,14 @@
 
 from functools import cache
 
+from replication.core.setting_table import S3_APIS
+
 # As in the service authorization reference of AWS. Other operations need the action of their name.
 ACTIONS = {
     "CompleteMultipartUpload": "s3:PutObject",
     "CopyObject": "s3:PutObject",
     "CreateMultipartUpload": "s3:PutObject",
-    "DeleteBucketCors": "s3:PutBucketCORS",
-    "DeleteBucketEncryption": "s3:PutEncryptionConfiguration",
-    "DeleteBucketLifecycle": "s3:PutLifecycleConfiguration",
-    "DeleteBucketOwnershipControls": "s3:PutBucketOwnershipControls",
-    "DeleteBucketReplication": "s3:PutReplicationConfiguration",
-    "DeleteBucketTagging": "s3:PutBucketTagging",
     "DeleteObjects": "s3:DeleteObject",
-    "DeletePublicAccessBlock": "s3:PutBucketPublicAccessBlock",
-    "GetBucketAccelerateConfiguration": "s3:GetAccelerateConfiguration",
-    "GetBucketCors": "s3:GetBucketCORS",
-    "GetBucketEncryption": "s3:GetEncryptionConfiguration",
-    "GetBucketLifecycleConfiguration": "s3:GetLifecycleConfiguration",
-    "GetBucketNotificationConfiguration": "s3:GetBucketNotification",
-    "GetBucketReplication": "s3:GetReplicationConfiguration",
-    "GetObjectLockConfiguration": "s3:GetBucketObjectLockConfiguration",
-    "GetPublicAccessBlock": "s3:GetBucketPublicAccessBlock",
     "HeadBucket": "s3:ListBucket",
     "HeadObject": "s3:GetObject",
     "ListBuckets": "s3:ListAllMyBuckets",
@@ -31,15 +18,9 @@ ACTIONS = {
     "ListObjectVersions": "s3:ListBucketVersions",
     "ListParts": "s3:ListMultipartUploadParts",
     "PostObject": "s3:PutObject",
-    "PutBucketCors": "s3:PutBucketCORS",
-    "PutBucketEncryption": "s3:PutEncryptionConfiguration",
-    "PutBucketLifecycleConfiguration": "s3:PutLifecycleConfiguration",
-    "PutBucketNotificationConfiguration": "s3:PutBucketNotification",
-    "PutBucketReplication": "s3:PutReplicationConfiguration",
-    "PutObjectLockConfiguration": "s3:PutBucketObjectLockConfiguration",
-    "PutPublicAccessBlock": "s3:PutBucketPublicAccessBlock",
     "UploadPart": "s3:PutObject",
     "UploadPartCopy": "s3:PutObject",
+    **{name: action for api in S3_APIS for name, action in api.actions().items()},
 }
 VERSION_ACTIONS = {
     "s3:DeleteObject": "s3:DeleteObjectVersion",

@@ -1,28 +1,34 @@
-"""Settings of one bucket by REST: consistency, backpressure, delete guard, conflict strategy."""
+"""REST paths with typed fields for five bucket settings; some also report the current state.
+
+They change the settings through the same handlers as `settings/<name>/`, which serves all settings.
+"""
 
 from dataclasses import asdict
-from functools import partial
 from typing import Any
 
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers, viewsets
 from rest_framework.decorators import action
+from rest_framework.parsers import JSONParser
 from rest_framework.request import Request
 from rest_framework.response import Response
+from rest_framework.views import APIView
 
 from cluster.core.config import ReplicationMode
-from replication.log import bucket_writes, consistency
+from replication.log import consistency
 from replication.log.core.consistency import DEGRADE_SECONDS_MAX, ReadMode
-from replication.log.core.consistency import make as make_consistency
-from replication.regions import conflicts, held_deletes
+from replication.regions import conflicts
+from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
-from rs3gw.console.api.parsers import BoundedJsonParser
+from rs3gw.s3.setting_handlers import handlers
+from rs3gw.storage import history, selectors
 from rs3gw.storage.core.conflict_preferences import RULE_CHARS_MAX
+from rs3gw.storage.core.history import History
 from rs3gw.storage.core.resolution import ConflictResolution
 from rs3gw.storage.models import Bucket
 
-# A path below one bucket; the filters of the list of buckets do not apply to it.
-bucket_action = partial(action, detail=True, filter_backends=[])
+# Limits are read from JSON only: the default parsers without those of forms.
+_JSON_ONLY = [one for one in APIView.parser_classes if issubclass(one, JSONParser)]
 
 
 class ConsistencySerializer(Serializer):
@@ -104,11 +110,36 @@ class ResolutionSerializer(Serializer):
     rollout = RolloutSerializer(read_only=True)
 
 
+class BucketHistorySerializer(Serializer):
+    """How long overwritten and deleted versions are protected."""
+
+    days = serializers.IntegerField(help_text="0 turns history off.")
+    delete_older = serializers.BooleanField(
+        default=False, help_text="Delete versions older than the history."
+    )
+    complete_since = serializers.DateTimeField(
+        read_only=True, allow_null=True, help_text="No version is missing since this time."
+    )
+
+
 class BucketSettingViews(viewsets.GenericViewSet[Any]):
-    """The part of `BucketViewSet` that reads and changes settings."""
+    """Buckets of this region."""
+
+    access = Access(read=ANY_LOGIN, change="storage.change_bucket")
+    queryset = Bucket.objects.filter(state__in=selectors.SERVED_STATES)
+    filter_backends = ()
+    lookup_field = "name"
+    lookup_value_regex = "[^/]+"
+
+    def _save(self, setting: str, values: Any) -> None:
+        author = self.request.user.get_username()
+        handlers.of_json(setting).save(self.get_object(), values, author=author)
+
+    def _values(self, setting: str) -> Response:
+        return Response(handlers.of_json(setting).values(self.get_object()))
 
     @extend_schema(responses=ConsistencySerializer)
-    @bucket_action()
+    @action(detail=True)
     def consistency(self, request: Request, name: str) -> Response:
         """Return which nodes confirm writes, and which are asked before a read."""
         return _consistency_of(self.get_object())
@@ -117,56 +148,51 @@ class BucketSettingViews(viewsets.GenericViewSet[Any]):
     @consistency.mapping.put
     def put_consistency(self, request: Request, data: Data, name: str) -> Response:
         """Set which nodes confirm writes, and which are asked before a read."""
-        bucket, author = self.get_object(), request.user.get_username()
-        bucket_writes.save_consistency(
-            bucket=bucket, wanted=make_consistency(**data), author=author
-        )
+        self._save("consistency", data)
         return _consistency_of(self.get_object())
 
     @extend_schema(responses=BackpressureSerializer)
-    @bucket_action(parser_classes=[BoundedJsonParser])
+    @action(detail=True, parser_classes=_JSON_ONLY)
     def backpressure(self, request: Request, name: str) -> Response:
         """Return the bucket's own limits; empty if it follows the cluster's."""
-        return Response(bucket_writes.get_backpressure(self.get_object()))
+        return self._values("backpressure")
 
     @extend_schema(request=BackpressureSerializer, responses=BackpressureSerializer)
     @backpressure.mapping.put
     def put_backpressure(self, request: Request, name: str) -> Response:
         """Set the bucket's own limits."""
-        bucket, author = self.get_object(), request.user.get_username()
-        return Response(bucket_writes.put_backpressure(bucket, request.data, author=author))
+        self._save("backpressure", request.data)
+        return self._values("backpressure")
 
     @operation(status=204)
     @backpressure.mapping.delete
     def delete_backpressure(self, request: Request, name: str) -> Response:
         """Let the bucket follow the cluster's limits again."""
-        bucket, author = self.get_object(), request.user.get_username()
-        bucket_writes.delete_bucket_setting(bucket=bucket, name="backpressure", author=author)
+        self._save("backpressure", {})
         return Response(status=204)
 
     @extend_schema(responses=DeleteGuardSerializer)
-    @bucket_action(url_path="delete-guard", parser_classes=[BoundedJsonParser])
+    @action(detail=True, url_path="delete-guard", parser_classes=_JSON_ONLY)
     def delete_guard(self, request: Request, name: str) -> Response:
         """Return the bucket's own limits; empty if it follows the cluster's."""
-        return Response(held_deletes.get_delete_guard(self.get_object()))
+        return self._values("delete_guard")
 
     @extend_schema(request=DeleteGuardSerializer, responses=DeleteGuardSerializer)
     @delete_guard.mapping.put
     def put_delete_guard(self, request: Request, name: str) -> Response:
         """Set how many deletes from other regions are applied without approval."""
-        bucket, author = self.get_object(), request.user.get_username()
-        return Response(held_deletes.put_delete_guard(bucket, request.data, author=author))
+        self._save("delete_guard", request.data)
+        return self._values("delete_guard")
 
     @operation(status=204)
     @delete_guard.mapping.delete
     def delete_delete_guard(self, request: Request, name: str) -> Response:
         """Let the bucket follow the cluster's limits again."""
-        bucket, author = self.get_object(), request.user.get_username()
-        bucket_writes.delete_bucket_setting(bucket=bucket, name="delete_guard", author=author)
+        self._save("delete_guard", {})
         return Response(status=204)
 
     @extend_schema(responses=ResolutionSerializer)
-    @bucket_action(url_path="conflict-resolution")
+    @action(detail=True, url_path="conflict-resolution")
     def conflict_resolution(self, request: Request, name: str) -> Response:
         """Return the conflict strategy, and which nodes use it."""
         return _strategy_of(self.get_object())
@@ -175,8 +201,12 @@ class BucketSettingViews(viewsets.GenericViewSet[Any]):
     @conflict_resolution.mapping.put
     def put_conflict_resolution(self, request: Request, data: Data, name: str) -> Response:
         """Set the conflict strategy."""
-        bucket, author = self.get_object(), request.user.get_username()
-        conflicts.save_strategy(bucket=bucket, **data, author=author)
+        strategy = {
+            "strategy": data["kind"],
+            "resolver": data["resolver"],
+            "version": data["version"],
+        }
+        self._save("conflict_resolution", strategy)
         return _strategy_of(self.get_object())
 
 
@@ -195,3 +225,29 @@ def _consistency_of(bucket: Bucket) -> Response:
 def _strategy_of(bucket: Bucket) -> Response:
     fields = asdict(conflicts.get_strategy(bucket)) | {"rollout": conflicts.get_rollout(bucket)}
     return Response(ResolutionSerializer(fields).data)
+
+
+class BucketHistoryView(APIView):
+    """The history setting of a bucket."""
+
+    access = Access(read=ANY_LOGIN, change="storage.change_bucket")
+
+    @operation("buckets_history_retrieve", answer=BucketHistorySerializer)
+    def get(self, request: Request, name: str) -> Data:
+        """Return how long the bucket keeps its history."""
+        return _history_of(name)
+
+    @operation(
+        "buckets_history_update", body=BucketHistorySerializer, answer=BucketHistorySerializer
+    )
+    def put(self, request: Request, data: Data, name: str) -> Data:
+        """Set how long the bucket keeps its history in this region. This turns versioning on."""
+        bucket, author = selectors.get_bucket(name), request.user.get_username()
+        handlers.of_json("history").save(bucket, data, author=author)
+        return _history_of(name)
+
+
+def _history_of(name: str) -> Data:
+    bucket = selectors.get_bucket(name)
+    setting = History.from_text(bucket.history)
+    return asdict(setting) | {"complete_since": history.complete_since(bucket)}

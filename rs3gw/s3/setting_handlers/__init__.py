@@ -1,0 +1,1 @@
+"""The parser, form and summary of each bucket setting in `replication.core.setting_table`."""

@@ -1,0 +1,35 @@
+"""The access control list of a bucket."""
+
+from rs3gw.s3 import bucket_settings
+from rs3gw.s3.accounts import cache
+from rs3gw.s3.buckets import permissions
+from rs3gw.s3.core.policies.acl import acl_xml
+from rs3gw.s3.core.policies.acl_documents import Directory, parse_acl
+from rs3gw.s3.setting_handlers.form_base import DocumentForm
+from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
+from rs3gw.storage.models import Bucket
+
+
+class Handler(S3SettingHandler):
+    title = "Access control list"
+    tab = Tab.ACCESS
+    meaning = "S3's older way to give access. Prefer a policy."
+    form = DocumentForm
+    is_exported = False
+    why_permanent = "A bucket always has an access control list. Remove its grants instead."
+    get = staticmethod(permissions.get_bucket_acl)
+    put = staticmethod(permissions.put_bucket_acl)
+
+    def parse(self, body: bytes) -> bytes:
+        # A configuration file may name accounts that it has yet to create; `put` checks them.
+        directory = Directory(known=lambda _: True, resolve=cache.DIRECTORY.resolve)
+        return acl_xml(parse_acl(body, directory), str)
+
+    def read(self, bucket: Bucket) -> str:
+        return self.fetch(bucket)
+
+    def summary(self, bucket: Bucket) -> list[str]:
+        return [
+            f"{grant.grantee.rpartition('/')[2]}: {grant.permission.lower().replace('_', ' ')}"
+            for grant in bucket_settings.of(bucket).acl_of(bucket).grants
+        ]

@@ -1,0 +1,98 @@
+"""How many nodes confirm a write to a bucket, and how many a read asks."""
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from django import forms
+
+from replication.log import bucket_writes, consistency
+from replication.log.core.consistency import (
+    DEGRADE_SECONDS_MAX,
+    BadConsistency,
+    Consistency,
+    ReadMode,
+)
+from replication.log.core.consistency import make as make_consistency
+from rs3gw.common.units import format_duration
+from rs3gw.common.web.form_fields import CountField
+from rs3gw.s3.setting_handlers.form_base import (
+    JsonForm,
+    Values,
+)
+from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab
+from rs3gw.storage.models import Bucket
+
+_CONFIRMED_BY = {"sync": "every node has", "quorum": "most nodes have", "async": "one node has"}
+
+
+class ConsistencyForm(JsonForm):
+    write = forms.ChoiceField(
+        label="A write succeeds when it is on",
+        required=False,
+        choices=[
+            ("", "the region's default number of nodes"),
+            ("async", "one node: fastest, copied afterwards (async)"),
+            ("quorum", "most nodes: survives a lost node (quorum)"),
+            ("sync", "every node: fails while one is down (sync)"),
+        ],
+    )
+    read = forms.ChoiceField(
+        label="A read asks",
+        choices=[
+            ("local", "one node: fastest, may miss the newest write (local)"),
+            ("quorum", "most nodes: sees every quorum write (quorum)"),
+        ],
+    )
+    degrade_after_seconds = CountField(
+        label="If a node is down, keep accepting writes after",
+        min_value=0,
+        max_value=DEGRADE_SECONDS_MAX,
+        help_text=(
+            "In seconds; applies only if a write needs every node. With 0, writes wait until all "
+            "nodes are back."
+        ),
+    )
+
+    def current_values(self) -> Values:
+        return dict(json.loads(consistency.of(self.bucket).to_text()))
+
+    def to_document(self, values: Values) -> bytes:
+        try:
+            return make_consistency(**values).to_text().encode()
+        except BadConsistency as error:
+            raise forms.ValidationError({"degrade_after_seconds": error.message}) from None
+
+
+class Handler(JsonSettingHandler):
+    title = "Write and read modes"
+    tab = Tab.REPLICATION
+    meaning = "More nodes make a request safer, but slower."
+    form = ConsistencyForm
+    defaults = json.loads(Consistency().to_text())
+    is_reset_if_omitted = True
+
+    def parse(self, values: Mapping[str, Any]) -> Values:
+        return super().parse(json.loads(make_consistency(**values).to_text()))
+
+    def values(self, bucket: Bucket) -> Values:
+        return super().parse(json.loads(consistency.of(bucket).to_text()))
+
+    def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:
+        wanted = make_consistency(**values)
+        bucket_writes.save_consistency(bucket=bucket, wanted=wanted, author=author)
+
+    def summary(self, bucket: Bucket) -> list[str]:
+        modes, current = consistency.of(bucket), consistency.write_mode(bucket)
+        state = f"{current}, degraded from {modes.write}" if is_degraded(bucket) else str(current)
+        lines = [f"A write succeeds when {_CONFIRMED_BY[str(current)]} stored it ({state})."]
+        if modes.degrade_after_seconds:
+            delay = format_duration(modes.degrade_after_seconds)
+            lines.append(f"If a node is down, writes continue without it after {delay}.")
+        asked = "one node" if modes.read == ReadMode.LOCAL else "most nodes"
+        return [*lines, f"A read asks {asked} ({modes.read})."]
+
+
+def is_degraded(bucket: Bucket) -> bool:
+    """Return whether fewer nodes confirm writes now than the setting asks for."""
+    return consistency.of(bucket).write not in (None, consistency.write_mode(bucket))

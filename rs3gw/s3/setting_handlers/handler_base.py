@@ -1,0 +1,235 @@
+"""Base classes of the handlers of bucket settings.
+
+Outside S3, every setting is read and written as a document: S3's own, or a JSON object if S3 has
+no such setting. The empty document means that it is not set.
+"""
+
+import io
+import json
+from collections.abc import Callable, Mapping
+from enum import StrEnum
+from typing import Any
+
+from django.http import HttpResponse
+from django.http.response import HttpResponseBase
+
+from replication.core.setting_table import BucketSetting, S3Api
+from replication.log import bucket_writes
+from replication.log.errors import ControlError
+from rs3gw.common import typed_fields
+from rs3gw.common.json_text import read_json
+from rs3gw.s3 import bucket_settings
+from rs3gw.s3.body import read_document
+from rs3gw.s3.buckets.settings import delete_setting, put_setting
+from rs3gw.s3.core import known_elements
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.request import ANONYMOUS, S3Request
+from rs3gw.s3.response import xml_answer
+from rs3gw.s3.setting_handlers.form_base import SettingForm, Values
+from rs3gw.storage.models import Bucket
+
+NUMBER_MAX = 2**63 - 1
+_TYPE_NAMES = {bool: "true or false", int: "a whole number", str: "text", list: "a list"}
+
+
+class Tab(StrEnum):
+    """The tabs of a bucket's page in the admin."""
+
+    SETTINGS = "Settings"
+    ACCESS = "Access"
+    REPLICATION = "Replication"
+
+
+class SettingHandler:
+    """Parses, stores and describes one setting.
+
+    Attributes:
+        form: None for a setting that only S3 clients see.
+        meaning: The sentence above the form.
+        unset: Shown instead of an empty summary.
+        has_preview: Whether the form shows the result of `preview` while it is filled in.
+        is_exported: Whether an export of the configuration contains it.
+        is_reset_if_omitted: Whether a configuration file that omits it sets its default.
+    """
+
+    title: str
+    tab: Tab
+    meaning: str
+    form: type[SettingForm] | None
+    unset = "None."
+    has_preview = False
+    is_exported = True
+    is_reset_if_omitted = False
+
+    def __init__(self, setting: BucketSetting) -> None:
+        self.setting, self.name = setting, setting.name
+
+    def stored_text(self, bucket: Bucket) -> str:
+        return bucket_settings.of(bucket).texts.get(self.name, "")
+
+    def read(self, bucket: Bucket) -> str:
+        """Return the document of the setting."""
+        raise NotImplementedError
+
+    def write(self, bucket: Bucket, document: str, *, author: str) -> None:
+        """Validate and store a document, or raise an `Rs3gwError`."""
+        raise NotImplementedError
+
+    def summary(self, bucket: Bucket) -> list[str]:
+        """Return a few sentences about the setting; one for each rule if it has rules."""
+        raise NotImplementedError
+
+    def preview(self, bucket: Bucket, document: str) -> Values:
+        """Return the context of `s3/_effects.html`: what saving a document would do."""
+        return {}
+
+    def save_form(self, form: SettingForm, author: str) -> None:
+        self.write(form.bucket, form.document, author=author)
+
+    def s3_operations(self) -> dict[str, Callable[[S3Request], HttpResponseBase]]:
+        """Return the function of each S3 operation by its name."""
+        return {}
+
+
+class S3SettingHandler(SettingHandler):
+    """A setting that S3 has. By default, the result of `parse` is stored and returned.
+
+    `read` and `write` run the S3 operations as the bucket's owner, so the same checks apply.
+
+    Attributes:
+        default_document: The response to GET while the setting is not set.
+        missing_error: Without a default document, the error code of that response.
+        why_permanent: The error message for a setting that cannot be removed.
+    """
+
+    default_document = ""
+    missing_error = ""
+    why_permanent = ""
+
+    def parse(self, body: bytes) -> bytes:
+        """Return a document as GET would return it, or raise `S3Error`.
+
+        It must not depend on stored data, because it also checks configuration files.
+        """
+        raise NotImplementedError
+
+    def get(self, request: S3Request) -> HttpResponse:
+        document = request.settings.texts.get(self.name, self.default_document)
+        if not document:
+            raise S3Error(self.missing_error, f"The bucket has no {self.setting.label} setting.")
+        return xml_answer(document.encode())
+
+    def put(self, request: S3Request) -> HttpResponse:
+        return put_setting(request, self.name, self.parse(read_document(request)).decode())
+
+    def delete(self, request: S3Request) -> HttpResponse:
+        return delete_setting(self.name)(request)
+
+    def s3_operations(self) -> dict[str, Callable[[S3Request], HttpResponseBase]]:
+        functions = {"GET": self.get, "PUT": self.put, "DELETE": self.delete}
+        return {name: functions[method] for method, name in self._api.operations().items()}
+
+    def normalize(self, document: str) -> str:
+        """Return the same text for all documents with the same meaning, or raise `S3Error`."""
+        if not document.strip():
+            return ""
+        known_elements.check(self._api.put, document.encode())
+        return self.parse(document.encode()).decode()
+
+    def read(self, bucket: Bucket) -> str:
+        return self.fetch(bucket) if self.name in bucket_settings.of(bucket).texts else ""
+
+    def fetch(self, bucket: Bucket) -> str:
+        """Return the body of the GET operation."""
+        return self.get(self._request("GET", bucket)).content.decode()
+
+    def write(self, bucket: Bucket, document: str, *, author: str) -> None:
+        if document:
+            self.put(self._request("PUT", bucket, document.encode(), author))
+        elif self.why_permanent:
+            raise S3Error("InvalidRequest", self.why_permanent)
+        else:
+            bucket_writes.delete_bucket_setting(bucket=bucket, name=self.name, author=author)
+
+    def request_headers(self, bucket: Bucket) -> dict[str, str]:
+        """Return the headers that `write` sends along with a document."""
+        return {}
+
+    @property
+    def _api(self) -> S3Api:
+        assert self.setting.s3 is not None, f"{self.name} has no S3 operations in the table"
+        return self.setting.s3
+
+    def _request(
+        self, method: str, bucket: Bucket, body: bytes = b"", author: str = ""
+    ) -> S3Request:
+        headers = {"content-length": str(len(body)), **self.request_headers(bucket)}
+        environ = {"wsgi.input": io.BytesIO(body)}
+        request = S3Request(method, f"/{bucket.name}", self._api.parameter, headers, environ)
+        owner = bucket.owner
+        request.caller = ANONYMOUS._replace(access_key_id=author, user_id=owner, owner=owner)
+        return request
+
+
+class JsonSettingHandler(SettingHandler):
+    """A setting that S3 does not have. By default, the result of `parse` is stored as JSON.
+
+    Attributes:
+        defaults: Each field with its default, which also gives its type. Empty if `parse` checks
+            names and types itself.
+    """
+
+    defaults: Mapping[str, Any] = {}
+
+    def parse(self, values: Mapping[str, Any]) -> Values:
+        """Return the fields that differ from their defaults; raise `ValueError` or `Rs3gwError`.
+
+        It must not depend on stored data, because it also checks configuration files.
+        """
+        return {name: value for name, value in values.items() if value != self.defaults.get(name)}
+
+    def values(self, bucket: Bucket) -> Values:
+        """Return the stored fields that differ from their defaults."""
+        return dict(json.loads(self.stored_text(bucket) or "{}"))
+
+    def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:
+        """Store all fields; omitted ones get their default."""
+        if not values:
+            bucket_writes.delete_bucket_setting(bucket=bucket, name=self.name, author=author)
+            return
+        text = json.dumps(dict(values))
+        bucket_writes.put_bucket_setting(bucket=bucket, name=self.name, value=text, author=author)
+
+    def read(self, bucket: Bucket) -> str:
+        values = self.values(bucket)
+        return json.dumps(values) if values else ""
+
+    def write(self, bucket: Bucket, document: str, *, author: str) -> None:
+        try:
+            values = self.parse(self._fields_in(document))
+        except (ValueError, RecursionError) as error:
+            raise ControlError(f"The {self.setting.label} setting is invalid: {error}.") from None
+        self.save(bucket, values, author=author)
+
+    def _fields_in(self, document: str) -> Values:
+        given = read_json(document) if document.strip() else {}
+        if not isinstance(given, dict):
+            raise ValueError("write a JSON object")
+        fields = typed_fields.with_numbers(self.name, given)
+        return {name: self._checked(name, value) for name, value in fields.items()}
+
+    def _checked(self, name: str, value: Any) -> Any:
+        if not (name.isprintable() and str(value).isprintable()):
+            raise ValueError("remove the control characters")
+        if isinstance(value, int | float) and not abs(value) <= NUMBER_MAX:
+            raise ValueError(f"{name} must be at most {NUMBER_MAX}")
+        if not self.defaults:
+            return value
+        if name not in self.defaults:
+            raise ValueError(f"there is no field {name}; the fields are {', '.join(self.defaults)}")
+        kind = type(self.defaults[name])
+        if kind is int and isinstance(value, str):
+            return typed_fields.read(name, value, int)
+        if type(value) is not kind:
+            raise ValueError(f"{name} must be {_TYPE_NAMES.get(kind, 'an object')}")
+        return value

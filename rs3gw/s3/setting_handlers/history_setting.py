@@ -1,0 +1,62 @@
+"""How long a bucket protects overwritten and deleted versions."""
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from replication.log import bucket_history
+from rs3gw.s3.setting_handlers.form_base import (
+    JsonForm,
+    Values,
+    counted,
+    days_field,
+    flag_field,
+)
+from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab
+from rs3gw.storage.core.history import History
+from rs3gw.storage.history import complete_since
+from rs3gw.storage.models import Bucket
+
+
+class HistoryForm(JsonForm):
+    days = days_field("Keep history for how many days", "Empty turns history off.")
+    delete_older = flag_field("Permanently delete older versions, including existing ones")
+
+
+class Handler(JsonSettingHandler):
+    title = "History"
+    tab = Tab.SETTINGS
+    meaning = (
+        "You can see and restore the bucket as it was at any time within these days. No access key "
+        "can delete the versions that this needs. Versioning is turned on."
+    )
+    unset = "Off: clients can delete older versions permanently."
+    form = HistoryForm
+    defaults = {"days": 0, "delete_older": False}
+
+    def parse(self, values: Mapping[str, Any]) -> Values:
+        bucket_history.check(**values)
+        return super().parse(values)
+
+    def values(self, bucket: Bucket) -> Values:
+        stored = json.loads(bucket.history or "{}")
+        return {name: stored[name] for name in self.defaults if stored.get(name)}
+
+    def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:
+        bucket_history.save(bucket, **values, author=author)
+
+    def summary(self, bucket: Bucket) -> list[str]:
+        return _history(bucket) if bucket.history else []
+
+
+def _history(bucket: Bucket) -> list[str]:
+    history = History.from_text(bucket.history)
+    return [
+        f"Kept for {counted(history.days, 'day')}: no access key or lifecycle rule can delete it.",
+        f"Complete since {complete_since(bucket):%F %T} UTC. Older versions "
+        + (
+            "are deleted."
+            if history.delete_older
+            else "are kept until a client or a lifecycle rule deletes them."
+        ),
+    ]

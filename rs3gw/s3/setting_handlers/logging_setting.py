@@ -1,0 +1,43 @@
+"""Where the access logs of a bucket are written."""
+
+from django import forms
+
+from rs3gw.s3 import traffic
+from rs3gw.s3.setting_handlers.form_base import SettingForm, Values, text_field
+from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
+from rs3gw.storage import selectors
+from rs3gw.storage.models import Bucket
+
+
+class LoggingForm(SettingForm):
+    def current_values(self) -> Values:
+        names = [(one.name, one.name) for one in selectors.list_buckets(self.bucket.owner)]
+        self.fields = {
+            "bucket": forms.ChoiceField(
+                label="Write logs into", required=False, choices=[("", "No logs"), *names]
+            ),
+            "prefix": text_field("Their keys start with"),
+        }
+        return traffic.target_of(self.bucket) or {"prefix": f"logs/{self.bucket.name}/"}
+
+    def to_document(self, values: Values) -> bytes:
+        return traffic.logging_xml(values) if values["bucket"] else b""
+
+
+class Handler(S3SettingHandler):
+    title = "Access logs"
+    tab = Tab.ACCESS
+    meaning = "A line for each request, stored once a minute."
+    unset = "Off."
+    form = LoggingForm
+    is_exported = False
+    get = staticmethod(traffic.get_logging)
+    put = staticmethod(traffic.put_logging)
+
+    def parse(self, body: bytes) -> bytes:
+        target = traffic.parse_logging(body)
+        return traffic.logging_xml(target) if target else b""
+
+    def summary(self, bucket: Bucket) -> list[str]:
+        target = traffic.target_of(bucket)
+        return [f"Written to {target['bucket']}/{target['prefix']}"] if target else []

@@ -1,0 +1,83 @@
+"""The rules that send a bucket's events to webhooks and brokers."""
+
+from dataclasses import replace
+from itertools import count
+from typing import Any
+
+from django import forms
+from django.conf import settings
+
+from rs3gw.notifications import targets
+from rs3gw.notifications.core import rules as notifications
+from rs3gw.s3.notifications.core.documents import notification_xml, parse_notification
+from rs3gw.s3.notifications.operations import get_notification, put_notification
+from rs3gw.s3.setting_handlers.form_base import RuleForm, Values, text_field
+from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
+from rs3gw.storage.models import Bucket
+
+
+class NotificationForm(RuleForm):
+    to_xml = staticmethod(notification_xml)
+    target = forms.ChoiceField(
+        label="Send to",
+        help_text="Under Notifications, an administrator can let this bucket's account use a "
+        "target.",
+    )
+    events = forms.MultipleChoiceField(label="When an object", widget=forms.CheckboxSelectMultiple)
+    start = text_field("For keys that start with", "Such as uploads/. Empty for all.", strip=False)
+    end = text_field("And end with", "Such as .jpg.", strip=False)
+    EVENTS = {
+        "s3:ObjectCreated:*": "is written",
+        "s3:ObjectRemoved:*": "is deleted",
+        "s3:LifecycleExpiration:*": "expires by a lifecycle rule",
+        "s3:LifecycleTransition": "moves to another storage class",
+        "s3:ObjectTagging:*": "gets other tags",
+        "s3:ObjectAcl:Put": "gets another access control list",
+        "s3:ObjectAccessed:*": "is read",
+    }
+
+    def current_values(self) -> Values:
+        new = notifications.Rule(rule_id="", arn="", events=["s3:ObjectCreated:*"], filters={})
+        rule = self.rule = self.select_rule(notifications.rules_in(self.bucket.notification), new)
+        self.targets = targets.of_account(self.bucket.owner)
+        fields: Any = self.fields
+        fields["target"].choices = {name: name for name in self.targets} or {"": "No target yet"}
+        fields["events"].choices = {e: self.EVENTS.get(e, e) for e in [*self.EVENTS, *rule.events]}
+        start, end = rule.ends
+        return {"target": rule.target, "events": rule.events, "start": start, "end": end}
+
+    def to_document(self, values: Values) -> bytes:
+        ends = {"prefix": values["start"], "suffix": values["end"]}
+        filters = {name: value for name, value in ends.items() if value}
+        rule = replace(self.rule, events=values["events"], filters=filters)
+        if values["target"] != rule.target:
+            rule = replace(rule, element="Queue", arn=self.targets[values["target"]].arn)
+        return self.with_rule(rule)
+
+
+class Handler(S3SettingHandler):
+    title = "Notifications"
+    tab = Tab.SETTINGS
+    meaning = "A webhook or broker gets a message for each event that a rule selects."
+    form = NotificationForm
+    is_exported = False
+    get = staticmethod(get_notification)
+    put = staticmethod(put_notification)
+
+    def parse(self, body: bytes) -> bytes:
+        names = (f"unnamed-{number}" for number in count(1))
+        rules = parse_notification(body, region=settings.RS3GW_REGION, new_id=names.__next__)
+        return notification_xml(rules) if rules else b""
+
+    def summary(self, bucket: Bucket) -> list[str]:
+        allowed = targets.of_account(bucket.owner)
+        return [
+            f"{', '.join(rule.events)} of {'*'.join(rule.ends) if rule.filters else 'all keys'} "
+            f"to {rule.target}."
+            + (
+                ""
+                if rule.target in allowed
+                else f" Not sent: {bucket.owner} may not use this target."
+            )
+            for rule in notifications.rules_in(bucket.notification)
+        ]

@@ -1,0 +1,44 @@
+"""Which account owns the objects of a bucket."""
+
+from django import forms
+
+from rs3gw.s3 import bucket_settings
+from rs3gw.s3.buckets import permissions
+from rs3gw.s3.core.policies import ownership
+from rs3gw.s3.setting_handlers.form_base import SettingForm, Values
+from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
+from rs3gw.storage.models import Bucket
+
+OWNERS = {
+    "ObjectWriter": "The account that writes them",
+    "BucketOwnerPreferred": "The bucket's account, if the writer agrees",
+    "BucketOwnerEnforced": "The bucket's account; access control lists are off",
+}
+
+
+class OwnershipForm(SettingForm):
+    owner = forms.ChoiceField(
+        label="Objects belong to", choices=OWNERS.items(), widget=forms.RadioSelect
+    )
+
+    def current_values(self) -> Values:
+        return {"owner": self.settings.ownership}
+
+    def to_document(self, values: Values) -> bytes:
+        return ownership.ownership_controls_xml(values["owner"])
+
+
+class Handler(S3SettingHandler):
+    title = "Owner of objects"
+    tab = Tab.ACCESS
+    meaning = "This matters when other accounts write here."
+    form = OwnershipForm
+    is_exported = False
+    get = staticmethod(permissions.get_ownership)
+    put = staticmethod(permissions.put_ownership)
+
+    def parse(self, body: bytes) -> bytes:
+        return ownership.ownership_controls_xml(ownership.parse_ownership_controls(body))
+
+    def summary(self, bucket: Bucket) -> list[str]:
+        return [f"{OWNERS[bucket_settings.of(bucket).ownership]}."]

@@ -1,0 +1,49 @@
+"""How much a bucket may hold."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from replication.log import bucket_writes
+from rs3gw.common.units import format_bytes
+from rs3gw.s3.setting_handlers.form_base import JsonForm, Values, counted
+from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab
+from rs3gw.storage import quota_fields
+from rs3gw.storage.core.quotas import NO_QUOTA, quota_of
+from rs3gw.storage.models import Bucket
+
+
+class QuotaForm(JsonForm):
+    quota_size = quota_fields.QuotaForm.base_fields["quota_size"]
+    quota_objects = quota_fields.QuotaForm.base_fields["quota_objects"]
+
+    def current_values(self) -> Values:
+        return {"quota_size": self.bucket.quota_bytes, "quota_objects": self.bucket.quota_objects}
+
+    def to_document(self, values: Values) -> bytes:
+        limits = {"quota_bytes": values["quota_size"], "quota_objects": values["quota_objects"]}
+        return super().to_document(limits)
+
+
+class Handler(JsonSettingHandler):
+    title = "Quota"
+    tab = Tab.SETTINGS
+    meaning = "Writes over the quota are refused. Alerts fire at 80 and 95 %."
+    unset = "No limit."
+    form = QuotaForm
+    defaults = NO_QUOTA
+
+    def parse(self, values: Mapping[str, Any]) -> Values:
+        quota_of({**NO_QUOTA, **values})
+        return super().parse(values)
+
+    def values(self, bucket: Bucket) -> Values:
+        return {name: limit for name in NO_QUOTA if (limit := getattr(bucket, name))}
+
+    def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:
+        quota = quota_of({**NO_QUOTA, **values})
+        bucket_writes.save_quota(bucket=bucket, quota=quota, author=author)
+
+    def summary(self, bucket: Bucket) -> list[str]:
+        size, objects = bucket.quota_bytes, bucket.quota_objects
+        limits = [format_bytes(size) if size else "", counted(objects, "object") if objects else ""]
+        return [f"At most {limit}." for limit in limits if limit]
