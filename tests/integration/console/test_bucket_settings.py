@@ -210,3 +210,30 @@ def test_a_policy_that_cannot_be_read_can_be_removed(console, bucket):
     assert "cannot read the policy" in console.get(PAGE).text
     assert "{broken" in console.get(FORM + "policy&template=Only over HTTPS").text
     assert "cannot read" not in console.post(FORM + "policy", {"text": ""}, follow=True).text
+
+
+def test_former_admin_page_redirects_to_the_buckets_page(console, bucket):
+    former = f"/admin/storage/bucket/{bucket.pk}/change/"
+    page = console.get(former, follow=True)
+    assert page.redirect_chain == [(f"{PAGE}&rollout=1#tab-replication", 302)]
+    facts = ("one node has stored", "A read asks", "in effect on 1 of 1", "Backpressure", "root")
+    for fact in (*facts, bucket.region, str(bucket.incarnation)):
+        assert fact in page.text
+    assert "Not saved" in console.post(former, {"write": "sync"}, follow=True).text
+    assert console.get(REST).json()["consistency"] == ""
+
+
+def test_former_admin_page_keeps_its_permissions(client, bucket, django_user_model):
+    former = f"/admin/storage/bucket/{bucket.pk}/change/"
+    client.force_login(people.make_person(username="vera", role=Role.VIEWER))
+    assert client.get(former, follow=True).status_code == 200
+    assert client.post(former, {"write": "sync"}).status_code == 403
+    client.force_login(django_user_model.objects.create_user("nobody", is_staff=True))
+    assert client.get(former).status_code == 403
+
+
+def test_deleted_bucket_shows_its_record_not_its_successor(console, bucket):
+    bucket_writes.delete_bucket(bucket=bucket)
+    bucket_writes.create_bucket(name="photos", owner="alice")
+    page = console.get(f"/admin/storage/bucket/{bucket.pk}/change/")
+    assert page.status_code == 200 and str(bucket.incarnation) in page.text
