@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Literal
 
+from replication.core.setting_table import S3_APIS
 from rs3gw.s3.core.policies.wildcard import compile_pattern, no_variables
 
 Scope = Literal["object", "bucket", "account"]
@@ -28,7 +29,7 @@ def _actions(service: str, scope: Scope, names: str, *, is_served: bool = True) 
     return (Action(f"{service}:{name}", scope, is_served) for name in names.split())
 
 
-KNOWN: tuple[Action, ...] = (
+_LISTED = (
     *_actions(
         "s3", "object",
         """
@@ -44,16 +45,8 @@ KNOWN: tuple[Action, ...] = (
     *_actions(
         "s3", "bucket",
         """
-        DeleteBucket DeleteBucketPolicy DeleteBucketWebsite GetAccelerateConfiguration GetBucketAcl
-        GetBucketCORS GetBucketLocation GetBucketLogging GetBucketNotification
-        GetBucketObjectLockConfiguration GetBucketOwnershipControls GetBucketPolicy
-        GetBucketPolicyStatus GetBucketPublicAccessBlock GetBucketRequestPayment GetBucketTagging
-        GetBucketVersioning GetBucketWebsite GetEncryptionConfiguration GetLifecycleConfiguration
-        GetReplicationConfiguration ListBucket ListBucketMultipartUploads ListBucketVersions
-        PutBucketAcl PutBucketCORS PutBucketLogging PutBucketNotification
-        PutBucketObjectLockConfiguration PutBucketOwnershipControls PutBucketPolicy
-        PutBucketPublicAccessBlock PutBucketRequestPayment PutBucketTagging PutBucketVersioning
-        PutEncryptionConfiguration PutLifecycleConfiguration PutReplicationConfiguration
+        DeleteBucket GetBucketLocation GetBucketPolicyStatus ListBucket ListBucketMultipartUploads
+        ListBucketVersions
         """,
     ),
     *_actions(
@@ -136,7 +129,14 @@ KNOWN: tuple[Action, ...] = (
         is_served=False,
     ),
 )  # fmt: skip
-_BY_NAME = {action.name.lower(): action for action in KNOWN}
+_OF_SETTINGS = [
+    Action(api.actions().get(operation, f"s3:{operation}"), "bucket", is_served=True)
+    for api in S3_APIS
+    for operation in api.operations().values()
+]
+# The action of a new bucket setting replaces its entry as not served.
+_BY_NAME = {action.name.lower(): action for action in (*_LISTED, *_OF_SETTINGS)}
+KNOWN: tuple[Action, ...] = tuple(_BY_NAME.values())
 
 
 def find(name: str) -> Action | None:
