@@ -209,7 +209,8 @@ def _run(operation: Operation, given: dict[str, Any]) -> None:
         answer = client.ask("GET", path, query=fields)
     else:
         answer = client.ask(operation.method, path, body=fields)
-    _print(answer, printing.trace if operation.command == "trace" else printing.facts)
+    special = {"trace": printing.trace, "explain": printing.explanation}
+    _print(answer, special.get(operation.command, printing.facts))
 
 
 def _rows_in(answer: Any, name: str) -> Any:

@@ -290,6 +290,12 @@ OPERATIONS: Sequence[Operation] = (
         takes="name policy",
     ),
     Operation("keys delete", "DELETE", "/api/access-keys/{access_key_id}/", "Delete a key."),
+    Operation(
+        "explain", "GET", "/api/access-check", "Show why an S3 request is allowed or denied.",
+        needs="action",
+        takes="user access_key_id bucket key version_id source_ip headers conditions",
+        switches="is_secure",
+    ),
     Operation("policies", "GET", "/api/s3-policies/", "List named S3 policies.", columns="name"),
     Operation("policies show", "GET", _POLICY, "Show a policy."),
     Operation(

@@ -47,6 +47,18 @@ def trace(answer: Mapping[str, Any]) -> Iterator[str]:
         yield cell(f"  rule {rule['rule']} to {rule['region']} {verb}{reason}")
 
 
+def explanation(answer: Mapping[str, Any]) -> Iterator[str]:
+    """Return the decision about a request, then the statements that make it or come near."""
+    verdict = "Allowed" if answer["is_allowed"] else "Denied"
+    yield cell(f"{verdict}: {answer['action']} on {answer['resource']}")
+    yield cell(answer["summary"])
+    for one in [*answer["statements"], *answer["near_misses"]]:
+        sid = f" ({one['sid']})" if one["sid"] else ""
+        verb = "nearly allows it" if one["mismatches"] else "decides"
+        yield cell(f"Statement {one['number']}{sid} of {one['policy']} {verb}:")
+        yield from (f"  {cell(line)}" for line in [*one["mismatches"], one["text"]])
+
+
 def plan(answer: Mapping[str, Any]) -> Iterator[str]:
     """Return what a configuration changes, object by object."""
     for change in answer["changes"]:

@@ -43,7 +43,8 @@ def token_of(request: S3Request) -> str:
     return request.headers.get(TOKEN) or query.get("X-Amz-Security-Token") or query.get(TOKEN, "")
 
 
-def _usable_key(access_key_id: str, token: str) -> cache.KeyFacts:
+def usable_key(access_key_id: str, token: str) -> cache.KeyFacts:
+    """Return an access key or a session that is accepted now; else raise the reason."""
     key = cache.key(access_key_id) if _KEY_ID.fullmatch(access_key_id) else None
     if key is None and sessions.KEY_ID.fullmatch(access_key_id):
         if token:
@@ -83,7 +84,7 @@ def authenticate(request: S3Request, service: str = signature_v4.SERVICE) -> Ide
         return ANONYMOUS
     key = cache.key(claim.access_key_id) if _KEY_ID.fullmatch(claim.access_key_id) else None
     if key is None or key.ends_at or not (key.is_enabled and key.is_user_enabled):
-        key = _usable_key(claim.access_key_id, token_of(request))
+        key = usable_key(claim.access_key_id, token_of(request))
     if not "".join(headers.values()).isascii():
         headers = {name: wire_text(value) for name, value in headers.items()}
     signature_v4.check_time(claim, clock.now())
@@ -131,7 +132,7 @@ def _authenticate_url_v2(request: S3Request) -> Identity:
         raise S3Error("InvalidRequest", f"Signature version 2 is switched off here. {USE_V4}")
     claim = signature_v2.claim_from_query(request.query)
     token = token_of(request)
-    key = _usable_key(claim.access_key_id, token)
+    key = usable_key(claim.access_key_id, token)
     signature_v2.check_time(claim, clock.now())
     _check_coverage_v2(request)
     own_bucket = hosts.bucket_in(request.headers.get("host", ""))
@@ -209,7 +210,7 @@ def authenticate_form(fields: Mapping[str, str]) -> Identity:
             "x-amz-signature, or AWSAccessKeyId and signature.",
         )
     key_id = fields["awsaccesskeyid"]
-    key = _usable_key(key_id, fields.get(TOKEN, ""))
+    key = usable_key(key_id, fields.get(TOKEN, ""))
     secret = _secret(key.sealed_secret).encode()
     expected = hmac.new(secret, policy.encode("utf-8", "replace"), hashlib.sha1).digest()
     _check_signature(base64.b64encode(expected).decode(), fields["signature"].strip())
@@ -218,7 +219,7 @@ def authenticate_form(fields: Mapping[str, str]) -> Identity:
 
 def _authenticate_form_v4(policy: str, fields: Mapping[str, str]) -> Identity:
     claim = signature_v4.claim_from_form(fields)
-    key = _usable_key(claim.access_key_id, fields.get(TOKEN, ""))
+    key = usable_key(claim.access_key_id, fields.get(TOKEN, ""))
     signing_key = _signing_key(key.sealed_secret, claim.scope, signature_v4.SERVICE)
     _check_signature(signature_v4.sign(signing_key, policy), claim.signature)
     return Identity(

@@ -156,6 +156,8 @@ def require(request: S3Request, action: str, target: Target, *, is_implied: bool
 
 
 def _is_allowed(request: S3Request, question: Question) -> bool:
+    if request.on_question is not None:
+        question = request.on_question(question)
     if not isinstance(question.context, RequestContext):
         return decide(question)
     operation = question.context.facts.operation

@@ -1,7 +1,7 @@
 """An S3 request: its names decoded once, and the bucket and version that it names."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -20,7 +20,7 @@ from rs3gw.s3 import bucket_settings, hosts
 from rs3gw.s3.bucket_settings import BucketSettings
 from rs3gw.s3.core import routes, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.decision import Rights
+from rs3gw.s3.core.policies.decision import Question, Rights
 from rs3gw.s3.core.policies.request_facts import Document
 from rs3gw.s3.response import http_date
 from rs3gw.storage import selectors
@@ -123,6 +123,7 @@ class S3Request:
         outer: The form or archive upload in whose body this PutObject came.
         document: The body and what it says, if a policy needed it before the operation.
         upload: The multipart upload that the request names, if authorization needed it.
+        on_question: Of a made-up request: sees and may replace each question before it is decided.
     """
 
     method: str
@@ -145,6 +146,7 @@ class S3Request:
     outer: "S3Request | None" = field(default=None, init=False)
     document: tuple[bytes, Document] | None = field(default=None, init=False)
     upload: MultipartUpload | None = field(default=None, init=False)
+    on_question: Callable[[Question], Question] | None = field(default=None, init=False)
 
     def __post_init__(self) -> None:
         self.declared_sha256 = self.headers.get("x-amz-content-sha256", "")

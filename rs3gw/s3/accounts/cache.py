@@ -1,8 +1,8 @@
 """Users and access keys as requests need them, cached until one of them changes."""
 
 import json
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache
 
@@ -78,7 +78,10 @@ class KeyFacts:
 
 parsed = lru_cache(maxsize=1024)(parse_user_policy)
 # Stands in for a policy or group that this node does not have, because that one may have a Deny.
-_DENY_ALL = parsed('{"Statement": {"Effect": "Deny", "Action": "*", "Resource": "*"}}')
+_DENY_ALL = replace(
+    parsed('{"Statement": {"Effect": "Deny", "Action": "*", "Resource": "*"}}'),
+    title="the stand-in for a policy or group that this node does not have",
+)
 _ROOT_FACTS = UserFacts(ROOT, ROOT, ROOT, "", is_enabled=True)
 
 
@@ -119,13 +122,9 @@ def key(access_key_id: str) -> KeyFacts | None:
     account_id = user_id if is_account or is_missing_root else account_id or ""
     rights = None
     if account_id and (limit or account_id != user_id):
-        own = map(parsed, {} if account_id == user_id else json.loads(inline).values())
-        rights = Rights(
-            # Policies name users by id: display names are not unique, and anyone may choose any.
-            Principal(account_id, user_id, user_id),
-            (*own, *policies_of(json.loads(attached or "[]"), json.loads(groups or "[]"))),
-            limits=((parsed(limit),),) if limit else (),
-        )
+        own = {} if account_id == user_id else json.loads(inline)
+        named = policies_of(json.loads(attached or "[]"), json.loads(groups or "[]"))
+        rights = rights_of(account_id, user_id, own, named, limit)
     return KeyFacts(
         access_key_id=access_key_id,
         sealed_secret=sealed,
@@ -136,6 +135,23 @@ def key(access_key_id: str) -> KeyFacts | None:
         ends_at=None if ends_at is None else database.moment(ends_at),
         rights=rights,
     )
+
+
+def rights_of(
+    account_id: str,
+    user_id: str,
+    inline: Mapping[str, str],
+    named: Iterable[Policy],
+    key_policy: str = "",
+) -> Rights:
+    """Return the rights of a user with its policies, and with that of one of its keys."""
+    own = (
+        replace(parsed(text), title=f"the inline policy {name}") for name, text in inline.items()
+    )
+    limit = key_policy and replace(parsed(key_policy), title="the policy of the access key")
+    # Policies name users by id: display names are not unique, and anyone may choose any.
+    principal = Principal(account_id, user_id, user_id)
+    return Rights(principal, (*own, *named), limits=((limit,),) if limit else ())
 
 
 def policies_of(names: Iterable[str], groups: Iterable[str] = ()) -> tuple[Policy, ...]:
@@ -151,7 +167,7 @@ def policies_of(names: Iterable[str], groups: Iterable[str] = ()) -> tuple[Polic
 @cached
 def policy(name: str) -> Policy | None:
     row = database.fetch_one(_FIND_POLICY, (name,))
-    return None if row is None else parsed(row[0])
+    return None if row is None else replace(parsed(row[0]), title=f"the named policy {name}")
 
 
 @cached

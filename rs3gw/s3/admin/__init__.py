@@ -2,6 +2,7 @@
 
 from rs3gw.s3.admin import (  # noqa: F401
     access,
+    access_check,
     browser,
     bucket_jobs,
     deleting,

@@ -15,11 +15,13 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3.accounts import access_keys, sessions, users
+from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import address, require_permission
 from rs3gw.s3.admin.forms import GrantForm, UserWithKeyForm
 from rs3gw.s3.admin.keys import show_secret
+from rs3gw.s3.core.policies.review import review, warnings
 from rs3gw.s3.core.policies.templates import describe, policy_name, policy_text
-from rs3gw.s3.models import AccessKey, S3User
+from rs3gw.s3.models import AccessKey, S3Group, S3Policy, S3User
 from rs3gw.s3.sts.history import list_sessions
 from rs3gw.storage import selectors as storage
 
@@ -66,6 +68,7 @@ def show_users(request: HttpRequest) -> HttpResponse:
         {
             "summary": summary,
             "url": address("access-user", user=summary.user.user_id),
+            "mark": policy_warnings.mark(map(review, summary.user.policies.values())),
             "permissions": [
                 *(grant.summary or grant.name for grant in _grants(summary.user)),
                 *(f"policy {name}" for name in summary.user.attached_policies),
@@ -87,6 +90,20 @@ def _grants(user: S3User) -> list[Grant]:
     return [Grant(name, describe(text), text) for name, text in sorted(user.policies.items())]
 
 
+def _warnings(user: S3User) -> list[str]:
+    """Return the warnings about all policies that apply to a user or to one of its keys."""
+    of_groups = S3Group.objects.filter(name__in=user.groups, is_enabled=True)
+    names = set(user.attached_policies).union(*(one.attached_policies for one in of_groups))
+    named = S3Policy.objects.filter(name__in=names).order_by("name")
+    keys = AccessKey.objects.filter(owner=user.user_id).exclude(policy="")
+    texts = [
+        *((f"Inline policy {name}", text) for name, text in sorted(user.policies.items())),
+        *((f"Named policy {one.name}", one.document) for one in named),
+        *((f"Policy of the key {key.access_key_id}", key.policy) for key in keys),
+    ]
+    return [f"{title}. {warning}" for title, text in texts for warning in warnings(text)]
+
+
 @page("access/user/", "access-user")
 def show_user(request: HttpRequest) -> HttpResponse:
     require_permission(request, "s3.view_s3user")
@@ -104,11 +121,12 @@ def _show(request: HttpRequest, user: S3User, form: GrantForm) -> HttpResponse:
         "title": user.display_name or user.user_id,
         "user_shown": user,
         "grants": _grants(user),
+        "warnings": _warnings(user),
         "keys": [_key_row(key, now) for key in keys.order_by("-created_at")],
         "destinations": grants_table("account", user.user_id),
         "form": form,
         "overlaps": OVERLAPS,
-        "bucket_names": _bucket_names(),
+        "bucket_names": bucket_names(),
     }
     return respond(request, "s3/user.html", context)
 
@@ -173,11 +191,11 @@ def new_user(request: HttpRequest) -> HttpResponse:
             form.add_error(None, error.message)
         else:
             return show_secret(request, *created)
-    context = {"title": "New user", "form": form, "bucket_names": _bucket_names()}
+    context = {"title": "New user", "form": form, "bucket_names": bucket_names()}
     return respond(request, "s3/new_user.html", context)
 
 
-def _bucket_names() -> list[str]:
+def bucket_names() -> list[str]:
     return [bucket.name for bucket in storage.list_buckets()[:NAMES_OFFERED]]
 
 

@@ -6,12 +6,15 @@ from django import forms
 from django.contrib import admin, messages
 from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse
+from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page
 from rs3gw.s3.accounts import access_keys
+from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import address
 from rs3gw.s3.admin.forms import PolicyField
+from rs3gw.s3.core.policies.review import review
 from rs3gw.s3.models import AccessKey, S3User
 
 
@@ -62,13 +65,23 @@ class AccessKeyAdmin(ServiceModelAdmin):
 
     @admin.display(description="State", ordering="is_enabled")
     def status(self, key: AccessKey) -> SafeString:
-        return badge("Enabled", "ok") if key.is_enabled else badge("Disabled", "bad")
+        state = badge("Enabled", "ok") if key.is_enabled else badge("Disabled", "bad")
+        return format_html("{} {}", state, policy_warnings.mark([review(key.policy)]))
+
+    def warnings(self, key: AccessKey) -> SafeString:
+        return policy_warnings.notices(review(key.policy))
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
-        return [*self.list_display, "policy"] if obj else ["name", "user", "policy"]
+        return self.get_readonly_fields(request, obj) or ["name", "user", "policy"]
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
-        return [*self.list_display, "policy"] if obj else []
+        if obj is None:
+            return []
+        return [
+            *self.list_display,
+            "policy",
+            *(["warnings"] if review(obj.policy).warnings else []),
+        ]
 
     def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         return False

@@ -3,7 +3,7 @@
 from typing import Any
 
 from django import forms
-from django.contrib import admin
+from django.contrib import admin, messages
 from django.db.models import F
 from django.http import HttpRequest
 from django.utils.html import format_html
@@ -11,7 +11,9 @@ from django.utils.safestring import SafeString
 
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text
 from rs3gw.s3.accounts import policies
+from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.forms import PolicyField, names_field
+from rs3gw.s3.core.policies.review import review
 from rs3gw.s3.core.policies.templates import describe, policy_text, summarize
 from rs3gw.s3.models import S3Group, S3Policy, S3User
 
@@ -59,11 +61,19 @@ class S3PolicyAdmin(_NamedAdmin):
     list_display = ["name", "allows"]
     fields = ["name", "document", "attached_to"]
     viewer_fields = ["name", "text", "attached_to"]
-    readonly_fields = ["text", "attached_to"]
+    readonly_fields = ["text", "attached_to", "warnings"]
+
+    def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
+        name, *others = super().get_fields(request, obj)
+        return [name, *(["warnings"] if obj and review(obj.document).warnings else []), *others]
+
+    def warnings(self, policy: S3Policy) -> SafeString:
+        return policy_warnings.notices(review(policy.document))
 
     @admin.display(description="Permissions")
     def allows(self, policy: S3Policy) -> str:
-        return describe(policy.document) or long_text(summarize(policy.document))
+        summary = describe(policy.document) or long_text(summarize(policy.document))
+        return format_html("{} {}", policy_warnings.mark([review(policy.document)]), summary)
 
     @admin.display(description="JSON")
     def text(self, policy: S3Policy) -> SafeString:
@@ -75,6 +85,8 @@ class S3PolicyAdmin(_NamedAdmin):
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         author = request.user.get_username()
         self.adopt(obj, policies.put_policy(obj.name, obj.document, author=author))
+        for warning in review(obj.document).warnings:
+            messages.warning(request, warning)
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         policies.delete_policy(obj.name, author=request.user.get_username())

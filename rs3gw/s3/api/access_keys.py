@@ -10,6 +10,7 @@ from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts.access_keys import OVERLAP_SECONDS_MAX
 from rs3gw.s3.api.serializers import author_of
+from rs3gw.s3.api.users import PolicyWarningsField
 from rs3gw.s3.models import AccessKey
 
 _POLICY_HELP = "JSON that limits the key to a part of what its user may do; blank for no limit."
@@ -20,6 +21,7 @@ class AccessKeySerializer(serializers.ModelSerializer[AccessKey]):
 
     owner = serializers.CharField(max_length=64, required=False)
     is_enabled = serializers.BooleanField(required=False)
+    policy_warnings = PolicyWarningsField(source="policy")
 
     class Meta:
         model = AccessKey
@@ -28,6 +30,7 @@ class AccessKeySerializer(serializers.ModelSerializer[AccessKey]):
             "name",
             "owner",
             "policy",
+            "policy_warnings",
             "is_enabled",
             "created_at",
             "ends_at",

@@ -11,7 +11,7 @@ from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import policies, users
 from rs3gw.s3.api.serializers import author_of
-from rs3gw.s3.api.users import PolicyTextSerializer, names_field
+from rs3gw.s3.api.users import PolicyTextSerializer, PolicyWarningsField, names_field
 from rs3gw.s3.models import S3Group, S3Policy, S3User
 
 
@@ -20,6 +20,7 @@ class S3PolicySerializer(Serializer):
 
     name = serializers.CharField()
     policy = serializers.CharField(source="document")
+    warnings = PolicyWarningsField(source="document")
 
 
 class PolicyHolderSerializer(Serializer):

@@ -4,6 +4,7 @@ from django.urls import re_path
 from rest_framework.routers import SimpleRouter
 
 from rs3gw.s3.api import objects, policies, sessions, setting_routes, settings
+from rs3gw.s3.api.access_check import AccessCheckView
 from rs3gw.s3.api.access_keys import AccessKeyViewSet
 from rs3gw.s3.api.users import S3UserViewSet
 
@@ -17,6 +18,7 @@ router.register("s3-policies", policies.S3PolicyViewSet, basename="s3-policy")
 _BUCKET = r"^buckets/(?P<name>[^/]+)"
 urlpatterns = [
     *router.urls,
+    re_path(r"^access-check/?$", AccessCheckView.as_view()),
     re_path(r"^s3-sessions/?$", sessions.SessionsView.as_view()),
     re_path(r"^s3-sessions/end/?$", sessions.EndSessionsView.as_view()),
     re_path(rf"{_BUCKET}/empty/?$", objects.EmptyView.as_view()),

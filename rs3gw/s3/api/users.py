@@ -1,5 +1,7 @@
 """Accounts, users and their inline policies by REST."""
 
+from typing import Any
+
 from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework import mixins, serializers, status, viewsets
 from rest_framework.decorators import action
@@ -10,6 +12,7 @@ from rs3gw.common.web.api_access import ANY_LOGIN, Access
 from rs3gw.common.web.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import users
 from rs3gw.s3.api.serializers import author_of
+from rs3gw.s3.core.policies import review
 from rs3gw.s3.models import S3User
 from rs3gw.storage.quota_fields import QuotaSerializer, wanted_quota
 
@@ -18,6 +21,18 @@ _POLICY_NAME = OpenApiParameter("name", str, OpenApiParameter.PATH, description=
 
 def names_field(help_text: str) -> serializers.ListField:
     return serializers.ListField(child=serializers.CharField(), required=False, help_text=help_text)
+
+
+class PolicyWarningsField(serializers.ListField):
+    """The warnings about the text of a policy for users, which `source` names."""
+
+    def __init__(self, source: str) -> None:
+        help_text = "The parts of the policy that have no effect here."
+        child = serializers.CharField()
+        super().__init__(child=child, source=source, read_only=True, help_text=help_text)
+
+    def to_representation(self, value: Any) -> list[Any]:
+        return review.warnings(value)
 
 
 class S3UserSerializer(QuotaSerializer, serializers.ModelSerializer[S3User]):
@@ -80,6 +95,7 @@ class UserPolicySerializer(PolicyTextSerializer):
     """An inline policy of a user."""
 
     name = serializers.CharField()
+    warnings = PolicyWarningsField(source="policy")
 
 
 class S3UserViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3User]):
@@ -114,7 +130,8 @@ class S3UserViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3Us
     def policies(self, request: Request, user_id: str) -> Response:
         """Return the inline policies of a user, by name."""
         by_name = sorted(self.get_object().policies.items())
-        return Response([{"name": name, "policy": text} for name, text in by_name])
+        rows = [{"name": name, "policy": text} for name, text in by_name]
+        return Response(UserPolicySerializer(rows, many=True).data)
 
     @extend_schema(
         request=PolicyTextSerializer, responses=UserPolicySerializer, parameters=[_POLICY_NAME]
@@ -126,7 +143,7 @@ class S3UserViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3Us
         form.is_valid(raise_exception=True)
         text = form.validated_data["policy"]
         users.put_user_policy(self.get_object(), name, text, author=author_of(self.request))
-        return Response({"name": name, "policy": text})
+        return Response(UserPolicySerializer({"name": name, "policy": text}).data)
 
     @extend_schema(request=None, responses={204: None}, parameters=[_POLICY_NAME])
     @policy.mapping.delete

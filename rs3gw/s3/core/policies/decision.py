@@ -10,11 +10,20 @@ lists.
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from typing import Literal
 
 from rs3gw.s3.core.policies.acl import Acl, allows, without_public
 from rs3gw.s3.core.policies.model import Ask, Context, Decision, Policy, Principal, is_public
 from rs3gw.s3.core.policies.ownership import Ownership, PublicAccessBlock
 
+Reason = Literal[
+    "owner", "user_policy", "bucket_policy", "bucket_acl", "object_acl", "implied",
+    "explicit_deny", "key_policy", "public_access_block", "no_allow", "other_account",
+    "object_ownership", "empty_acl",
+]  # fmt: skip
+ALLOWING: frozenset[Reason] = frozenset(
+    {"owner", "user_policy", "bucket_policy", "bucket_acl", "object_acl", "implied"}
+)
 # The account that owns a bucket may always do these, so it cannot lock itself out.
 _POLICY_ACTIONS = frozenset({"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"})
 # Actions without a bucket.
@@ -115,34 +124,57 @@ class Question:
             return True
         return self.object_owner in ("", self.bucket_owner)
 
+    def ask(self, *, by_name: bool = False) -> Ask:
+        """Return the part of the question that one policy answers."""
+        return Ask(
+            self.principal, self.action, self.resource, self.context, by_name, self.bucket_owner
+        )
+
 
 def decide(question: Question) -> bool:
+    return reason_for(question) in ALLOWING
+
+
+def reason_for(question: Question) -> Reason:
+    """Return what decides a question; it is allowed if that is in `ALLOWING`."""
     principal, action = question.principal, question.action
     if question.limits and any(_by_all(limit, question) != "allow" for limit in question.limits):
-        return False
+        return "key_policy"
     if question.is_inside and not principal.is_user and action in _POLICY_ACTIONS:
-        return True
+        return "owner"
     by_user = _by_all(question.user_policies, question) if principal.is_user else "none"
     by_bucket = _by_bucket(question)
-    if "deny" in (by_user, by_bucket) or _is_restricted(question):
-        return False
+    if "deny" in (by_user, by_bucket):
+        return "explicit_deny"
+    if _is_restricted(question):
+        return "public_access_block"
     if question.is_implied:
-        return True
-    by_identity = by_user == "allow" if principal.is_user else not principal.is_anonymous
-    owns_object = bool(principal.account) and principal.account == question.object_owner
-    by_object_acl = _is_granted(question.object_acl, OBJECT_PERMISSIONS, question)
+        return "implied"
+    has_own_right = by_user == "allow" or not principal.is_user
+    if not (question.is_inside and question.is_of_bucket_owner):
+        return _of_other_account(question, by_bucket) if has_own_right else "no_allow"
+    is_write = BUCKET_PERMISSIONS.get(action) == "WRITE"
+    if has_own_right and not (is_write and is_closed(question.bucket_acl, question.ownership)):
+        return "user_policy" if principal.is_user else "owner"
+    if by_bucket == "allow":
+        return "bucket_policy"
+    return "empty_acl" if has_own_right else "no_allow"
+
+
+def _of_other_account(question: Question, by_bucket: Decision) -> Reason:
+    """Decide about a bucket of another account, or an object that is not the bucket owner's."""
+    account = question.principal.account
+    owns_object = bool(account) and account == question.object_owner
+    if owns_object and (not question.is_of_bucket_owner or question.action in _INITIATOR_ACTIONS):
+        return "owner"
+    if question.is_of_bucket_owner and by_bucket == "allow":
+        return "bucket_policy"
+    if _is_granted(question.object_acl, OBJECT_PERMISSIONS, question):
+        return "object_acl"
     if not question.is_of_bucket_owner:
-        return (principal.is_anonymous or by_identity) and (owns_object or by_object_acl)
-    if question.is_inside:
-        is_write = BUCKET_PERMISSIONS.get(action) == "WRITE"
-        is_stopped = is_write and is_closed(question.bucket_acl, question.ownership)
-        return by_bucket == "allow" or (by_identity and not is_stopped)
-    return (principal.is_anonymous or by_identity) and (
-        by_bucket == "allow"
-        or (owns_object and action in _INITIATOR_ACTIONS)
-        or _is_granted(question.bucket_acl, BUCKET_PERMISSIONS, question)
-        or by_object_acl
-    )
+        return "object_ownership"
+    is_granted = _is_granted(question.bucket_acl, BUCKET_PERMISSIONS, question)
+    return "bucket_acl" if is_granted else "other_account"
 
 
 def could_allow(question: Question, is_unknown: Callable[[str], bool]) -> bool:
@@ -166,19 +198,8 @@ def could_allow(question: Question, is_unknown: Callable[[str], bool]) -> bool:
     )
 
 
-def _ask(question: Question, *, by_name: bool = False) -> Ask:
-    return Ask(
-        question.principal,
-        question.action,
-        question.resource,
-        question.context,
-        by_name,
-        question.bucket_owner,
-    )
-
-
 def _by_all(policies: tuple[Policy, ...], question: Question) -> Decision:
-    ask = _ask(question)
+    ask = question.ask()
     decisions = {policy.decide(ask) for policy in policies}
     if "deny" in decisions:
         return "deny"
@@ -188,7 +209,7 @@ def _by_all(policies: tuple[Policy, ...], question: Question) -> Decision:
 def _by_bucket(question: Question) -> Decision:
     if question.bucket_policy is None:
         return "none"
-    return question.bucket_policy.decide(_ask(question, by_name=question.is_inside))
+    return question.bucket_policy.decide(question.ask(by_name=question.is_inside))
 
 
 def _is_restricted(question: Question) -> bool:

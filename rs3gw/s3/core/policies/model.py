@@ -72,7 +72,7 @@ def identity_context(principal: Principal) -> dict[str, tuple[str, ...]]:
     return context
 
 
-_IDENTITY_KEYS = frozenset(
+IDENTITY_KEYS = frozenset(
     {
         "aws:principaltype", "aws:principalaccount", "aws:principalarn", "aws:userid",
         "aws:username",
@@ -108,7 +108,7 @@ class Ask:
     bucket_owner: str = ""
 
     def values(self, key: str) -> tuple[str, ...]:
-        if key in _IDENTITY_KEYS:
+        if key in IDENTITY_KEYS:
             return identity_context(self.principal).get(key, ())
         if self.bucket_owner and key in _OWNER_KEYS:
             return (self.bucket_owner,)
@@ -205,7 +205,7 @@ class Statement:
     @property
     def depends_on_request(self) -> bool:
         """Whether a condition asks for more than who the caller is."""
-        return any(condition.key not in _IDENTITY_KEYS for condition in self.conditions)
+        return any(condition.key not in IDENTITY_KEYS for condition in self.conditions)
 
     def written_conditions(self) -> list[tuple[str, str, Condition]]:
         """Return each condition with its operator and key as the policy spells them."""

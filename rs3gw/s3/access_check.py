@@ -1,0 +1,244 @@
+"""Answers "Why was this denied?": passes a made-up request through `authorization`."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from ipaddress import ip_address
+
+from rs3gw.common import clock
+from rs3gw.common.web import forwarded
+from rs3gw.s3 import authentication, authorization
+from rs3gw.s3.accounts import access_keys, cache, sessions, users
+from rs3gw.s3.buckets import permissions
+from rs3gw.s3.core import names, routes
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.core.policies import action_names, condition_keys
+from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, actions_of
+from rs3gw.s3.core.policies.decision import Question
+from rs3gw.s3.core.policies.explanation import Explanation, explain
+from rs3gw.s3.core.policies.model import IDENTITY_KEYS, Context
+from rs3gw.s3.core.policies.request_facts import Document
+from rs3gw.s3.core.policies.suggestions import did_you_mean, likely_action, likely_key
+from rs3gw.s3.operations import OPERATIONS
+from rs3gw.s3.request import ANONYMOUS, Identity, S3Request, checked_version
+from rs3gw.storage import selectors
+
+_BYPASS = "s3:BypassGovernanceRetention"
+_LISTINGS = frozenset({"ListMultipartUploads", "ListObjects", "ListObjectVersions"})
+# The plainest operation that needs each action; later entries win.
+_OPERATION_OF = {
+    **{actions_of(name, has_version=False)[0]: name for name in OPERATIONS},
+    **{f"s3:{name}": name for name in OPERATIONS if action_names.find(f"s3:{name}")},
+    _BYPASS: "DeleteObject",
+}
+_OPERATION_OF |= {versioned: _OPERATION_OF[plain] for plain, versioned in VERSION_ACTIONS.items()}
+ACTIONS = sorted(_OPERATION_OF)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Attempt:
+    """A request to explain; it is anonymous without `user` and `access_key_id`.
+
+    Attributes:
+        key: Of an object, or the prefix of a listing.
+        headers: Lines such as `x-amz-acl: private`.
+        conditions: Lines such as `s3:TlsVersion=1.2`, which replace the values of the request.
+    """
+
+    action: str
+    bucket: str = ""
+    key: str = ""
+    user: str = ""
+    access_key_id: str = ""
+    version_id: str = ""
+    source_ip: str = ""
+    is_secure: bool = True
+    headers: str = ""
+    conditions: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class _GivenContext:
+    given: Mapping[str, tuple[str, ...]]
+    rest: Context
+
+    def get(self, key: str, default: tuple[str, ...], /) -> tuple[str, ...]:
+        return self.given.get(key) or self.rest.get(key, default)
+
+
+def check(attempt: Attempt) -> Explanation:
+    """Return whether this node would allow a request now, and why.
+
+    Raises:
+        Rs3gwError: The attempt names something that does not exist, or is incomplete.
+    """
+    action = _action(attempt.action)
+    request, given = _request(attempt, action), _condition_values(attempt.conditions)
+    resource = "arn:aws:s3:::" + (
+        "/".join(filter(None, (request.target.bucket, request.target.key))) or "*"
+    )
+    request.caller, refusal = _caller(attempt)
+    if refusal:
+        return Explanation(False, "credentials", refusal, action, resource)
+    questions: list[Question] = []
+
+    def record(question: Question) -> Question:
+        questions.append(replace(question, context=_GivenContext(given, question.context)))
+        return questions[-1]
+
+    request.on_question = record
+    try:
+        authorization.check(request, request.operation)
+    except S3Error as error:
+        if error.code != "AccessDenied":
+            raise
+        last = explain(questions[-1]) if questions else None
+        if last is not None and not last.is_allowed:
+            return _with_cause(last, action, request)
+        summary = "The bucket's owner is not the one in x-amz-expected-bucket-owner."
+        return Explanation(False, "other_account", summary, action, resource)
+    if blocked := _blocked_acl(request):
+        return Explanation(False, *blocked, action, resource)
+    if not questions:
+        summary = "The account owns the bucket, which has no policy."
+        return Explanation(True, "owner", summary, action, resource)
+    asked = next((one for one in questions if one.action == action), questions[0])
+    return _with_cause(explain(asked), action, request)
+
+
+def _with_cause(found: Explanation, action: str, request: S3Request) -> Explanation:
+    """Say why another action than the one that was asked for decides."""
+    if found.action == action:
+        return found
+    if found.action == "s3:ListBucket":
+        result = "gets 404" if found.is_allowed else "gets 403 instead of 404"
+        cause = f"The object does not exist, so s3:ListBucket decides, and the client {result}."
+    else:
+        cause = f"This {request.operation} request needs {found.action}."
+    return replace(found, summary=f"{cause} {found.summary}")
+
+
+def _blocked_acl(request: S3Request) -> tuple[str, str] | None:
+    """Return the reason and summary if the bucket refuses the access control list of an upload."""
+    if request.operation != "PutObject":
+        return None
+    try:
+        permissions.new_object_acl(request.headers, request.bucket, request.caller.owner)
+    except S3Error as error:
+        reasons = {
+            "AccessDenied": "public_access_block",
+            "AccessControlListNotSupported": "object_ownership",
+        }
+        if error.code not in reasons:
+            raise
+        return reasons[error.code], error.message
+    return None
+
+
+def _invalid(message: str) -> S3Error:
+    return S3Error("InvalidArgument", message)
+
+
+def _action(given: str) -> str:
+    name = given if ":" in given else f"s3:{given}"
+    action = action_names.find(name)
+    if action is None:
+        raise _invalid(f"There is no action {name[:100]}.{did_you_mean(likely_action(name))}")
+    if action.name not in _OPERATION_OF:
+        raise _invalid(f"No S3 request here is decided by {action.name}. Choose another action.")
+    return action.name
+
+
+def _request(attempt: Attempt, action: str) -> S3Request:
+    operation = _OPERATION_OF[action]
+    headers = {name.lower(): value for name, value in _pairs(attempt.headers, ":")}
+    # A request has one character for each byte of a header.
+    headers = {name: value.encode().decode("latin-1") for name, value in headers.items()}
+    if action == _BYPASS:
+        headers["x-amz-bypass-governance-retention"] = "true"
+    # HEAD, so that looking for the object stores nothing.
+    request = S3Request("HEAD", "", "", headers, {})
+    is_copy = operation == "PutObject" and "x-amz-copy-source" in headers
+    request.operation = "CopyObject" if is_copy else operation
+    request.target = _target(attempt, action)
+    scheme = "https" if attempt.is_secure else "http"
+    request.client = forwarded.Client(_address(attempt.source_ip), scheme, "")
+    request.document = b"", Document()
+    if operation in _LISTINGS:
+        request.query = {"prefix": attempt.key}
+    if request.target.bucket and operation != "CreateBucket":
+        request.bucket = selectors.get_bucket(attempt.bucket)
+    request.version_id = checked_version(attempt.version_id or None)
+    if request.version_id is None and action in (_BYPASS, *VERSION_ACTIONS.values()):
+        current = request.find_version(request.bucket, attempt.key, None)
+        request.version_id = current.version_id if current else "null"
+    return request
+
+
+def _target(attempt: Attempt, action: str) -> routes.Target:
+    if action == "s3:ListAllMyBuckets":
+        return routes.Target("", "")
+    if not attempt.bucket:
+        raise _invalid(f"{action} needs a bucket.")
+    if all(one.scope != "object" for one in action_names.matching(action)):
+        return routes.Target(attempt.bucket, "")
+    if not attempt.key:
+        raise _invalid(f"{action} needs the key of an object.")
+    names.check_key(attempt.key)
+    return routes.Target(attempt.bucket, attempt.key)
+
+
+def _address(given: str) -> str:
+    try:
+        return given and str(ip_address(given))
+    except ValueError:
+        raise _invalid("The source address must be an IP address, such as 192.0.2.7.") from None
+
+
+def _pairs(text: str, separator: str) -> Iterator[tuple[str, str]]:
+    for line in filter(str.strip, text.splitlines()):
+        name, found, value = line.partition(separator)
+        if not found:
+            raise _invalid(f"Write {line[:100]!r} as NAME{separator}VALUE, one on each line.")
+        yield name.strip(), value.strip()
+
+
+def _condition_values(text: str) -> dict[str, tuple[str, ...]]:
+    values: dict[str, tuple[str, ...]] = {}
+    for name, value in _pairs(text, "="):
+        key = condition_keys.find(name)
+        if key is None:
+            raise _invalid(f"There is no key {name[:100]}.{did_you_mean(likely_key(name))}")
+        if key.is_never_set or name.lower() in IDENTITY_KEYS:
+            raise _invalid(f"No request can choose the value of {name[:100]}. Leave it out.")
+        values[name.lower()] = (*values.get(name.lower(), ()), value)
+    return values
+
+
+def _caller(attempt: Attempt) -> tuple[Identity, str]:
+    """Return the sender, and why its credentials are refused; "" if they are accepted."""
+    claim = ANONYMOUS.claim._replace(scope="s3", amz_date=f"{clock.utcnow():%Y%m%dT%H%M%SZ}")
+    key_id = attempt.access_key_id
+    if key_id:
+        row = access_keys.find_key(key_id)
+        if row is None and sessions.KEY_ID.fullmatch(key_id):
+            raise _invalid("Only its token has a session's policies. Ask for its user instead.")
+        if row is not None and attempt.user not in ("", row.owner):
+            raise _invalid(f"This access key belongs to {row.owner}, not to {attempt.user}.")
+        try:
+            key = authentication.usable_key(key_id, "")
+        except S3Error as error:
+            return ANONYMOUS, error.message
+        return Identity(key_id, key.user_id, key.account_id, b"", claim, key.rights), ""
+    if not attempt.user:
+        return ANONYMOUS, ""
+    user = cache.user(attempt.user)
+    if user is None:
+        raise users.NoSuchUser(f"There is no user {attempt.user}. Give the ID of a user.")
+    if not user.is_enabled:
+        return ANONYMOUS, "The user or its account is disabled."
+    rights = None
+    if not user.is_account():
+        stored = users.get_user(user.user_id)
+        named = cache.policies_of(stored.attached_policies, stored.groups)
+        rights = cache.rights_of(user.account_id, user.user_id, stored.policies, named)
+    return Identity("any", user.user_id, user.account_id, b"", claim, rights), ""
