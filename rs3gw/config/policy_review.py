@@ -11,8 +11,9 @@ from rs3gw.s3.core.policies.documents import PolicyError
 
 def _policies(fields: Fields) -> dict[tuple[str, ...], Fields]:
     """Return the policies of an object by their path in it."""
-    inline = {("policies", name): one for name, one in fields.get("policies", {}).items()}
-    return {("policy",): fields["policy"]} if fields.get("policy") else {**inline}
+    if fields.get("policy"):
+        return {("policy",): fields["policy"]}
+    return {("policies", name): one for name, one in fields.get("policies", {}).items()}
 
 
 def check_changes(changes: Iterable[Change]) -> list[str]:

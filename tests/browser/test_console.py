@@ -31,6 +31,7 @@ PAGES = [
     "/admin/buckets/browse/?bucket=photos",
     "/admin/access/",
     "/admin/access/new/",
+    "/admin/access/check/?action=s3:ListBucket&bucket=photos",
     "/admin/account/2fa/",
     "/admin/auth/user/",
     "/admin/auth/user/add/",

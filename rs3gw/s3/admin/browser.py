@@ -13,6 +13,7 @@ from replication.models import OPEN_STATES, CopyJob
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3 import quotas
+from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import address, asked_bucket, require_permission
 from rs3gw.s3.admin.rows import DELIMITER, code_of, crumbs_of, folder_of, item_of
 from rs3gw.s3.objects import admin_actions
@@ -35,11 +36,13 @@ def buckets(request: HttpRequest) -> HttpResponse:
     counted = [usage for _, usage in every if usage is not None]
     find = request.GET.get("find", "")
     rows = [(one, usage, regions.get(one.name)) for one, usage in every if find in one.name]
+    shown = rows[:BUCKETS_SHOWN]
+    marks = policy_warnings.marks_of_buckets(bucket for bucket, *_ in shown)
     context = {
         "title": "Buckets",
         "total": len(every),
         "find": find,
-        "buckets": rows[:BUCKETS_SHOWN],
+        "buckets": [(*row, marks.get(row[0].name, "")) for row in shown],
         "hidden_count": max(0, len(rows) - BUCKETS_SHOWN),
         "object_count": sum(usage.object_count for usage in counted),
         "size_bytes": sum(usage.size_bytes for usage in counted),

@@ -5,8 +5,12 @@ from collections.abc import Iterable
 from django.utils.html import format_html_join
 from django.utils.safestring import SafeString
 
+from replication.log.bucket_writes import setting_scope
+from replication.models import Register
 from rs3gw.common.web.admin import badge
-from rs3gw.s3.core.policies.review import Review
+from rs3gw.s3 import bucket_settings
+from rs3gw.s3.core.policies.review import Review, review
+from rs3gw.storage.models import Bucket
 
 
 def mark(reviews: Iterable[Review]) -> SafeString:
@@ -15,6 +19,21 @@ def mark(reviews: Iterable[Review]) -> SafeString:
     if any(one.never_matches for one in found):
         return badge("A statement never matches", "warn")
     return badge("Policy warning", "warn") if found else SafeString()
+
+
+def of_bucket(bucket: Bucket) -> Review:
+    return review(bucket_settings.of(bucket).texts.get("policy", ""), bucket=bucket.name)
+
+
+def marks_of_buckets(buckets: Iterable[Bucket]) -> dict[str, SafeString]:
+    """Return badges by the names of buckets; only those with warnings have their settings read."""
+    by_scope = {setting_scope(bucket): bucket for bucket in buckets}
+    rows = Register.objects.filter(scope__in=by_scope, name="policy", is_deleted=False)
+    return {
+        by_scope[scope].name: mark([of_bucket(by_scope[scope])])
+        for scope, value in rows.values_list("scope", "value")
+        if value and review(value["text"], bucket=by_scope[scope].name).warnings
+    }
 
 
 def notices(found: Review) -> SafeString:

@@ -83,7 +83,7 @@ def test_stored_policies_stop_no_other_change(stored, api, admin_client):
 
 def test_admin_marks_stored_policies_in_lists_and_on_pages(stored, admin_client):
     lists = ("access", "s3_s3policy_changelist", "s3_accesskey_changelist")
-    for name in (*lists, "storage_bucket_changelist"):
+    for name in (*lists, "buckets"):
         assert "A statement never matches" in admin_client.get(reverse(f"admin:{name}")).text, name
     for url in (
         reverse("admin:access-user", query={"user": "shop"}),
