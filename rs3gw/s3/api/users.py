@@ -5,6 +5,7 @@ from typing import Any
 from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework import mixins, serializers, status, viewsets
 from rest_framework.decorators import action
+from rest_framework.fields import SkipField
 from rest_framework.request import Request
 from rest_framework.response import Response
 
@@ -27,12 +28,14 @@ class PolicyWarningsField(serializers.ListField):
     """The warnings about the text of a policy for users, which `source` names."""
 
     def __init__(self, source: str) -> None:
-        help_text = "The parts of the policy that have no effect here."
+        help_text = "The parts of the policy that have no effect here; left out if there are none."
         child = serializers.CharField()
-        super().__init__(child=child, source=source, read_only=True, help_text=help_text)
+        super().__init__(child=child, source=source, required=False, help_text=help_text)
 
-    def to_representation(self, value: Any) -> list[Any]:
-        return review.warnings(value)
+    def get_attribute(self, instance: Any) -> list[str]:
+        if warnings := review.warnings(str(super().get_attribute(instance))):
+            return warnings
+        raise SkipField
 
 
 class S3UserSerializer(QuotaSerializer, serializers.ModelSerializer[S3User]):

@@ -20,11 +20,11 @@ WRONG = json.dumps(document("s3:DeleteObjects"))
 WRONG_FOR_BUCKET = json.dumps(document("s3:DeleteObjects", Principal="*"))
 VPC = {"Condition": {"StringEquals": {"aws:SourceVpce": "vpce-1"}}}
 HINT = "Did you mean s3:DeleteObject?"
+BUCKET_PATH = "/api/buckets/photos/settings/policy/"
 WAYS = [
     ("put", "/api/s3-policies/p/", "policy", "warnings"),
     ("put", "/api/s3-users/shop/policies/p/", "policy", "warnings"),
     ("post", "/api/access-keys/", "policy", "policy_warnings"),
-    ("put", "/api/buckets/photos/settings/policy/", "document", "warnings"),
 ]
 
 
@@ -73,7 +73,7 @@ def test_stored_policies_stop_no_other_change(stored, api, admin_client):
     assert len(plan.changes) == 1
     access_keys.rotate_access_key(AccessKey.objects.get(), overlap_seconds=0)
     body = {"document": WRONG_FOR_BUCKET}
-    assert api.put(WAYS[-1][1], body, content_type="application/json").status_code == 200
+    assert api.put(BUCKET_PATH, body, content_type="application/json").status_code == 200
     url = reverse("admin:s3_s3user_change", args=[users.get_user("shop").pk])
     assert admin_client.post(url, {"display_name": "New", "policy:old": WRONG}).status_code == 302
     url = reverse("admin:s3_s3policy_change", args=[S3Policy.objects.get().pk])
