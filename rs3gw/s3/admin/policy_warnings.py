@@ -37,4 +37,4 @@ def marks_of_buckets(buckets: Iterable[Bucket]) -> dict[str, SafeString]:
 
 
 def notices(found: Review) -> SafeString:
-    return format_html_join("", '<p class="notice policy-warning">{}</p>', zip(found.warnings))
+    return format_html_join("", '<div class="notice policy-warning">{}</div>', zip(found.warnings))

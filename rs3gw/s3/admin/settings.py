@@ -41,6 +41,7 @@ def _row(handler: SettingHandler, bucket: Bucket) -> dict[str, Any]:
         "title": handler.title,
         "unset": handler.unset,
         "lines": handler.summary(bucket),
+        "warnings": handler.warnings(bucket),
         "has_rules": handler.form is not None and issubclass(handler.form, RuleForm),
         "url": address("bucket-setting", bucket=bucket.name, name=handler.name),
     }

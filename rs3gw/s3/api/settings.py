@@ -17,6 +17,7 @@ from rs3gw.s3.lifecycle.preview import Preview, preview
 from rs3gw.s3.lifecycle.run import RunResult, run_now
 from rs3gw.s3.lifecycle.versions import known_classes
 from rs3gw.s3.setting_handlers import handlers
+from rs3gw.s3.setting_handlers.handler_base import SettingHandler
 from rs3gw.storage import selectors
 
 
@@ -24,6 +25,16 @@ class SettingDocumentSerializer(Serializer):
     """A setting as S3's document, or as JSON if S3 has no such setting. Empty if it is not set."""
 
     document = serializers.CharField(allow_blank=True)
+
+
+class StoredSettingSerializer(SettingDocumentSerializer):
+    """A setting as it is stored."""
+
+    warnings = serializers.ListField(
+        child=serializers.CharField(),
+        required=False,
+        help_text="The parts of a policy that have no effect here; left out if there are none.",
+    )
 
 
 LifecyclePreviewSerializer = serializer_of(
@@ -74,18 +85,34 @@ class SettingsView(APIView):
 class SettingView(APIView):
     """One setting of a bucket."""
 
-    access = Access(change="storage.change_bucket")
+    access = Access(read=ANY_LOGIN, change="storage.change_bucket")
+
+    @operation("buckets_settings_retrieve", answer=StoredSettingSerializer)
+    def get(self, request: Request, name: str, setting: str) -> Data:
+        """Return a setting with its warnings."""
+        return _stored(_handler_of(setting), name)
 
     @operation(
-        "buckets_settings_update", body=SettingDocumentSerializer, answer=SettingDocumentSerializer
+        "buckets_settings_update", body=SettingDocumentSerializer, answer=StoredSettingSerializer
     )
     def put(self, request: Request, data: Data, name: str, setting: str) -> Data:
         """Set a setting such as lifecycle or policy; an empty document removes it."""
-        if setting not in handlers.EDITABLE:
-            raise S3Error("InvalidArgument", f"The settings are {', '.join(handlers.EDITABLE)}.")
+        handler = _handler_of(setting)
         bucket, author = selectors.get_bucket(name), request.user.get_username()
-        handlers.of(setting).write(bucket, data["document"], author=author)
-        return {"document": handlers.of(setting).read(selectors.get_bucket(name))}
+        handler.write(bucket, data["document"], author=author)
+        return _stored(handler, name)
+
+
+def _handler_of(setting: str) -> SettingHandler:
+    if setting not in handlers.EDITABLE:
+        raise S3Error("InvalidArgument", f"The settings are {', '.join(handlers.EDITABLE)}.")
+    return handlers.of(setting)
+
+
+def _stored(handler: SettingHandler, bucket_name: str) -> Data:
+    bucket = selectors.get_bucket(bucket_name)
+    warnings = handler.warnings(bucket)
+    return {"document": handler.read(bucket), **({"warnings": warnings} if warnings else {})}
 
 
 class LifecyclePreviewView(APIView):

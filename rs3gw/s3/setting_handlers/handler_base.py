@@ -79,6 +79,10 @@ class SettingHandler:
         """Return a few sentences about the setting; one for each rule if it has rules."""
         raise NotImplementedError
 
+    def warnings(self, bucket: Bucket) -> list[str]:
+        """Return a sentence for each part of the stored setting that has no effect."""
+        return []
+
     def preview(self, bucket: Bucket, document: str) -> Values:
         """Return the context of `s3/_effects.html`: what saving a document would do."""
         return {}

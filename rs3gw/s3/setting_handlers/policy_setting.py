@@ -9,6 +9,7 @@ from rs3gw.common.json_text import read_json
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.buckets import permissions
 from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.core.policies import review
 from rs3gw.s3.core.policies.documents import parse_bucket_policy
 from rs3gw.s3.core.policies.model import is_public
 from rs3gw.s3.setting_handlers.form_base import (
@@ -46,10 +47,17 @@ class Handler(S3SettingHandler):
         text = self.stored_text(bucket)
         return policy_lines(text, bucket) if text else []
 
+    def warnings(self, bucket: Bucket) -> list[str]:
+        return review.warnings(self.stored_text(bucket), bucket=bucket.name)
+
     def preview(self, bucket: Bucket, document: str) -> Values:
         bucket_settings.check_policy(bucket, document)
         policy = parse_bucket_policy(document, bucket=bucket.name)
-        return {"lines": policy_lines(document, bucket), "is_public": is_public(policy)}
+        return {
+            "lines": policy_lines(document, bucket),
+            "is_public": is_public(policy),
+            "warnings": review.warnings(document, bucket=bucket.name),
+        }
 
 
 def policy_lines(text: str, bucket: Bucket) -> list[str]:
