@@ -25,6 +25,7 @@ WAYS = [
     ("put", "/api/s3-policies/p/", "policy", "warnings"),
     ("put", "/api/s3-users/shop/policies/p/", "policy", "warnings"),
     ("post", "/api/access-keys/", "policy", "policy_warnings"),
+    ("put", BUCKET_PATH, "document", "warnings"),
 ]
 
 
@@ -87,6 +88,8 @@ def test_admin_marks_stored_policies_in_lists_and_on_pages(stored, admin_client)
         assert "A statement never matches" in admin_client.get(reverse(f"admin:{name}")).text, name
     for url in (
         reverse("admin:access-user", query={"user": "shop"}),
+        reverse("admin:bucket-settings", query={"bucket": "photos"}),
+        BUCKET_PATH,
         reverse("admin:s3_s3policy_change", args=[S3Policy.objects.get().pk]),
         reverse("admin:s3_accesskey_change", args=[AccessKey.objects.get().pk]),
     ):

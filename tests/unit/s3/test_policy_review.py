@@ -170,3 +170,9 @@ def test_stored_policy_loads_is_marked_and_can_be_saved_unchanged():
     assert review.review(stored, bucket="b").never_matches
     review.check(json.dumps(json.loads(stored)), bucket="b", stored=stored)
     assert refusal(text("s3:DeleteObjects", "Allow"), stored=stored)
+
+
+def test_messages_about_broken_unicode_can_be_sent():
+    policy = text(Sid="\ud800", **when("s3:\ud800"))
+    assert "s3:?" in refusal(policy)
+    assert "".join(review.warnings(policy, bucket="b")).encode()

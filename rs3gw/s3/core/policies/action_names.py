@@ -144,7 +144,7 @@ def find(name: str) -> Action | None:
     return _BY_NAME.get(name.lower())
 
 
-@lru_cache(maxsize=256)
+@lru_cache(maxsize=2048)
 def matching(pattern: str) -> tuple[Action, ...]:
     """Return the actions that a name or a pattern with wildcards stands for."""
     compiled = compile_pattern(pattern.lower(), variables=False)

@@ -71,7 +71,7 @@ def check(text: str | bytes, *, bucket: str = "", stored: str = "") -> Policy:
             if finding.refusal:
                 decoded = text if isinstance(text, str) else text.decode()
                 path = (*_path_of_statement(decoded, index), *finding.path)
-                reason = f"{finding.refusal}: {finding.message}"
+                reason = printable(f"{finding.refusal}: {finding.message}")
                 raise PolicyError(reason, path, position_of(decoded, path))
     return policy
 
