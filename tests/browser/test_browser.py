@@ -5,6 +5,7 @@ import os
 from datetime import timedelta
 
 import pytest
+from playwright.sync_api import expect
 
 from replication.log import bodies, bucket_writes, object_writes
 from replication.regions import region_writes
@@ -246,6 +247,19 @@ def test_the_pages_are_for_everybody(lived_in, open_page):
         assert overflow(page) <= 0, name
         found[name] += axe.violations_in_both_schemes(page)
     assert found == dict.fromkeys(PAGES, [])
+
+
+def test_link_to_a_setting_opens_its_tab(photos, open_page):
+    page = open_page("/admin/buckets/settings/?bucket=photos#cors")
+    current = page.locator("#bucket-tabs [aria-current]")
+    expect(current).to_have_text("Access")
+    expect(page.locator("#cors")).to_be_visible()
+    page.get_by_role("link", name="Bucket replication").click()
+    expect(current).to_have_text("Replication")
+    expect(page.locator("#cors")).to_be_hidden()
+    page.get_by_role("link", name="Objects", exact=True).click()
+    page.get_by_role("link", name="Bucket settings").click()
+    expect(page.locator("#versioning")).to_be_visible()
 
 
 def test_what_was_deleted_is_found_and_brought_back(lived_in, open_page):
