@@ -21,7 +21,7 @@ from kombu import Queue as BrokerQueue
 from kombu.transport import TRANSPORT_ALIASES
 
 from rs3gw.common import trust
-from rs3gw.common.background_tasks import declarations, run_records
+from rs3gw.common.background_tasks import declarations, message_threads, run_records
 from rs3gw.common.background_tasks.declarations import Declaration, Queue
 from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids
@@ -39,7 +39,9 @@ class NodeTask(Task):  # type: ignore[type-arg]
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         declared = declarations.find(self.name) or Declaration(name=self.name, description="")
         work = partial(super().__call__, *args, **kwargs)
-        return run_records.run(declared, work, repr(sorted(kwargs.items())))
+        run = partial(run_records.run, declared, work, repr(sorted(kwargs.items())))
+        is_from_message = not (self.request.called_directly or self.request.is_eager)
+        return message_threads.run(declared, run) if is_from_message else run()
 
 
 def make_app(name: str) -> Celery:

@@ -44,6 +44,27 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} for the cluster port expires in 14 days or less."
           runbook: docs/alerts.md#rs3gwcertificateends
+      - alert: Rs3gwTaskHangs
+        expr: rs3gw_task_hanging == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The background task {{ $labels.task }} hangs on {{ $labels.instance }}."
+          runbook: docs/alerts.md#rs3gwtaskhangs
+      - alert: Rs3gwTaskFails
+        expr: rs3gw_task_failing == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The background task {{ $labels.task }} keeps failing on {{ $labels.instance }}."
+          runbook: docs/alerts.md#rs3gwtaskfails
+      - alert: Rs3gwTaskNotRunning
+        expr: sum without (task) (rs3gw_task_not_running) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Background tasks that do not run on {{ $labels.instance }}: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwtasknotrunning
 
   - name: rs3gw-replication
     rules:

@@ -29,6 +29,8 @@ from rs3gw.alerts.models import (
     Reading,
 )
 from rs3gw.common import clock
+from rs3gw.common.background_tasks import task_states
+from rs3gw.common.background_tasks.task_states import TaskState
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
 from rs3gw.storage import quota_usage
@@ -36,6 +38,12 @@ from rs3gw.storage import quota_usage
 KEPT_SECONDS = 8 * 86_400
 EVENTS_READ_MAX = 10_000
 CERTIFICATE_SECONDS = 14 * 86_400
+TASK_MEASURES: dict[str, str] = {
+    TaskState.HANGING: "task_hangs",
+    TaskState.FAILING: "task_fails",
+    TaskState.LATE: "task_not_running",
+    TaskState.STOPPED: "task_not_running",
+}
 notification_measures: Slot[[], Iterable[tuple[Key, float]]] = Slot()
 _failing_classes = prepared(StorageClass.objects.exclude(problem="").values_list("name"))
 _enabled_channels = prepared(AlertChannel.objects.filter(is_enabled=True))
@@ -45,7 +53,7 @@ _current_readings = prepared(Reading.objects.filter(is_current=True))
 def take() -> dict[Key, float]:
     """Return all values that are not 0, as they are now."""
     down = {node.node_id for node in cluster.registered() if node.state == NodeState.FAILED}
-    values = _of_links(down) | _of_node()
+    values = _of_links(down) | _of_node() | of_tasks()
     for measure, names in (
         ("node_failed", down),
         ("node_evicted", failures.evicted()),
@@ -99,6 +107,17 @@ def _of_node() -> dict[Key, float]:
         "disk_used": 100.0 * disk_space.used_share(*disk_space.measure()),
     }
     return {(name, ""): float(value) for name, value in values.items()}
+
+
+def of_tasks() -> dict[Key, float]:
+    """Return the problems of background tasks."""
+    tasks = task_states.of_this_node()
+    # The scheduler runs this, so it is not stopped; it has only failed to report.
+    if task_states.is_scheduler_stopped(tasks):
+        return {}
+    return {
+        (TASK_MEASURES[one.state], one.name): 1.0 for one in tasks if one.state in TASK_MEASURES
+    }
 
 
 def failing_channels() -> set[str]:

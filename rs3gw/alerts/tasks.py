@@ -8,19 +8,38 @@ from rs3gw.alerts import alert_registers, mail, measuring, selectors, sending
 from rs3gw.alerts.core.decisions import Facts, Key, decide
 from rs3gw.alerts.core.episodes import CALM_SECONDS, GAP_SECONDS
 from rs3gw.common import clock, identity
+from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
+WATCH_HANGS_AFTER_SECONDS = 60.0
 
 
 @background_task(
-    "rs3gw.alerts.tasks.watch", Every(15.0, "watch-for-alerts"), hangs_after_seconds=60
+    "rs3gw.alerts.tasks.watch",
+    Every(15.0, "watch-for-alerts"),
+    hangs_after_seconds=WATCH_HANGS_AFTER_SECONDS,
 )
 def watch(**_: object) -> None:
     """Evaluate the alert rules, and share this node's mail server with the other nodes."""
-    run_steps(lambda: _evaluate(measuring.take()), mail.offer_own_server)
+    run_steps(_measure_and_evaluate, mail.offer_own_server)
+
+
+def _measure_and_evaluate() -> None:
+    try:
+        values = measuring.take()
+    except Exception:
+        _evaluate_last_values()
+        raise
+    _evaluate(values)
+
+
+def _evaluate_last_values() -> None:
+    """Alert about tasks while measuring fails or hangs; other values stay, so no alert ends."""
+    last, of_tasks = measuring.current(), measuring.TASK_MEASURES.values()
+    _evaluate({key: last[key] for key in last if key[0] not in of_tasks} | measuring.of_tasks())
 
 
 def _evaluate(values: Mapping[Key, float]) -> None:
@@ -42,7 +61,13 @@ def _evaluate(values: Mapping[Key, float]) -> None:
 @background_task("rs3gw.alerts.tasks.send", Every(15.0, "send-alerts"))
 def send(**_: object) -> None:
     """Send waiting alerts to their channels."""
-    sending.send_waiting(clock.now())
+    run_steps(_evaluate_if_watch_hangs, lambda: sending.send_waiting(clock.now()))
+
+
+def _evaluate_if_watch_hangs() -> None:
+    runs = run_records.reports().get(watch.name)
+    if runs is not None and (runs.running_seconds or 0.0) > WATCH_HANGS_AFTER_SECONDS:
+        _evaluate_last_values()
 
 
 def _facts(values: Mapping[Key, float], now: float) -> Facts:

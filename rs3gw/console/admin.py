@@ -7,5 +7,6 @@ from rs3gw.console import (  # noqa: F401
     nodes,
     overview_buttons,
     search,
+    task_page,
     work,
 )

@@ -17,7 +17,7 @@ from replication.regions.failover import drills
 from replication.repair.healing import report
 from rs3gw.alerts.measuring import failing_channels
 from rs3gw.common import confirmation
-from rs3gw.console import process_metrics
+from rs3gw.console import process_metrics, task_metrics
 from rs3gw.console.states import link_facts
 from rs3gw.notifications import status as notifications
 from rs3gw.storage import quota_usage
@@ -47,6 +47,7 @@ class NodeCollector(Collector):
         yield from _buckets()
         yield from _quotas()
         yield from notifications.metrics()
+        yield from task_metrics.collect()
         yield from process_metrics.collect()
 
 

@@ -219,6 +219,7 @@ SECTIONS = {
             ("admin:people_apitoken_changelist", "mfa_index", "admin:password_change"),
             permission="auth.view_user",
         ),
+        Section("Background tasks", "admin:tasks", "history", permission="cluster.view_node"),
         Section("Settings", "admin:settings", "settings"),
         Section("API", "api-docs", "api"),
         Section(

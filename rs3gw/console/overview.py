@@ -33,7 +33,8 @@ from replication.log.core.backpressure import decide
 from replication.log.link_history import History
 from replication.models import RefusedBucket, ReplicationRegion
 from rs3gw.alerts import selectors as alerts
-from rs3gw.common import clock, confirmation, identity
+from rs3gw.common import clock, confirmation, identity, shared_state
+from rs3gw.common.background_tasks import task_states
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.pages import respond
 from rs3gw.console import refusals, replication_map, work
@@ -52,6 +53,7 @@ from rs3gw.console.core.overview_states import LinkFacts
 from rs3gw.console.first_steps import first_steps
 from rs3gw.console.risks import risks, unconfirmed
 from rs3gw.console.states import link_facts, node_facts, reported_links
+from rs3gw.console.task_findings import task_findings
 from rs3gw.console.tiles import overview_tiles
 
 LIVE_PARTS = ("pause", "verdict", "steps", "tiles", "needs", "map", "lag", "work", "links")
@@ -67,6 +69,7 @@ REASON_CHARS_MAX = 200
 EVENTS_READ_MAX = 10_000
 # A running worker records history every minute; one that starts needs a moment.
 IDLE_AFTER = timedelta(minutes=3)
+WORKER_START_SECONDS = 30.0
 _started_at = clock.monotonic()
 
 
@@ -207,10 +210,16 @@ def _signals() -> Signals:
     has_run = confirmation.is_confirmed() and (
         clock.monotonic() - _started_at > IDLE_AFTER.total_seconds()
     )
+    tasks = task_states.of_this_node()
+    is_down = is_idle and has_run and task_states.is_scheduler_stopped(tasks)
+    expects_worker = (
+        shared_state.has_supervisor() and clock.monotonic() - _started_at > WORKER_START_SECONDS
+    )
     needs_quorum = settings.RS3GW_REPLICATION_MODE != "async"
     return Signals(
         is_refusing=needs_quorum and not cluster.is_quorum_available(),
-        idle_since=sample.at if sample is not None and is_idle and has_run else None,
+        idle_since=sample.at if sample is not None and is_down else None,
+        tasks=list(task_findings(tasks, reports_stopped=expects_worker and not is_down)),
         quarantined=failures.quarantined(),
         held_deletes=failures.held_deletes(),
         conflicts=conflicts.count,

@@ -234,6 +234,11 @@ OPERATIONS: Sequence[Operation] = (
         columns="work_id title state done total unit seconds_left problem",
     ),
     Operation(
+        "tasks", "GET", "/api/tasks", "List background tasks with their last run and error.",
+        takes="node",
+        columns="name state interval_seconds last_run_at last_duration_seconds last_error",
+    ),
+    Operation(
         "failures", "GET", "/api/failures", "List changes that do not arrive, and why.",
         columns="destination title count since fix",
         rows="failures",

@@ -18,6 +18,7 @@ PAGES = [
     "/admin/events/",
     "/admin/events/?log=1",
     "/admin/work/",
+    "/admin/tasks/",
     "/admin/nodes/",
     "/admin/nodes/node-1/leave/",
     "/admin/nodes/maintenance/",

@@ -33,6 +33,12 @@ def test_celery_workers_and_beat_stand_in_for_the_worker(region):
         wait_until(lambda: region.waiting_events(first) == 0, 60, "the workers send everything")
         assert there.list_objects_v2(Bucket="photos")["KeyCount"] == 1
         assert there.get_object(Bucket="photos", Key="a")["Body"].read() == b"x" * 100_000
+
+        def has_listed_runs():
+            runs = {task["name"]: task["runs"] for task in region.api(first, "GET", "/api/tasks")}
+            return runs["replication.tasks.drain_lane"] and runs["cluster.tasks.gossip"]
+
+        wait_until(has_listed_runs, 30, "the runs of beat and of the workers are listed")
     finally:
         for process in processes:
             process.terminate()

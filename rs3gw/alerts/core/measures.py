@@ -199,6 +199,27 @@ _ALL = (
         is_of_region=True,
     ),
     Measure(
+        name="task_hangs",
+        title="Background tasks that hang",
+        unit=Unit.STATE,
+        sentence="The background task {about} hangs on {node}",
+        is_on_overview=True,
+    ),
+    Measure(
+        name="task_fails",
+        title="Background tasks that keep failing",
+        unit=Unit.STATE,
+        sentence="The background task {about} keeps failing on {node}",
+        is_on_overview=True,
+    ),
+    Measure(
+        name="task_not_running",
+        title="Background tasks that do not run",
+        unit=Unit.STATE,
+        sentence="The background task {about} does not run on {node}",
+        is_on_overview=True,
+    ),
+    Measure(
         name="channel_fails",
         title="Channels that do not accept alerts",
         unit=Unit.STATE,

@@ -116,6 +116,16 @@ DEFAULTS = (
     _critical("Rs3gwNoQuorum", "A node cannot reach a majority", "no_quorum", for_seconds=_MINUTE),
     Rule("Rs3gwNodeEvicted", "A node must join again", "node_evicted"),
     Rule("Rs3gwCertificateEnds", "A certificate expires soon", "certificate_ends"),
+    Rule("Rs3gwTaskHangs", "A background task hangs", "task_hangs", for_seconds=_MINUTE),
+    Rule(
+        "Rs3gwTaskFails", "A background task keeps failing", "task_fails", for_seconds=2 * _MINUTE
+    ),
+    Rule(
+        "Rs3gwTaskNotRunning",
+        "A background task does not run",
+        "task_not_running",
+        for_seconds=2 * _MINUTE,
+    ),
     Rule(
         "Rs3gwReplicationLate",
         "Changes arrive late",

@@ -7,6 +7,7 @@ from rs3gw.common.logs.log_lines import without_secrets
 
 CHARS_MAX = 300
 _CHARS_READ_MAX = 2000
+_USER_INFO = re.compile(r"://\S*@")
 _MASKED = re.compile(
     # The path and query of a URL: those of webhooks are secrets.
     r"(://[^/\s'\"]+/|\burl: /)[^\s'\"]+"
@@ -23,6 +24,7 @@ def summarize(error: BaseException) -> str:
     """Return the first line of an error; later lines of database errors quote rows."""
     text = error.message if isinstance(error, Rs3gwError) else str(error)
     line = text.strip().partition("\n")[0][:_CHARS_READ_MAX]
+    line = _USER_INFO.sub("://***@", line)
     line = _MASKED.sub(lambda found: f"{found[1] or found[2] or found[3]}***", line)
     line = _RANDOM.sub("***", without_secrets(line))
     line = "".join(char if char.isprintable() else " " for char in line)

@@ -110,7 +110,7 @@ def run(task: Declaration, work: Callable[[], T], arguments: str = "") -> T | No
         with _changed:
             record.running.remove((arguments, started_at))
             record.active_at = record.ended_at = now = clock.monotonic()
-            record.duration_seconds = now - started_at
+            record.duration_seconds = round(now - started_at, 6)
             record.runs += 1
             if error:
                 record.add_failure(task, arguments, error, now)

@@ -26,7 +26,8 @@ class TaskState(StrEnum):
     DISABLED = "disabled"
 
 
-PROBLEM_STATES = (TaskState.HANGING, TaskState.FAILING, TaskState.LATE, TaskState.STOPPED)
+NOT_RUNNING_STATES = (TaskState.LATE, TaskState.STOPPED)
+PROBLEM_STATES = (TaskState.HANGING, TaskState.FAILING, *NOT_RUNNING_STATES)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -4,7 +4,15 @@ from rest_framework.routers import SimpleRouter
 
 from rs3gw.common.web.api_paths import api_path
 from rs3gw.console import site_health
-from rs3gw.console.api import buckets, cluster, description, history, settings, work
+from rs3gw.console.api import (
+    background_tasks,
+    buckets,
+    cluster,
+    description,
+    history,
+    settings,
+    work,
+)
 
 router = SimpleRouter()
 router.trailing_slash = "/?"
@@ -15,6 +23,7 @@ urlpatterns = [
     api_path("cluster/bucket-health", site_health.SiteHealthView.as_view(), name="bucket-health"),
     api_path("settings", settings.SettingsView.as_view(), name="settings"),
     api_path("cluster/history", history.HistoryView.as_view(), name="cluster-history"),
+    api_path("tasks", background_tasks.TaskListView.as_view(), name="tasks"),
     api_path("work", work.WorkListView.as_view(), name="work"),
     api_path("work/<str:work_id>/<str:action>", work.WorkActionView.as_view(), name="work-action"),
     api_path("schema/", description.SchemaView.as_view(), name="api-schema"),

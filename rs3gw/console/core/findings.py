@@ -46,6 +46,7 @@ class Signals:
         late_rule: The rule that misses its RPO target most.
         parked: Changes that a destination refuses, by destination and cause.
         refusals: Changes of other regions that this one refuses.
+        tasks: Background tasks that hang, fail or do not run.
         risks: What other pages warn of.
     """
 
@@ -65,6 +66,7 @@ class Signals:
     late_rule: str = ""
     parked: Sequence[Finding] = ()
     refusals: Sequence[Finding] = ()
+    tasks: Sequence[Finding] = ()
     alerts: Sequence[Finding] = ()
     risks: Sequence[Finding] = ()
 
@@ -78,6 +80,7 @@ def list_problems(
         *signals.parked,
         *_of_replication(links, signals),
         *_of_settings(signals),
+        *signals.tasks,
         *_of_open_questions(signals, now),
         *signals.refusals,
         *_of_links(nodes, links),

@@ -14,7 +14,7 @@ from kombu.asynchronous import set_event_loop
 
 from rs3gw.celery import app, make_app
 from rs3gw.common import clock, stopping
-from rs3gw.common.background_tasks import status_socket
+from rs3gw.common.background_tasks import message_threads, status_socket
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
@@ -60,7 +60,7 @@ class Command(BaseCommand):
         has_ended = _stop([beat, *workers], signals.forced)
         if broker is not None:
             broker.stop()
-        if not has_ended:
+        if not has_ended or message_threads.has_hanging_runs():
             # A task's threads would keep the process alive. The task runs again after the next
             # start.
             self.stdout.flush()

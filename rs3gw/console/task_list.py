@@ -1,0 +1,73 @@
+"""The background tasks of this node or of another member, for the admin and REST."""
+
+from dataclasses import asdict
+from datetime import datetime
+from typing import Any, get_type_hints
+
+from cluster import selectors as cluster
+from cluster.core.json_shapes import checker
+from cluster.errors import PeerError, PeerRefused
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import EMPTY, Endpoint, call, json_of
+from rs3gw.common import identity
+from rs3gw.common.background_tasks import task_states
+from rs3gw.common.background_tasks.task_states import TaskStatus
+from rs3gw.common.errors import Rs3gwError
+
+NOT_FOUND = 404
+
+
+class NoSuchNode(Rs3gwError):
+    code = "NoSuchNode"
+
+
+class TasksUnavailable(Rs3gwError):
+    code = "ServiceUnavailable"
+    retryable = True
+
+
+def _parse(row: dict[str, Any]) -> TaskStatus:
+    values: dict[str, Any] = {}
+    for name, hint in get_type_hints(TaskStatus).items():
+        if hint == datetime | None:
+            values[name] = None if row[name] is None else datetime.fromisoformat(row[name])
+        else:
+            values[name] = checker(hint)(row[name])
+    return TaskStatus(**values)
+
+
+TASKS = Endpoint(
+    "GET",
+    "/_cluster/tasks",
+    request=EMPTY,
+    answer=json_of(list[dict[str, Any]]).converted(
+        lambda rows: list(map(_parse, rows)), lambda tasks: list(map(asdict, tasks))
+    ),
+    timeout_seconds=5.0,
+)
+
+
+@serve(TASKS)
+def answer_peer(caller: Caller, request: None) -> list[TaskStatus]:
+    return task_states.of_this_node()
+
+
+def of_node(node_id: str = "") -> list[TaskStatus]:
+    """Return the tasks of a member; those of this node by default.
+
+    Raises:
+        NoSuchNode, TasksUnavailable: The node is no member, or does not report its tasks.
+    """
+    if node_id in ("", identity.load().node_id):
+        return task_states.of_this_node()
+    node = cluster.member(node_id)
+    if node is None:
+        raise NoSuchNode("This region has no node of that name. The page Nodes lists all.")
+    try:
+        return call(node, TASKS, None)
+    except PeerError as error:
+        if isinstance(error, PeerRefused) and error.status == NOT_FOUND:
+            raise TasksUnavailable(f"Upgrade {node_id} to see its tasks.") from None
+        raise TasksUnavailable(
+            f"{node_id} did not report its tasks. Check that it is running. {error.message}"
+        ) from None
