@@ -8,7 +8,6 @@ from replication.log import (
     links,
     selectors,
 )
-from replication.log.direct_push import pusher
 from replication.regions import (
     replication_status,
 )
@@ -28,7 +27,6 @@ def on_state_changed(node_id: str, new: str) -> None:
     if new == NodeState.ACTIVE:
         links.member_returned(node_id)
         lanes.wake_lanes(node_id)
-        pusher.peer(node_id).forgive()
         if node_id == identity.load().node_id:
             # It may have a new disk without any bodies.
             request_round()

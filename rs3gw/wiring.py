@@ -10,6 +10,7 @@ from django.db.models.signals import post_save
 
 from cluster import transport
 from cluster.peer import auth, join_requests
+from cluster.peer.serving import PAIR_PREFIX
 from cluster.services import (
     disk_space,
     hooks,
@@ -35,7 +36,6 @@ from replication.log import (
     registers,
     routes,
 )
-from replication.log.peer_views import PAIR_PREFIX
 from replication.models import Comparison, CopyKind, JobKind
 from replication.regions import (
     applied_registers,
@@ -58,6 +58,7 @@ from replication.regions.insight import rule_draft
 from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
 from replication.regions.refusals import services as refusals
+from replication.regions.region_endpoints import INVITE_SCOPE
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparisons, gaps
 from replication.repair.healing import leaving, scrub, walk
@@ -122,7 +123,7 @@ def _connect_gossip() -> None:
 def _connect_peer_secrets() -> None:
     auth.register_scope_secret(join_requests.SCOPE, token_admission.keys_for)
     auth.register_scope_secret(PAIR_PREFIX.rstrip(":"), pairing_keys.accepted_secrets)
-    auth.register_scope_secret(pairing.INVITE_SCOPE, pairing.invite_secrets)
+    auth.register_scope_secret(INVITE_SCOPE, pairing.invite_secrets)
 
 
 def _connect_log() -> None:

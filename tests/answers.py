@@ -1,8 +1,12 @@
 """Answers of other nodes and of S3 servers, given where requests leave the process."""
 
 import json
+from inspect import unwrap
+from types import SimpleNamespace
+from urllib.parse import parse_qsl
 
 from botocore.endpoint import Endpoint
+from django.urls import resolve
 
 from cluster import transport
 
@@ -18,6 +22,35 @@ def peers_answer(monkeypatch, path, answer, *, address=None):
         return transport.PeerResponse(200, None, json.dumps(value).encode())
 
     monkeypatch.setattr(transport.PeerClient, "request", request)
+
+
+def members_answer(monkeypatch, answer):
+    """Let members answer every request with the bytes of `answer(node_id, path, body)`.
+
+    None stands for a member that is down.
+    """
+
+    def request(client, method, path, *, body=b"", **_):
+        data = answer(client.name, path, body)
+        if data is None:
+            raise transport.PeerUnreachable(f"{client.name} does not answer.")
+        return transport.PeerResponse(200, None, data)
+
+    monkeypatch.setattr(transport.PeerClient, "request", request)
+
+
+def own_response(method, target, body=b"", *, sender="east-2", scope="cluster", content_type=""):
+    """Return this node's response to a peer's request, without checking a signature."""
+    path, _, query = target.partition("?")
+    request = SimpleNamespace(
+        method=method,
+        peer=SimpleNamespace(node_id=sender, scope=scope),
+        peer_body=body,
+        GET=dict(parse_qsl(query)),
+        content_type=content_type,
+    )
+    match = resolve(path, urlconf="rs3gw.peer_urls")
+    return unwrap(match.func)(request, **match.kwargs)
 
 
 def watch_s3(monkeypatch, operation=None, *, before=None, after=None):

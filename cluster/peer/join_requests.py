@@ -11,9 +11,7 @@ from cluster.core.membership import MalformedMessage
 from cluster.peer.auth import SignedRequest, problem, signed
 from cluster.peer.serving import Caller, serve
 from cluster.peer.views import STATUSES
-from cluster.rpc.membership_endpoints import (
-    INTRODUCE,
-)
+from cluster.rpc.membership_endpoints import INTRODUCE
 from cluster.services import token_admission
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.errors import Rs3gwError

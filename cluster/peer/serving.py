@@ -86,7 +86,7 @@ class Handler(Generic[Request, Answer]):
             return error.status
         if error.retryable:
             return 503
-        statuses = {MalformedMessage: 400, **self.statuses}
+        statuses: dict[type[Rs3gwError], int] = {MalformedMessage: 400, **self.statuses}
         return next((code for kind, code in statuses.items() if isinstance(error, kind)), None)
 
 
@@ -111,7 +111,7 @@ def parsing_request(malformed: type[Rs3gwError] = MalformedRequest) -> Iterator[
     except MalformedMessage:
         raise
     except PARSE_ERRORS as error:
-        raise malformed(f"This node cannot read the request: {str(error)[:200]}.") from None
+        raise malformed(f"The request is invalid: {str(error)[:200]}.") from None
 
 
 def routes(*handlers: Handler[Any, Any]) -> list[URLPattern]:

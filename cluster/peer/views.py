@@ -9,12 +9,7 @@ from django.views.decorators.http import require_GET
 
 from cluster import selectors
 from cluster.core.gossip import GossipMessage, GossipReply, answer
-from cluster.core.membership import (
-    INCARNATION_MAX,
-    MalformedMessage,
-    MemberRecord,
-    whole_number,
-)
+from cluster.core.membership import INCARNATION_MAX, MalformedMessage, MemberRecord, whole_number
 from cluster.core.node import Lifecycle
 from cluster.models import Node
 from cluster.peer.auth import UNCONFIRMED, signed

@@ -13,8 +13,8 @@ import math
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from email.message import Message
 from functools import partial
-from http.client import HTTPMessage
 from typing import Any, Generic, TypeVar
 
 from cluster import transport
@@ -89,7 +89,7 @@ def call_with_headers(
     request: Request,
     *,
     on_sent: Callable[[], None] | None = None,
-) -> tuple[Answer, HTTPMessage]:
+) -> tuple[Answer, Message]:
     """Like `call`, and also return the headers. `on_sent` runs while the peer works."""
     encoded, timeout = endpoint.encode(request), endpoint.timeout_seconds
     response = _send(client, client.name, endpoint.method, encoded, timeout, on_sent)

@@ -8,9 +8,7 @@ from cluster.core.gossip import GossipMessage
 from cluster.core.membership import MemberRecord
 from cluster.core.node import NodeInfo
 from cluster.rpc import Endpoint, call_many
-from cluster.rpc.membership_endpoints import (
-    GOSSIP,
-)
+from cluster.rpc.membership_endpoints import GOSSIP
 from cluster.services import removal
 from cluster.transport import PeerClient
 

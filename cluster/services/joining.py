@@ -18,10 +18,7 @@ from cluster.core.node import (
 )
 from cluster.models import LeaveState, Node
 from cluster.rpc import call_many
-from cluster.rpc.membership_endpoints import (
-    JOIN,
-    MemberTable,
-)
+from cluster.rpc.membership_endpoints import JOIN, MemberTable
 from cluster.selectors import Snapshot
 from cluster.services import (
     foreign_seeds,

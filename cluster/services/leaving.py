@@ -11,9 +11,7 @@ from django.db import connection
 from cluster import conf, selectors
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.models import LeaveRun, LeaveState
-from cluster.rpc.membership_endpoints import (
-    LEAVE,
-)
+from cluster.rpc.membership_endpoints import LEAVE
 from cluster.services import broadcast, hooks, leave_progress, member_table, removal
 from cluster.services.errors import ClusterConflict, require_enabled
 from cluster.services.leave_progress import LeaveCancelled, LeaveInterrupted, LeaveProgress

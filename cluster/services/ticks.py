@@ -14,21 +14,11 @@ from django.db import transaction
 
 from cluster import conf, selectors
 from cluster.core.electorate import Electorate, is_settled
-from cluster.core.gossip import (
-    GossipReply,
-    choose_peers,
-    closing,
-    opening,
-)
+from cluster.core.gossip import GossipReply, choose_peers, closing, opening
 from cluster.core.node import NOT_ACTIVE_YET, Lifecycle, NodeInfo
 from cluster.models import Node
 from cluster.rpc import call_many, start_calls
-from cluster.rpc.membership_endpoints import (
-    GOSSIP,
-    HEARTBEAT,
-    Heartbeat,
-    HeartbeatAnswer,
-)
+from cluster.rpc.membership_endpoints import GOSSIP, HEARTBEAT, Heartbeat, HeartbeatAnswer
 from cluster.selectors import Snapshot
 from cluster.services import (
     foreign_seeds,

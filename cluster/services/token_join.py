@@ -18,9 +18,7 @@ from cluster.core.tokens import fingerprint_of, parse
 from cluster.errors import BrokenAnswer
 from cluster.models import Node
 from cluster.rpc import call
-from cluster.rpc.membership_endpoints import (
-    INTRODUCE,
-)
+from cluster.rpc.membership_endpoints import INTRODUCE
 from cluster.services import handover, tokens
 from cluster.services.errors import ClusterConflict, TokenRefused
 from cluster.transport import PeerClient, PeerError, PeerRefused

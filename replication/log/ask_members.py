@@ -14,7 +14,7 @@ from django.db import connection
 
 from cluster import transport
 from cluster.core.node import NodeInfo
-from replication.log.direct_push import pusher
+from replication.log import links
 from rs3gw.common import clock
 
 logger = logging.getLogger(__name__)
@@ -72,9 +72,7 @@ def ask(
     """
     if is_enough({}):
         return {}
-    asked = [
-        node for node in members if not (skips_failed and pusher.peer(node.node_id).is_skipped())
-    ]
+    asked = [node for node in members if not (skips_failed and links.is_skipped(node.node_id))]
     poll = _Poll(len(asked))
     for node in asked:
         _pool.submit(_ask_one, poll, node, question, clock.monotonic() + timeout_seconds)
@@ -85,7 +83,7 @@ def notify(members: Sequence[NodeInfo], message: Ask) -> None:
     """Send a message to members without waiting for them; failures are ignored."""
     poll = _Poll(len(members))
     for node in members:
-        if not pusher.peer(node.node_id).is_skipped():
+        if not links.is_skipped(node.node_id):
             deadline = clock.monotonic() + ASK_TIMEOUT_SECONDS
             _pool.submit(_ask_one, poll, node, message, deadline)
 

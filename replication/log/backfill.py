@@ -6,10 +6,8 @@ the same time. The member's frontiers are read before its entries, so they never
 copied.
 """
 
-import json
 import logging
 from collections.abc import Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -18,15 +16,22 @@ from django.conf import settings
 
 from cluster import conf, transport
 from cluster.core.node import NodeInfo
+from cluster.rpc import call, call_many
 from replication.core.events import ReplicationEvent
 from replication.log import applier, bodies, bucket_state, entries, registers, selectors
 from replication.log.bucket_state import Places
 from replication.log.core.applied import AppliedRanges
 from replication.log.core.envelope import Batch, decode_batch, encode_batch
+from replication.log.member_endpoints import (
+    ENTRY_PAGE,
+    READ_REGISTERS,
+    ControlSnapshot,
+    PageQuery,
+    RegisterQuery,
+)
 from replication.log.transport import bucket_records, creation_record
 from replication.models import AppliedActor, Register
 from rs3gw.common import clock, database, identity
-from rs3gw.common.database import release_connections
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import attributes, clock_shards, commit, rows, versions
 from rs3gw.storage.attributes import VersionDot
@@ -37,7 +42,6 @@ from rs3gw.storage.models import Bucket
 logger = logging.getLogger(__name__)
 PAGE_ROWS = 200
 JOIN_ROWS = 50
-PAGE_TIMEOUT_SECONDS = 30.0
 ASK_TIMEOUT_SECONDS = 5.0
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
@@ -109,7 +113,7 @@ def inline_of(events: Iterable[ReplicationEvent]) -> dict[str, bytes]:
     return rows.read_inlines(sorted({sha256 for sha256, size in named if bodies.is_inline(size)}))
 
 
-def control_snapshot(bucket_name: str = "") -> dict[str, Any]:
+def control_snapshot(bucket_name: str = "") -> ControlSnapshot:
     """Return this node's buckets, registers and frontiers, or those of one bucket."""
     buckets, wanted = Bucket.objects.order_by("id"), registers.replicated().order_by("id")
     if bucket_name:
@@ -128,9 +132,12 @@ def control_snapshot(bucket_name: str = "") -> dict[str, Any]:
             }
             for bucket in buckets
         ],
-        "registers": list(
-            wanted.values("scope", "name", "value", "is_deleted", "actor", "seq", "hlc", "author")
-        ),
+        "registers": [
+            dict(row)
+            for row in wanted.values(
+                "scope", "name", "value", "is_deleted", "actor", "seq", "hlc", "author"
+            )
+        ],
     }
 
 
@@ -140,22 +147,17 @@ def copy_from(node: NodeInfo) -> int:
     Raises:
         PeerError: The member stopped answering. Copying again is safe.
     """
-    client = transport.client(node)
-    response = client.request("GET", "/_cluster/registers", timeout_seconds=PAGE_TIMEOUT_SECONDS)
-    snapshot = json.loads(response.body)
+    snapshot = call(node, READ_REGISTERS, RegisterQuery())
     join_control(snapshot)
-    count = _copy_entries(client)
+    count = _copy_entries(node)
     take_frontiers(snapshot["frontiers"])
     return count
 
 
-def _copy_entries(client: transport.PeerClient) -> int:
+def _copy_entries(node: NodeInfo) -> int:
     after, count = 0, 0
     while True:
-        response = client.request(
-            "GET", f"/_cluster/entries?after={after}", timeout_seconds=PAGE_TIMEOUT_SECONDS
-        )
-        batch = decode_batch(response.body)
+        batch = call(node, ENTRY_PAGE.parsed_by(decode_batch), PageQuery(after=after))
         if not batch.through:
             return count
         join(batch)
@@ -167,26 +169,21 @@ def registers_of_region(scope: str, addresses: Sequence[str]) -> dict[str, Any]:
 
     The value of a deleted register is None. The result is empty if no node answers.
     """
-    with ThreadPoolExecutor(max(1, len(addresses)), thread_name_prefix="registers") as pool:
-        answers = list(pool.map(_registers_at, addresses))
-    return {
-        record["name"]: None if record["is_deleted"] else record["value"]
-        for records in answers
-        for record in records
-        if record["scope"] == scope
-    }
 
+    def of_scope(snapshot: ControlSnapshot) -> dict[str, Any]:
+        return {
+            record["name"]: None if record["is_deleted"] else record["value"]
+            for record in snapshot["registers"]
+            if record["scope"] == scope
+        }
 
-def _registers_at(address: str) -> list[Any]:
-    try:
-        client = transport.PeerClient(address)
-        answer = client.request("GET", "/_cluster/registers", timeout_seconds=ASK_TIMEOUT_SECONDS)
-        return list(json.loads(answer.body)["registers"])
-    except (transport.PeerError, ValueError, LookupError, TypeError) as error:
+    clients, endpoint = map(transport.PeerClient, addresses), READ_REGISTERS.parsed_by(of_scope)
+    replies = call_many(clients, endpoint, RegisterQuery(), timeout_seconds=ASK_TIMEOUT_SECONDS)
+    for address, error in replies.errors.items():
         logger.info("%s did not return its settings: %s", address, error)
-        return []
-    finally:
-        release_connections()
+    return {
+        name: value for one in addresses for name, value in replies.answers.get(one, {}).items()
+    }
 
 
 def join(batch: Batch) -> None:

@@ -1,7 +1,6 @@
 """Finds the bytes of an object: in the database, on the disk, at an S3 endpoint, or at a member."""
 
 import logging
-import threading
 from collections.abc import Iterable, Iterator
 from typing import IO
 
@@ -11,11 +10,12 @@ from django.db import DatabaseError
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
-from cluster.core.peer_health import PeerHealth, reading_order
+from cluster.core.peer_health import reading_order
+from cluster.rpc import recent_failures
 from replication.log import moved_bodies, placement
 from replication.log.placement import holder_ids
 from replication.models import HealingItem, ItemKind
-from rs3gw.common import clock, identity, process_state
+from rs3gw.common import clock, identity
 from rs3gw.common.crypto import keyring
 from rs3gw.storage import blobs, commit, file_sums, rows, s3_bodies
 from rs3gw.storage.core import encrypted_bodies
@@ -298,44 +298,16 @@ class _Source:
             ) as chunks:
                 for chunk in chunks:
                     if is_first:
-                        peer_memory.answered(self._node.node_id, clock.monotonic() - asked_at)
+                        recent_failures.record_answer(
+                            self._node.node_id, clock.monotonic() - asked_at
+                        )
                         is_first = False
                     yield chunk
-        except transport.PeerRefused as error:
-            self.has_none = error.status == NOT_FOUND
+        except transport.PeerError as error:
+            self.has_none = isinstance(error, transport.PeerRefused) and error.status == NOT_FOUND
             if not self.has_none:
-                peer_memory.failed(self._node.node_id)
-        except transport.PeerError:
-            peer_memory.failed(self._node.node_id)
-
-
-class _Memory:
-    """How well each member answers this process."""
-
-    def __init__(self) -> None:
-        self._known: dict[str, PeerHealth] = {}
-        self._lock = threading.Lock()
-
-    def answered(self, node_id: str, latency_seconds: float) -> None:
-        with self._lock:
-            old = self._known.get(node_id, PeerHealth())
-            self._known[node_id] = old.after_answer(latency_seconds)
-
-    def failed(self, node_id: str) -> None:
-        with self._lock:
-            old = self._known.get(node_id, PeerHealth())
-            self._known[node_id] = old.after_failure(clock.monotonic())
-
-    def all(self) -> dict[str, PeerHealth]:
-        with self._lock:
-            return dict(self._known)
-
-    def clear(self) -> None:
-        with self._lock:
-            self._known.clear()
-
-
-peer_memory = process_state.resettable(_Memory())
+                # Only this copy may be damaged, so the member is asked last but not skipped.
+                recent_failures.record_failure(self._node.node_id, timeout_seconds=0.0)
 
 
 def sources_of(sha256: str) -> list[NodeInfo]:
@@ -344,7 +316,7 @@ def sources_of(sha256: str) -> list[NodeInfo]:
     order = reading_order(
         peers,
         preferred=placement.holder_ids(sha256),
-        known=peer_memory.all(),
+        known=recent_failures.snapshot(),
         now=clock.monotonic(),
     )
     return [peers[node_id] for node_id in order]

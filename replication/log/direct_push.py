@@ -18,6 +18,7 @@ from django.db import connection
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.electorate import joining_from_header, majority, sets_from_header
+from cluster.rpc import recent_failures
 from replication.core.events import ReplicationEvent
 from replication.log import deliveries, entries, links, transport
 from replication.log.bodies import is_inline
@@ -31,7 +32,6 @@ logger = logging.getLogger(__name__)
 BATCH_EVENTS_MAX = 200
 QUEUE_MAX = 2000
 IDLE_SECONDS = 60.0
-SKIP_SECONDS = 1.0
 CONFIRMED_CODES = frozenset({"applied", "duplicate", "superseded"})
 
 
@@ -153,21 +153,12 @@ class PeerPusher:
     def __init__(self, node_id: str) -> None:
         self.node_id = node_id
         self._queue: queue.Queue[PendingWrite] = queue.Queue(maxsize=QUEUE_MAX)
-        self._skipped_until = 0.0
         self._thread: threading.Thread | None = None
         self._lock = threading.Lock()
 
-    def is_skipped(self) -> bool:
-        """Return whether the member has just failed and is skipped."""
-        return clock.monotonic() < self._skipped_until or links.is_avoided(self.node_id)
-
-    def forgive(self) -> None:
-        """Stop skipping the member: it has reported that it is back."""
-        self._skipped_until = 0.0
-
     def submit(self, write: PendingWrite) -> None:
         """Queue a write for this member, or fail it at once if the member is skipped."""
-        if self.is_skipped():
+        if links.is_skipped(self.node_id):
             write.fail(self.node_id)
             return
         try:
@@ -210,8 +201,9 @@ class PeerPusher:
             if not isinstance(error, cluster_transport.PeerError):
                 logger.exception("a push to %s failed", self.node_id)
             outcome = links.outcome_of(error)
-            if outcome is not Outcome.BUSY:
-                self._skipped_until = clock.monotonic() + SKIP_SECONDS
+            if outcome not in (None, Outcome.BUSY):
+                # A member that refuses writes is skipped like one that does not answer.
+                recent_failures.record_failure(self.node_id)
             for write in batch:
                 write.fail(self.node_id)
             links.record(links.of_member(self.node_id), outcome, str(error))
@@ -219,7 +211,7 @@ class PeerPusher:
             links.record(links.of_member(self.node_id), Outcome.OK)
 
     def _send(self, batch: list[PendingWrite]) -> None:
-        if self.is_skipped():
+        if links.is_skipped(self.node_id):
             raise links.NotTried(f"{self.node_id} failed a moment ago.")
         node = cluster_selectors.member(self.node_id)
         if node is None:
@@ -269,7 +261,7 @@ class Pusher:
         large = [(sha256, size) for sha256, size in bodies if not is_inline(size)]
         for node_id in node_ids:
             peer = self.peer(node_id)
-            if large and not peer.is_skipped():
+            if large and not links.is_skipped(node_id):
                 self._bodies.submit(self._send_bodies_first, write, peer, large)
             else:
                 peer.submit(write)

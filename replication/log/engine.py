@@ -70,7 +70,7 @@ def _reachable() -> set[str]:
     return {
         node.node_id
         for node in cluster_selectors.routable()
-        if node.node_id == own or not pusher.peer(node.node_id).is_skipped()
+        if node.node_id == own or not links.is_skipped(node.node_id)
     }
 
 

@@ -6,7 +6,7 @@ All processes of a node share them as rows, which are written only when a breake
 import logging
 import random
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from operator import itemgetter
@@ -15,6 +15,8 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
+from cluster.core.node import NodeInfo
+from cluster.rpc import recent_failures
 from replication.log import lanes, transport
 from replication.log.core import circuit_breaker as core
 from replication.log.core.circuit_breaker import (
@@ -25,6 +27,7 @@ from replication.log.core.circuit_breaker import (
     Permission,
 )
 from replication.log.errors import DestinationRefused
+from replication.log.member_endpoints import EVENTS
 from replication.models import DestinationKind, Lane, LinkTraffic, PeerLink
 from rs3gw.common import clock, process_state
 from rs3gw.common.database import release_connections
@@ -33,6 +36,7 @@ from rs3gw.common.prepared_query import prepared
 logger = logging.getLogger(__name__)
 CACHE_SECONDS = 0.5
 STEADY_SECONDS = 1.0
+SKIP_SECONDS = 1.0
 CHANGE_ATTEMPTS = 5
 Change = Callable[[Breaker], Breaker]
 
@@ -253,6 +257,21 @@ def is_avoided(node_id: str) -> bool:
     return allowed is not Permission.SEND
 
 
+def is_skipped(node_id: str) -> bool:
+    """Return whether clients must not wait for a member: it is failing, or its breaker is open.
+
+    A timeout counts only if it was as long as that of a batch: a slow member is still asked.
+    """
+    is_failing = recent_failures.is_failing(
+        node_id, within_seconds=SKIP_SECONDS, timeout_seconds=EVENTS.timeout_seconds
+    )
+    return is_failing or is_avoided(node_id)
+
+
+def not_skipped(nodes: Iterable[NodeInfo]) -> list[NodeInfo]:
+    return [node for node in nodes if not is_skipped(node.node_id)]
+
+
 def member_failed(node_id: str) -> None:
     """Open the links to a member that the failure detector reports as failed."""
     reason = f"{node_id} has failed: its heartbeats have stopped."
@@ -280,6 +299,7 @@ def on_member_message(node_id: str) -> None:
 
 def member_returned(node_id: str) -> None:
     """Probe a member soon, because it is active again."""
+    recent_failures.record_answer(node_id)
     _probe_member_early(node_id, core.with_early_probe)
 
 

@@ -9,23 +9,29 @@ import contextlib
 import hashlib
 import json
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
+from http import HTTPStatus
 from typing import Any, cast
-from urllib.parse import quote, urlencode
-
-from django.db import connections
 
 from cluster import selectors as cluster_selectors
-from cluster import transport
 from cluster.conf import cluster_config
 from cluster.core.node import NodeInfo
+from cluster.rpc import call_many
 from replication.core.events import ReplicationEvent
 from replication.log import bodies
 from replication.log.engine import ReplicationEngine
 from replication.log.errors import ControlError, UploadSettling, WriteIndeterminate, WriteRefused
+from replication.log.member_endpoints import (
+    END_UPLOAD,
+    LIST_UPLOADS,
+    READ_UPLOAD,
+    UploadDescription,
+    UploadOutcomeReport,
+    UploadPage,
+    UploadQuery,
+)
 from replication.log.object_writes import Condition, commit_upload
 from rs3gw.common import clock, identity, ids
 from rs3gw.storage import blobs, commit, rows, selectors, uploads
@@ -35,9 +41,6 @@ from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
 from rs3gw.storage.errors import InvalidPart, NodesMissing, NoSuchUpload
 from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOutcome, UploadPart
 
-PATH = "/_cluster/uploads"
-ASK_SECONDS = 5.0
-ASKED_AT_ONCE_MAX = 16
 ENDED_KEPT = timedelta(days=1)
 STALE_AFTER = timedelta(hours=1)
 MINUTES_PER_HOUR = 60
@@ -61,14 +64,14 @@ class Gathered:
     parts: Mapping[int, PartInfo] = field(default_factory=dict)
     uploaded_at: Mapping[int, datetime] = field(default_factory=dict)
     is_whole: bool = True
-    ended: Json | None = None
+    ended: UploadOutcomeReport | None = None
 
 
-def describe(upload_id: str) -> Json | None:
+def describe(upload_id: str) -> UploadDescription | None:
     """Return what this node knows of an upload, None if it knows nothing."""
     ended = uploads.find_ended(upload_id)
     if ended is not None:
-        state = {
+        state: UploadOutcomeReport = {
             "outcome": ended.outcome,
             "result": ended.result,
             "is_confirmed": ended.is_confirmed,
@@ -120,7 +123,9 @@ def _part_record(part: UploadPart) -> list[Any]:
     return [info.to_json(), part.uploaded_at.isoformat()]
 
 
-def describe_all(bucket: Bucket, prefix: str, key_marker: str, id_marker: str, limit: int) -> Json:
+def describe_all(
+    bucket: Bucket, prefix: str, key_marker: str, id_marker: str, limit: int
+) -> UploadPage:
     """Return a page of this node's uploads of a bucket."""
     page = selectors.list_uploads(
         bucket, prefix=prefix, key_marker=key_marker, id_marker=id_marker, limit=limit
@@ -128,38 +133,21 @@ def describe_all(bucket: Bucket, prefix: str, key_marker: str, id_marker: str, l
     return {"uploads": [_record(upload) for upload in page]}
 
 
-def _path_of(upload_id: str) -> str:
-    return f"{PATH}/{quote(upload_id, safe='')}"
-
-
 def _other_members() -> list[NodeInfo]:
     own_id = identity.load().node_id
     return [node for node in cluster_selectors.registered() if node.node_id != own_id]
 
 
-def _ask(nodes: Sequence[NodeInfo], method: str, path: str, body: bytes = b"") -> list[Json | None]:
-    """Return each node's answer: {} if it knows nothing, None if it did not answer."""
+def _routable(nodes: Sequence[NodeInfo]) -> list[NodeInfo]:
     routable = {node.node_id for node in cluster_selectors.routable()}
+    return [node for node in nodes if node.node_id in routable]
 
-    def ask(node: NodeInfo) -> Json | None:
-        if node.node_id not in routable:
-            return None
-        try:
-            response = transport.client(node).request(
-                method, path, body=body, timeout_seconds=ASK_SECONDS
-            )
-            return cast("Json", json.loads(response.body))
-        except transport.PeerRefused as error:
-            return {} if error.status == 404 else None
-        except (transport.PeerError, ValueError):
-            return None
-        finally:
-            connections.close_all()
 
-    if not nodes:
-        return []
-    with ThreadPoolExecutor(min(len(nodes), ASKED_AT_ONCE_MAX)) as pool:
-        return list(pool.map(ask, nodes))
+def _descriptions(nodes: Sequence[NodeInfo], upload_id: str) -> list[UploadDescription | None]:
+    """Return each node's description: {} if it knows nothing, None if it did not answer."""
+    replies = call_many(_routable(nodes), READ_UPLOAD.at(upload_id), None)
+    unknown = replies.refused_with(HTTPStatus.NOT_FOUND)
+    return [{} if node.node_id in unknown else replies.answers.get(node.node_id) for node in nodes]
 
 
 def find_upload(bucket: Bucket, key: str, upload_id: str) -> MultipartUpload:
@@ -187,7 +175,7 @@ def _adopt(upload_id: str) -> MultipartUpload:
     is_home_down = False
     # Ask the node where it began first, and the others if that one does not answer.
     for nodes in ([n for n in others if n.node_id == home], others):
-        for node, answer in zip(nodes, _ask(nodes, "GET", _path_of(upload_id)), strict=True):
+        for node, answer in zip(nodes, _descriptions(nodes, upload_id), strict=True):
             if answer and "ended" in answer:
                 raise NoSuchUpload
             if answer and "upload" in answer:
@@ -222,7 +210,7 @@ def _save_row(record: Json) -> MultipartUpload:
 
 def gather_parts(upload_id: str) -> Gathered:
     """Return an upload as all members that answer know it."""
-    answers = _ask(_other_members(), "GET", _path_of(upload_id))
+    answers = _descriptions(_other_members(), upload_id)
     descriptions = [answer for answer in (describe(upload_id), *answers) if answer]
     parts: dict[int, PartInfo] = {}
     arrived: dict[int, datetime] = {}
@@ -245,10 +233,10 @@ def gather_uploads(
         "id_marker": id_marker,
         "limit": limit,
     }
-    query = {"incarnation": str(bucket.incarnation), **page}
+    query = cast("UploadQuery", {"incarnation": str(bucket.incarnation), **page})
     by_id = {upload.upload_id: upload for upload in selectors.list_uploads(bucket, **page)}
-    for answer in _ask(_other_members(), "GET", f"{PATH}?{urlencode(query)}"):
-        for record in (answer or {}).get("uploads", []):
+    for answer in call_many(_routable(_other_members()), LIST_UPLOADS, query).answers.values():
+        for record in answer.get("uploads", []):
             if record["upload_id"] not in by_id and not uploads.find_ended(record["upload_id"]):
                 by_id[record["upload_id"]] = _unsaved_row(bucket, record)
     ordered = sorted(by_id.values(), key=lambda upload: (upload.key, upload.upload_id))
@@ -309,9 +297,10 @@ def _announce_ended(upload_id: str) -> None:
     if ended is None:
         return
     nodes = [node for node in _other_members() if node.node_id in ended.untold]
-    body = json.dumps({"outcome": ended.outcome, "result": ended.result}).encode()
-    answers = _ask(nodes, "POST", _path_of(upload_id), body)
-    unreached = [n.node_id for n, answer in zip(nodes, answers, strict=True) if answer is None]
+    report = UploadOutcomeReport(outcome=ended.outcome, result=ended.result)
+    replies = call_many(_routable(nodes), END_UPLOAD.at(upload_id), report)
+    reached = {*replies.answers, *replies.refused_with(HTTPStatus.NOT_FOUND)}
+    unreached = [node.node_id for node in nodes if node.node_id not in reached]
     if not ended.is_confirmed or unreached != ended.untold:
         uploads.settle_ended(upload_id, untold=unreached)
 
@@ -333,7 +322,7 @@ def drop_stale() -> None:
         # This runs once a minute and asks for each upload once an hour.
         if home is None or upload.pk % MINUTES_PER_HOUR != now.minute:
             continue
-        [answer] = _ask([home], "GET", _path_of(upload.upload_id))
+        [answer] = _descriptions([home], upload.upload_id)
         # A node that does not know its own upload may have lost its disk; then keep what is here.
         if answer and "ended" in answer:
             ended = answer["ended"]

@@ -6,20 +6,20 @@ their sender tries again later.
 """
 
 import collections
-import json
 import re
 import threading
 from collections.abc import Iterator
 from functools import lru_cache, partial
 
 from django.conf import settings
-from django.http import HttpRequest, HttpResponse, JsonResponse, StreamingHttpResponse
+from django.http import HttpResponse, JsonResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 from prometheus_client import Counter
 
 from cluster import selectors as cluster_selectors
 from cluster.core.electorate import Electorate
-from cluster.peer.auth import signed
+from cluster.peer.auth import SignedRequest, signed
+from cluster.peer.serving import Caller, RequestRefused, parsing_request, serve
 from replication.log import (
     applier,
     bodies,
@@ -38,6 +38,19 @@ from replication.log.core.envelope import (
     encode_results,
 )
 from replication.log.core.frames import BrokenStream, LinkKey
+from replication.log.member_endpoints import (
+    END_UPLOAD,
+    EVENTS,
+    LIST_UPLOADS,
+    READ_UPLOAD,
+    WANTED_BODIES,
+    OfferedBodies,
+    UploadDescription,
+    UploadOutcomeReport,
+    UploadPage,
+    UploadQuery,
+    WantedBodies,
+)
 from replication.log.transport import MEMBERS_HEADER
 from rs3gw.common import clock
 from rs3gw.common.units import parse_count
@@ -45,7 +58,6 @@ from rs3gw.storage import blobs, commit, rows, selectors
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing
 from rs3gw.storage.models import UploadOutcome
 
-PAIR_PREFIX = "pair:"
 # How long a sender is asked to wait while batches, or the same body, are being received.
 BATCH_RETRY_SECONDS = 1
 BODY_RETRY_SECONDS = 5
@@ -62,12 +74,23 @@ _RANGE = re.compile(r"^bytes=([0-9]{1,18})-([0-9]{1,18})$")
 _apply_slots = threading.BoundedSemaphore(settings.RS3GW_APPLY_QUEUE_MAX)
 
 
-def sender_of(request: HttpRequest) -> applier.Sender:
-    peer = request.peer  # type: ignore[attr-defined]
-    region = settings.RS3GW_REGION
-    if peer.scope.startswith(PAIR_PREFIX):
-        region = peer.scope.removeprefix(PAIR_PREFIX)
-    return applier.Sender(node_id=peer.node_id, region=region)
+class NotFound(RequestRefused):
+    status = 404
+
+
+class UnknownUpload(NotFound):
+    code = "NoSuchUpload"
+    default_message = "This node knows no such upload."
+
+
+class UnknownBucket(NotFound):
+    code = "NoSuchBucket"
+    default_message = "This node knows no such bucket."
+
+
+def sender_of(request: SignedRequest) -> applier.Sender:
+    caller = Caller(request.peer.node_id, request.peer.scope)
+    return applier.Sender(node_id=caller.node_id, region=caller.region)
 
 
 def refuse(status: int, code: str, message: str) -> JsonResponse:
@@ -80,10 +103,11 @@ def _retry_later(code: str, message: str, seconds: int) -> JsonResponse:
     return response
 
 
-@signed(body="hash", scopes=("cluster", "pair"))
-def events(request: HttpRequest) -> HttpResponse:
+# This view reads the batch itself, because it must take a slot before it decodes anything.
+@signed(scopes=EVENTS.scopes)
+def events(request: SignedRequest) -> HttpResponse:
     """Apply a batch of events and answer with the result of each."""
-    if request.method != "POST":
+    if request.method != EVENTS.method:
         return refuse(405, "MethodNotAllowed", "Send a batch with POST.")
     if not _apply_slots.acquire(blocking=False):
         REFUSED.inc()
@@ -95,11 +119,11 @@ def events(request: HttpRequest) -> HttpResponse:
         _apply_slots.release()
 
 
-def _apply(request: HttpRequest) -> HttpResponse:
+def _apply(request: SignedRequest) -> HttpResponse:
     sender = sender_of(request)
     is_member = sender.is_member()
     try:
-        body: bytes = request.peer_body  # type: ignore[attr-defined]
+        body = request.peer_body
         if request.content_type == transport.CONTENT_TYPE:
             body = _decode_batch_frames(body, sender.region)
         batch = decode_batch(body)
@@ -157,17 +181,11 @@ def _members_header(electorate: Electorate) -> str:
     return electorate.to_header()
 
 
-@signed(body="hash", scopes=("cluster", "pair"))
-def blobs_wanted(request: HttpRequest) -> HttpResponse:
+@serve(WANTED_BODIES)
+def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     """Answer which of the named bodies this node wants to be sent."""
-    try:
-        asked = json.loads(request.peer_body)  # type: ignore[attr-defined]
-        named = asked["bodies"][:WANTED_MAX]
-        hashes = [str(sha256) for sha256, _ in named]
-        must_take = {str(sha256) for sha256 in asked.get("take", [])}
-    except (ValueError, KeyError, TypeError, AttributeError):
-        return refuse(400, "MalformedRequest", "Send {'bodies': [[sha256, size], ...]}.")
-    from_member = sender_of(request).is_member()
+    hashes = [sha256 for sha256, _ in offer["bodies"][:WANTED_MAX]]
+    must_take, from_member = set(offer.get("take", [])), caller.is_member
     wanted = [
         h
         for h in hashes
@@ -178,11 +196,11 @@ def blobs_wanted(request: HttpRequest) -> HttpResponse:
             # The upload may take hours, and until it ends nothing keeps the collector away.
             blobs.renew(sha256)
     begun = {h: size for h in wanted if (size := blobs.received_bytes(h))}
-    return JsonResponse({"wanted": wanted, "begun": begun})
+    return {"wanted": wanted, "begun": begun}
 
 
 @signed(body="stream", scopes=("cluster", "pair"))
-def blob(request: HttpRequest, sha256: str) -> HttpResponseBase:
+def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     """Store a body (PUT) or return it (GET)."""
     if not _SHA256.match(sha256):
         return refuse(400, "MalformedRequest", "A body is named by 64 hexadecimal digits.")
@@ -193,10 +211,10 @@ def blob(request: HttpRequest, sha256: str) -> HttpResponseBase:
     return refuse(403, "Forbidden", "Only members of this region may read bodies.")
 
 
-def _take_blob(request: HttpRequest, sha256: str) -> HttpResponse:
+def _take_blob(request: SignedRequest, sha256: str) -> HttpResponse:
     """Store a body, or with `?from=` the rest of one whose transfer was interrupted."""
     start = parse_count(request.GET.get("from", ""))
-    stream = request.environ["wsgi.input"]  # type: ignore[attr-defined]
+    stream = request.META["wsgi.input"]
     chunks: Iterator[bytes] = iter(partial(stream.read, READ_BYTES), b"")
     if request.content_type == transport.CONTENT_TYPE:
         about = transport.about_body(sha256, start or 0)
@@ -230,7 +248,7 @@ def _receive_rest(sha256: str, start: int, chunks: Iterator[bytes]) -> HttpRespo
         return refuse(422, error.code, error.message)
 
 
-def _give_blob(request: HttpRequest, sha256: str) -> HttpResponseBase:
+def _give_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     stored = blobs.open_held(sha256)
     if stored is None:
         return refuse(404, BodyMissing.code, "This node does not hold that body.")
@@ -250,41 +268,31 @@ def _give_blob(request: HttpRequest, sha256: str) -> HttpResponseBase:
     return response
 
 
-@signed(body="hash", scopes=("cluster",))
-def upload(request: HttpRequest, upload_id: str) -> HttpResponse:
-    """Return an upload as this node knows it (GET), or note that it has ended (POST)."""
-    if request.method == "POST":
-        return _record_ended(request, upload_id)
-    description = multipart_uploads.describe(upload_id)
+@serve(READ_UPLOAD)
+def read_upload(caller: Caller, _: None) -> UploadDescription:
+    description = multipart_uploads.describe(caller.path_argument)
     if description is None:
-        return refuse(404, "NoSuchUpload", "This node knows no such upload.")
-    return JsonResponse(description)
+        raise UnknownUpload
+    return description
 
 
-def _record_ended(request: HttpRequest, upload_id: str) -> HttpResponse:
-    try:
-        message = json.loads(request.peer_body)  # type: ignore[attr-defined]
-        outcome, result = UploadOutcome(message["outcome"]), dict(message["result"])
-    except (ValueError, KeyError, TypeError):
-        return refuse(400, "MalformedRequest", "Send {'outcome': ..., 'result': {...}}.")
-    multipart_uploads.record_ended(upload_id, outcome, result)
-    return JsonResponse({})
+@serve(END_UPLOAD)
+def end_upload(caller: Caller, report: UploadOutcomeReport) -> None:
+    with parsing_request():
+        outcome = UploadOutcome(report["outcome"])
+    multipart_uploads.record_ended(caller.path_argument, outcome, report["result"])
 
 
-@signed(body="hash", scopes=("cluster",))
-def uploads_of_bucket(request: HttpRequest) -> HttpResponse:
+@serve(LIST_UPLOADS)
+def list_uploads(_: Caller, query: UploadQuery) -> UploadPage:
     """Return a page of this node's uploads of a bucket."""
-    query = request.GET
     bucket = selectors.find_incarnation(query.get("incarnation", ""))
     if bucket is None:
-        return refuse(404, "NoSuchBucket", "This node knows no such bucket.")
-    limit = parse_count(query.get("limit", ""))
-    return JsonResponse(
-        multipart_uploads.describe_all(
-            bucket,
-            query.get("prefix", ""),
-            query.get("key_marker", ""),
-            query.get("id_marker", ""),
-            LIMIT_MAX if limit is None else min(limit, LIMIT_MAX),
-        )
+        raise UnknownBucket
+    return multipart_uploads.describe_all(
+        bucket,
+        query.get("prefix", ""),
+        query.get("key_marker", ""),
+        query.get("id_marker", ""),
+        min(query.get("limit", LIMIT_MAX), LIMIT_MAX),
     )

@@ -15,30 +15,35 @@ import json
 import random
 import secrets
 import threading
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 
 from cluster import selectors as cluster_selectors
 from cluster import transport
-from replication.log import ask_members, backfill
+from cluster.core.node import NodeInfo
+from cluster.rpc import call_many, start_calls
+from replication.log import backfill, links
 from replication.log.core.envelope import Batch, decode_batch, encode_batch
 from replication.log.errors import KeyClaimed, ReadRefused
+from replication.log.member_endpoints import (
+    CLAIM_KEY,
+    MERGE_KEY,
+    READ_KEY,
+    RELEASE_KEY,
+    ClaimRequest,
+    KeyRequest,
+)
 from replication.log.selectors import frontiers
 from replication.log.session_tokens import is_met
-from replication.log.transport import BATCH_CONTENT_TYPE
 from rs3gw.common import clock, database, identity, process_state, shared_state
 from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
-KEY_PATH = "/_cluster/key"
-CLAIM_PATH = "/_cluster/claim"
 VERSIONS_MAX = 100
 CLAIM_WAIT_SECONDS_MAX = 3.0
 TOKEN_WAIT_SECONDS_MAX = 0.5
 TOKEN_POLL_SECONDS = 0.01
-GRANTED = b"granted"
-HELD = b"held"
 _OF_KEY = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE bucket_id = %s AND key = %s ORDER BY hlc DESC, actor DESC, seq DESC LIMIT %s"
@@ -46,6 +51,8 @@ _OF_KEY = (
 _NOTHING = Batch(sender_node="", sender_region="", cluster_id="")
 CLAIM_SECONDS = 15.0
 CLAIMS_MAX = 100_000
+# Returns whether the answers of these members are enough.
+Enough = Callable[[Collection[str]], bool]
 
 
 def entries_of(bucket: Bucket, key: str) -> list[Entry]:
@@ -73,13 +80,21 @@ def answer(bucket: Bucket | None, key: str, known_digest: str) -> bytes:
     return b"" if digest_of(batch) == known_digest else encode_batch(batch)
 
 
-def question_about(bucket: Bucket, key: str) -> bytes:
+def _decode_answer(data: bytes) -> Batch | None:
+    return decode_batch(data) if data else None
+
+
+# None if the member has the same versions as this node.
+DIFFERING_VERSIONS = READ_KEY.parsed_by(_decode_answer)
+
+
+def question_about(bucket: Bucket, key: str) -> KeyRequest:
     """Return the request that asks others for a key, unless they have the same as this node."""
     digest = digest_of(state_of(bucket, key))
-    return json.dumps({"bucket": bucket.name, "key": key, "digest": digest}).encode()
+    return {"bucket": bucket.name, "key": key, "digest": digest}
 
 
-def refresh(bucket: Bucket, key: str, *, is_enough: ask_members.Enough | None = None) -> None:
+def refresh(bucket: Bucket, key: str, *, is_enough: Enough | None = None) -> None:
     """Bring this node up to date with what a majority of the members has of a key.
 
     Args:
@@ -92,21 +107,21 @@ def refresh(bucket: Bucket, key: str, *, is_enough: ask_members.Enough | None = 
     is_enough = is_enough or _is_majority
     if is_enough({}):
         return
-    body = question_about(bucket, key)
-    answers = ask_members.ask(
-        cluster_selectors.registered_peers(),
-        ask_members.request("POST", KEY_PATH, body=body),
-        is_enough=is_enough,
-    )
+    request = question_about(bucket, key)
+    answers = call_many(_members(), DIFFERING_VERSIONS, request, until=is_enough).answers
     if not is_enough(answers):
         raise ReadRefused
-    differing = {node_id: decode_batch(data) for node_id, data in answers.items() if data}
+    differing = {node_id: batch for node_id, batch in answers.items() if batch is not None}
     if not differing:
         return
     for batch in differing.values():
         if batch.events:
             backfill.join(batch)
     _read_repair(bucket, key, differing)
+
+
+def _members() -> list[NodeInfo]:
+    return links.not_skipped(cluster_selectors.registered_peers())
 
 
 def _is_majority(answers: Collection[str]) -> bool:
@@ -121,11 +136,7 @@ def _read_repair(bucket: Bucket, key: str, differing: Mapping[str, Batch]) -> No
     digest, data = digest_of(batch), encode_batch(batch)
     lacking = [node_id for node_id, other in differing.items() if digest_of(other) != digest]
     members = [n for n in cluster_selectors.registered_peers() if n.node_id in lacking]
-    confirmed = ask_members.ask(
-        members,
-        ask_members.request("PUT", KEY_PATH, body=data, content_type=BATCH_CONTENT_TYPE),
-        is_enough=lambda answers: len(answers) >= len(members),
-    )
+    confirmed = call_many(links.not_skipped(members), MERGE_KEY, data).answers
     if len(confirmed) < len(members):
         raise ReadRefused
 
@@ -171,29 +182,28 @@ def _claim(scope: str, key: str, token: str) -> None:
     raise KeyClaimed
 
 
-def _ask_claim(scope: str, key: str, token: str) -> dict[str, bytes]:
-    """Ask all members for a claim; return their answers, with this node's own."""
+def _ask_claim(scope: str, key: str, token: str) -> dict[str, bool]:
+    """Ask all members for a claim; return which granted it, this node included."""
     is_granted = claims.grant(scope, key, token, clock.monotonic())
-    own = {identity.load().node_id: GRANTED if is_granted else HELD}
+    own = {identity.load().node_id: is_granted}
     electorate = cluster_selectors.electorate()
-    body = json.dumps({"bucket": scope, "key": key, "token": token}).encode()
-    answers = ask_members.ask(
-        cluster_selectors.registered_peers(),
-        ask_members.request("POST", CLAIM_PATH, body=body),
-        is_enough=lambda answers: electorate.is_reached(_granted({**own, **answers})),
-    )
+    answers = call_many(
+        _members(),
+        CLAIM_KEY,
+        ClaimRequest(bucket=scope, key=key, token=token),
+        until=lambda answers: electorate.is_reached(_granted({**own, **answers})),
+    ).answers
     return {**own, **answers}
 
 
-def _granted(answers: Mapping[str, bytes]) -> list[str]:
-    return [node_id for node_id, answer in answers.items() if answer == GRANTED]
+def _granted(answers: Mapping[str, bool]) -> list[str]:
+    return [node_id for node_id, is_granted in answers.items() if is_granted]
 
 
 def _release(scope: str, key: str, token: str) -> None:
     claims.release(scope, key, token)
-    body = json.dumps({"bucket": scope, "key": key, "token": token}).encode()
-    message = ask_members.request("DELETE", CLAIM_PATH, body=body)
-    ask_members.notify(cluster_selectors.registered_peers(), message)
+    request = ClaimRequest(bucket=scope, key=key, token=token)
+    start_calls(RELEASE_KEY, [(node, request) for node in _members()])
 
 
 def wait_for(token: Mapping[int, int]) -> bool:

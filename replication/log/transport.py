@@ -5,45 +5,52 @@ Traffic to another region is compressed and encrypted as its rules ask.
 
 import contextlib
 import hashlib
-import json
+import math
 import secrets
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain
+from typing import Any
 
 from django.conf import settings
 
 from cluster import conf
 from cluster import transport as cluster_transport
 from cluster.core import protocol
+from cluster.errors import BrokenAnswer
+from cluster.rpc import Peer, PeerGroup, call, call_with_headers
+from cluster.rpc.membership_endpoints import PING
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
 from replication.log import entries, throttling
 from replication.log.bodies import BLOB_PATH, is_inline, open_one
 from replication.log.core import frames
 from replication.log.core.circuit_breaker import Outcome
-from replication.log.core.envelope import Batch, ItemResult, decode_results, encode_batch
+from replication.log.core.envelope import Batch, ItemResult, encode_batch
 from replication.log.core.frames import SALT_BYTES, LinkKey
 from replication.log.core.traffic_classes import MEDIUM_BYTES_MAX
 from replication.log.errors import DestinationRefused
+from replication.log.member_endpoints import (
+    BATCH_CONTENT_TYPE,
+    CANARY,
+    CODED_EVENTS,
+    EVENTS,
+    FRAMES_CONTENT_TYPE,
+    FRONTIER,
+    WANTED_BODIES,
+    FrontierQuery,
+    OfferedBodies,
+)
 from replication.log.senders import Parcel, Send
 from rs3gw.common import identity
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.errors import BodyMissing
 from rs3gw.storage.models import Bucket
 
-CONTENT_TYPE = "application/x-rs3gw-frames"
+CONTENT_TYPE = FRAMES_CONTENT_TYPE
 ABOUT_EVENTS = "events"
-PING_PATH = "/_cluster/ping"
-CANARY_PATH = "/_cluster/canary"
-PING_SECONDS = 3.0
-EVENTS_PATH = "/_cluster/events"
-WANTED_PATH = "/_cluster/blobs/wanted"
-FRONTIER_PATH = "/_cluster/frontier"
 WANTED_MAX = 1000
-BATCH_TIMEOUT_SECONDS = 30.0
-BATCH_CONTENT_TYPE = "application/x-rs3gw-batch"
 MEMBERS_HEADER = "X-Rs3gw-Members"
 
 
@@ -135,13 +142,12 @@ class PeerSender:
 
     def ping(self) -> None:
         """Check that the node answers and speaks a version of the protocol that this one does."""
-        self.client.request("GET", PING_PATH, timeout_seconds=PING_SECONDS)
+        call(self.client, PING, None)
         version_with(self.client)
 
     def canary(self, data: bytes) -> None:
         """Have the node store these bytes and compare the hash of what it reads back."""
-        answer = self.client.request("POST", CANARY_PATH, body=data)
-        if answer.body.decode() != hashlib.sha256(data).hexdigest():
+        if call(self.client, CANARY, data) != hashlib.sha256(data).hexdigest():
             raise cluster_transport.PeerUnreachable("What was read back is not what was written.")
 
     def send(self, parcels: Sequence[Parcel]) -> tuple[int, list[ItemResult]]:
@@ -188,6 +194,14 @@ def peer_clients(destination: Destination) -> Iterable[cluster_transport.PeerCli
         )
 
 
+def peer_group(
+    destination: Destination, *, node_timeout_seconds: float = math.inf, skip_seconds: float = 0.0
+) -> PeerGroup:
+    """Return a region as one peer, for requests with a short timeout."""
+    clients = list(peer_clients(destination))
+    return PeerGroup(destination.name, clients, node_timeout_seconds, skip_seconds)
+
+
 def reachable_client(destination: Destination) -> cluster_transport.PeerClient:
     """Return a client for the first address that answers; a single address is not pinged.
 
@@ -200,8 +214,8 @@ def reachable_client(destination: Destination) -> cluster_transport.PeerClient:
     failure: cluster_transport.PeerError | None = None
     for client in clients:
         try:
-            client.request("GET", PING_PATH, timeout_seconds=PING_SECONDS)
-        except cluster_transport.PeerUnreachable as error:
+            call(client, PING, None)
+        except (cluster_transport.PeerUnreachable, BrokenAnswer) as error:
             failure = error
         else:
             return client
@@ -281,15 +295,11 @@ def send_batch(client: cluster_transport.PeerClient, batch: Packed) -> BatchAnsw
     Raises:
         PeerError: The peer did not take the batch; the fate of its events is unknown.
     """
-    response = client.request(
-        "POST",
-        EVENTS_PATH,
-        body=batch.data,
-        content_type=batch.content_type,
-        timeout_seconds=BATCH_TIMEOUT_SECONDS,
-        meanwhile=throttling.meanwhile(),
+    endpoint = CODED_EVENTS if batch.content_type == CONTENT_TYPE else EVENTS
+    results, headers = call_with_headers(
+        client, endpoint, batch.data, on_sent=throttling.meanwhile()
     )
-    return BatchAnswer(decode_results(response.body), response.headers.get(MEMBERS_HEADER, ""))
+    return BatchAnswer(results, headers.get(MEMBERS_HEADER, ""))
 
 
 def bucket_records(incarnations: Iterable[str]) -> dict[str, dict[str, object]]:
@@ -337,13 +347,12 @@ def send_bodies(
     sent = Sent()
     for first in range(0, len(large), WANTED_MAX):
         asked = large[first : first + WANTED_MAX]
-        body = json.dumps({"bodies": asked, "take": sorted(must_take)}).encode()
-        answer = json.loads(client.request("POST", WANTED_PATH, body=body).body)
+        answer = call(client, WANTED_BODIES, OfferedBodies(bodies=asked, take=sorted(must_take)))
         wanted, begun = set(answer["wanted"]), answer.get("begun", {})
         for sha256, size_bytes in asked:
             if sha256 in wanted:
                 with contextlib.suppress(BodyMissing):
-                    start = int(begun.get(sha256, 0))
+                    start = begun.get(sha256, 0)
                     sent = sent.plus(_send_body(client, sha256, size_bytes, start, coding))
     return sent
 
@@ -378,9 +387,7 @@ def _send_body(
     return Sent(wire_bytes, left_bytes)
 
 
-def read_frontiers(
-    client: cluster_transport.PeerClient, *, is_highest: bool = False
-) -> dict[int, int]:
+def read_frontiers(client: Peer, *, is_highest: bool = False) -> dict[int, int]:
     """Return the number up to which the peer has applied each writer's changes.
 
     With `is_highest`, return each writer's highest applied change, even after a gap.
@@ -388,5 +395,9 @@ def read_frontiers(
     Raises:
         PeerError: The peer does not answer.
     """
-    response = client.request("GET", f"{FRONTIER_PATH}{'?highest=1' if is_highest else ''}")
-    return {int(actor): int(seq) for actor, seq in json.loads(response.body).items()}
+    query = FrontierQuery(highest="1") if is_highest else FrontierQuery()
+    return call(client, FRONTIER.parsed_by(parse_frontiers), query)
+
+
+def parse_frontiers(answer: Mapping[str, Any]) -> dict[int, int]:
+    return {int(actor): int(seq) for actor, seq in answer.items()}

@@ -11,7 +11,8 @@ from typing import Any
 from django.db.models import QuerySet
 
 from cluster import selectors as cluster_selectors
-from replication.log import ask_members, bodies, consistency, engine
+from cluster.rpc import call_many
+from replication.log import bodies, consistency, engine, links
 from replication.log.bucket_writes import delete_bucket_setting, put_bucket_setting
 from replication.log.errors import ControlError, StaleEdit
 from replication.log.object_writes import copy_object, decide_object
@@ -24,6 +25,7 @@ from replication.regions.core.conflict_choices import (
     rule_like,
     shortened,
 )
+from replication.regions.region_endpoints import STRATEGY, StrategyQuery
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import conflicts, resolution, selectors
@@ -34,7 +36,6 @@ from rs3gw.storage.core.resolution import Strategy, make_strategy, parse_strateg
 from rs3gw.storage.models import Bucket, ConflictRecord, ConflictState, ConflictValue
 
 SETTING = "conflict_resolution"
-STRATEGY_PATH = "/_cluster/strategy"
 MANY_MAX = 1000
 MANY_SECONDS_MAX = 20.0
 TEXT_BYTES_MAX = 64 * 1024
@@ -97,12 +98,8 @@ class Rollout:
 def get_rollout(bucket: Bucket) -> Rollout:
     """Ask the members of the region by which strategy they decide the conflicts of a bucket."""
     members = cluster_selectors.registered_peers()
-    answers = ask_members.ask(
-        members,
-        ask_members.request("GET", f"{STRATEGY_PATH}?bucket={bucket.incarnation}"),
-        is_enough=lambda strategies: len(strategies) >= len(members),
-    )
-    strategies = {node_id: answer.decode(errors="replace") for node_id, answer in answers.items()}
+    query = StrategyQuery(bucket=str(bucket.incarnation))
+    strategies = call_many(links.not_skipped(members), STRATEGY, query).answers
     strategies[identity.load().node_id] = bucket.resolution_in_force
     names = sorted({node.node_id for node in members} | strategies.keys())
     done = tuple(name for name in names if strategies.get(name) == bucket.resolution)

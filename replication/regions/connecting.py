@@ -12,14 +12,16 @@ from http import HTTPStatus
 from django.conf import settings
 
 from cluster import transport as cluster_transport
+from cluster.rpc import call, call_with_headers
+from cluster.rpc.membership_endpoints import PING
 from replication.core.rules import by_rank
-from replication.log import links, transport
+from replication.log import links
 from replication.models import BucketReplicationConfig, RegionKind, RegionTest, ReplicationRegion
 from replication.regions import pairing, pairing_keys
 from replication.regions.core.pairing import PairingToken
 from replication.regions.core.region_checks import Check, Verdict, clock_check, worst
 from replication.regions.insight import destination_checks
-from replication.regions.pairing import INVITE_SCOPE
+from replication.regions.region_endpoints import CHECK_INVITATION, INVITE_SCOPE
 from replication.regions.region_rows import CREDENTIALS
 from replication.regions.region_writes import S3Options, check_new_s3_region, save_s3_region
 from rs3gw.common import clock
@@ -98,7 +100,7 @@ def _check_node(name: str, address: str, secret: str) -> list[Check]:
     result = partial(Check, name="endpoint", title=f"Endpoint {address}")
     started = clock.monotonic()
     try:
-        answer = client.request("GET", transport.PING_PATH, timeout_seconds=transport.PING_SECONDS)
+        _, headers = call_with_headers(client, PING, None)
     except cluster_transport.PeerRefused as error:
         failed = result(
             name="pairing",
@@ -123,7 +125,7 @@ def _check_node(name: str, address: str, secret: str) -> list[Check]:
     took_ms = (clock.monotonic() - started) * 1000
     ahead_seconds = None
     with contextlib.suppress(ValueError, TypeError):
-        date = parsedate_to_datetime(str(answer.headers["Date"]))
+        date = parsedate_to_datetime(str(headers["Date"]))
         ahead_seconds = date.timestamp() - clock.now()
     found = f"answers in {took_ms:.0f} ms and shares the pairing key"
     return [result(verdict=Verdict.OK, found=found), clock_check(ahead_seconds, address)]
@@ -188,7 +190,7 @@ def _check_invitation(token: PairingToken) -> list[Check]:
     """Check a token without using it up, and then the other nodes of its region."""
     result = partial(Check, name="invitation", title=f"Invitation of {token.region}")
     try:
-        answer = pairing.ask_inviter(token, "GET")
+        answer = call(pairing.inviter_of(token), CHECK_INVITATION, None)
     except cluster_transport.PeerRefused as error:
         used = "it refuses the token, which was used or has expired"
         failed = result(
@@ -209,9 +211,7 @@ def _check_invitation(token: PairingToken) -> list[Check]:
             ),
         )
         return [failed]
-    others = []
-    with contextlib.suppress(ValueError, KeyError, TypeError):
-        others = [str(one) for one in json.loads(answer)["endpoints"] if one != token.endpoint]
+    others = [one for one in answer["endpoints"] if one != token.endpoint]
     valid = result(verdict=Verdict.OK, found=f"{token.endpoint} answers, and the token is valid")
     return [valid, *map(_check_reachable, others)]
 
@@ -222,7 +222,7 @@ def _check_reachable(address: str) -> Check:
         # A refusal is an answer too.
         with contextlib.suppress(cluster_transport.PeerRefused):
             client = cluster_transport.PeerClient(address, scope=INVITE_SCOPE, secret=INVITE_SCOPE)
-            client.request("GET", pairing.PAIR_PATH, timeout_seconds=pairing.ASK_SECONDS)
+            call(client, CHECK_INVITATION, None)
     except cluster_transport.PeerError as error:
         return result(
             verdict=Verdict.WARNING,

@@ -1,6 +1,5 @@
 """Pairing regions: an invitation, its acceptance, and the rotation of keys."""
 
-import json
 import secrets
 from collections.abc import Sequence
 from datetime import timedelta
@@ -10,22 +9,28 @@ from django.conf import settings
 from cluster import certificates
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
+from cluster.errors import BrokenAnswer
+from cluster.rpc import call
 from replication.log import transport
 from replication.log.errors import ControlError
 from replication.models import PairingInvite, ReplicationRegion
 from replication.regions import pairing_keys, region_writes, routing, share_agreements
 from replication.regions.core.pairing import ENDPOINTS_MAX, BadToken, Keys, PairingToken
+from replication.regions.region_endpoints import (
+    INVITE_SCOPE,
+    NEXT_KEY,
+    PAIR,
+    PairAnswer,
+    PairRequest,
+    SealedKey,
+)
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 
-INVITE_SCOPE = "invite"
-PAIR_PATH = "/_cluster/pair"
-KEY_PATH = "/_cluster/pair/key"
 PURPOSE = "pairing-invite"
 EXPIRES_SECONDS = 24 * 3600.0
 EXPIRES_SECONDS_MAX = 30 * 86_400.0
-ASK_SECONDS = 10.0
 # Longer than registers need to reach every node of a region that works.
 SWITCH_AFTER_MS = 60_000
 
@@ -67,7 +72,7 @@ def invite_secrets(invite_id: str) -> Sequence[str]:
 
 def accept_region(
     invite_id: str, *, region: str, endpoints: Sequence[str], shares: object = None
-) -> dict[str, object]:
+) -> PairAnswer:
     """Pair with a region that has a valid token; return this region's endpoints and the key.
 
     `shares` are the settings that it still offers from an earlier pairing.
@@ -107,12 +112,11 @@ def read_token(text: str) -> PairingToken:
     return token
 
 
-def ask_inviter(token: PairingToken, method: str, body: bytes = b"") -> bytes:
-    """Send a request to the node that made a token; only a POST uses the token up."""
-    client = cluster_transport.PeerClient(
+def inviter_of(token: PairingToken) -> cluster_transport.PeerClient:
+    """Return a client for the node that made a token."""
+    return cluster_transport.PeerClient(
         token.endpoint, scope=f"{INVITE_SCOPE}:{token.invite_id}", secret=token.secret
     )
-    return client.request(method, PAIR_PATH, body=body, timeout_seconds=ASK_SECONDS).body
 
 
 def join_region(text: str, *, author: str = "") -> ReplicationRegion:
@@ -123,18 +127,17 @@ def join_region(text: str, *, author: str = "") -> ReplicationRegion:
     """
     token = read_token(text)
     shares = dict(share_agreements.offered_shares(token.region)[0])
-    ours = {"region": settings.RS3GW_REGION, "endpoints": own_endpoints(), "shares": shares}
+    ours = PairRequest(region=settings.RS3GW_REGION, endpoints=own_endpoints(), shares=shares)
     try:
-        message = json.loads(ask_inviter(token, "POST", json.dumps(ours).encode()))
-        key = secretbox.unseal_with(token.secret, str(message["key"]), purpose=PURPOSE).decode()
-        endpoints = [str(endpoint) for endpoint in message["endpoints"]]
+        message = call(inviter_of(token), PAIR, ours)
+        key = secretbox.unseal_with(token.secret, message["key"], purpose=PURPOSE).decode()
+    except (BrokenAnswer, ValueError):
+        raise ControlError(f"{token.region} sent an unreadable answer.") from None
     except cluster_transport.PeerRefused as error:
         raise ControlError(f"{token.region} refuses: {error.message}") from None
     except cluster_transport.PeerError as error:
         raise ControlError(f"{token.region} does not answer: {error.message}") from None
-    except (ValueError, KeyError, TypeError):
-        raise ControlError(f"{token.region} sent an unreadable answer.") from None
-    _save_region(token.region, endpoints[:ENDPOINTS_MAX], Keys(key), author)
+    _save_region(token.region, message["endpoints"][:ENDPOINTS_MAX], Keys(key), author)
     share_agreements.receive_offer(token.region, {"shares": message.get("shares")})
     return ReplicationRegion.objects.get(name=token.region)
 
@@ -172,10 +175,9 @@ def rotate_pairing_key(region: ReplicationRegion, *, author: str = "") -> None:
     key, now_ms = region_writes.new_pairing_key(), clock.now_ms()
     keys = pairing_keys.keys_of(region.name)
     sealed = secretbox.seal_with(keys.signing(now_ms), key.encode(), purpose=PURPOSE)
-    body = json.dumps({"key": sealed}).encode()
     try:
         client = transport.reachable_client(routing.destination_of(region))
-        client.request("POST", KEY_PATH, body=body, timeout_seconds=ASK_SECONDS)
+        call(client, NEXT_KEY, SealedKey(key=sealed))
     except cluster_transport.PeerError as error:
         raise ControlError(f"{region.name} did not accept the new key: {error.message}") from None
     take_next_key(region.name, key, author=author)

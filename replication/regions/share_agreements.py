@@ -4,16 +4,17 @@ A kind of setting is shared while both regions offer it. When that ends, each re
 copy of the settings that were in effect.
 """
 
-import json
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
+from typing import Any
 
 from django.conf import settings
 
 from cluster import transport as cluster_transport
+from cluster.rpc import call
 from replication.log import registers, transport
 from replication.log.errors import ControlError
 from replication.log.register_writes import CONTROL_SHARD, put_register
@@ -28,13 +29,11 @@ from replication.regions import pairing_keys, routing, shared_settings
 from replication.regions.core import shared_settings as core
 from replication.regions.core.pairing import Keys
 from replication.regions.core.shared_settings import HOMED, SHARED_SCOPE, Decided, Share, Shares
+from replication.regions.region_endpoints import SHARES
 from rs3gw.common import clock, hlc
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage import commit, rows
 from rs3gw.storage.models import ClockShard
-
-SHARES_PATH = "/_cluster/pair/shares"
-ASK_SECONDS = 10.0
 
 
 def share_with_region(
@@ -117,18 +116,10 @@ def _offer_message(ours: Shares) -> Mapping[str, object]:
     return {"shares": dict(ours), "hlc": stamp or 0}
 
 
-def _exchange_offers(region: ReplicationRegion, ours: Shares) -> Mapping[str, object]:
+def _exchange_offers(region: ReplicationRegion, ours: Shares) -> dict[str, Any]:
     """Send this region's offer and return the other region's; raises `PeerError`."""
     client = transport.reachable_client(routing.destination_of(region))
-    body = json.dumps(_offer_message(ours)).encode()
-    answer = client.request("POST", SHARES_PATH, body=body, timeout_seconds=ASK_SECONDS)
-    try:
-        message = json.loads(answer.body)
-    except ValueError:
-        message = None
-    if not isinstance(message, dict):
-        raise cluster_transport.PeerUnreachable("Its answer is unreadable.")
-    return message
+    return call(client, SHARES, dict(_offer_message(ours)))
 
 
 def _record_their_offer(region: str, message: Mapping[str, object], author: str) -> None:

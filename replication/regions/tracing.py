@@ -3,9 +3,7 @@
 It asks all members and remote regions at once, with a short timeout.
 """
 
-import json
 from collections.abc import Iterable, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import asdict, dataclass
 from datetime import datetime
 from typing import Any
@@ -14,11 +12,12 @@ from uuid import UUID
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
-from cluster import transport as cluster_transport
+from cluster.errors import BrokenAnswer, PeerError
+from cluster.rpc import call_many, start_calls
 from replication.core.events import ReplicationEvent
 from replication.core.failures import Cause
 from replication.core.rules import Rule, by_rank, choose, choose_leaving
-from replication.log import ask_members, bodies, entries, event_log, links, quorum_reads, transport
+from replication.log import bodies, entries, event_log, links, quorum_reads, transport
 from replication.log.bucket_owners import rules_for
 from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.log.placement import holder_ids
@@ -50,6 +49,7 @@ from replication.regions.core.trace import (
 )
 from replication.regions.core.trace_summary import SILENT, Explained, explain, legs_of, summarise
 from replication.regions.gate import buckets as gate_buckets
+from replication.regions.region_endpoints import TRACE
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.logs.request_ids import request_of
 from rs3gw.storage import selectors
@@ -64,10 +64,8 @@ _LANE_STATES = {
     LaneState.HELD: "the lane is held for a decision",
     LaneState.RESYNC: "the region needs a new copy",
 }
-TRACE_PATH = "/_cluster/trace"
 REGION_SECONDS_MAX = 3.0
 ADDRESS_SECONDS_MAX = 1.5
-THREADS_MAX = 16
 NOT_RS3GW = "it is not an rs3gw region, and cannot be asked"
 Json = Mapping[str, Any]
 UNREADABLE = "its answer cannot be read: it may run another version"
@@ -216,69 +214,36 @@ def _ms(moment: datetime | None) -> int:
     return 0 if moment is None else int(moment.timestamp() * 1000)
 
 
-_pool = ThreadPoolExecutor(max_workers=THREADS_MAX, thread_name_prefix="trace")
-
-
-def _ask_members(question: TraceQuery) -> dict[str, Json]:
+def _reports_of_members(question: TraceQuery) -> Mapping[str, Json]:
     """Return what each other member that answers in time knows of a key, by node id."""
-    body = json.dumps(asdict(question)).encode()
-    peers = cluster_selectors.registered_peers()
-    answers = ask_members.ask(
-        peers,
-        ask_members.request("POST", TRACE_PATH, body=body),
-        is_enough=lambda answers: len(answers) >= len(peers),
-    )
-    return {node_id: json.loads(answer) for node_id, answer in answers.items()}
+    peers = links.not_skipped(cluster_selectors.registered_peers())
+    return call_many(peers, TRACE, asdict(question)).answers
 
 
 class RegionPoll:
     """Asks several regions in the background, each for its own bucket and key."""
 
     def __init__(self, questions: Mapping[str, Json]) -> None:
-        self._futures: dict[str, Future[Json]] = {}
+        requests = []
         self._s3_regions: dict[str, Json | str] = {}
         for region in ReplicationRegion.objects.filter(name__in=questions):
             if region.kind != RegionKind.RS3GW:
                 self._s3_regions[region.name] = NOT_RS3GW
                 continue
             destination = routing.destination_of(region)
-            body = json.dumps(questions[region.name]).encode()
-            self._futures[region.name] = _pool.submit(_ask_region, destination, body)
+            group = transport.peer_group(destination, node_timeout_seconds=ADDRESS_SECONDS_MAX)
+            requests.append((group, dict(questions[region.name])))
+        self._calls = start_calls(TRACE, requests, timeout_seconds=REGION_SECONDS_MAX)
 
     def answers(self) -> dict[str, Json | str]:
         """Return each region's answer, or the reason why there is none."""
-        wait(self._futures.values(), timeout=REGION_SECONDS_MAX)
-        return self._s3_regions | {name: _result_or_problem(f) for name, f in self._futures.items()}
+        replies = self._calls.wait()
+        problems = {name: _describe_error(error) for name, error in replies.errors.items()}
+        return {**self._s3_regions, **problems, **replies.answers}
 
 
-def _result_or_problem(future: "Future[Json]") -> Json | str:
-    if not future.done():
-        future.cancel()
-        return f"no answer within {REGION_SECONDS_MAX:.0f} s"
-    try:
-        return future.result()
-    except cluster_transport.PeerError as error:
-        return error.message
-    except ValueError:
-        return "it sent an unexpected answer"
-
-
-def _ask_region(destination: transport.Destination, body: bytes) -> Json:
-    """Return the answer of a region's first reachable node."""
-    failure = cluster_transport.PeerUnreachable(f"{destination.name} has no address.")
-    for client in transport.peer_clients(destination):
-        try:
-            answer = client.request(
-                "POST", TRACE_PATH, body=body, timeout_seconds=ADDRESS_SECONDS_MAX
-            )
-        except cluster_transport.PeerUnreachable as error:
-            failure = error
-            continue
-        message = json.loads(answer.body)
-        if not isinstance(message, dict):
-            raise ValueError("not an object")
-        return message
-    raise failure
+def _describe_error(error: PeerError) -> str:
+    return "it sent an unexpected answer" if isinstance(error, BrokenAnswer) else error.message
 
 
 def answer_region(region: str, query: Mapping[str, object]) -> dict[str, object]:
@@ -355,7 +320,7 @@ def trace(question: TraceQuery) -> dict[str, Any]:
     explained = [] if entry is None else _explain(rules, entry, bucket)
     poll = RegionPoll(_region_questions(bucket, question, rules, explained))
     reports: dict[str, Json] = {identity.load().node_id: local_report(question)}
-    reports |= _ask_members(question)
+    reports |= _reports_of_members(question)
     node_ids = [node.node_id for node in cluster_selectors.registered()]
     members = [_answer(node_id, reports.get(node_id, SILENT)) for node_id in node_ids]
     regions = [_answer(name, report) for name, report in sorted(poll.answers().items())]

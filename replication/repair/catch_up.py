@@ -13,16 +13,16 @@ import json
 import logging
 import threading
 from collections.abc import Collection, Mapping, Sequence
-from urllib.parse import urlencode
 
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
-from replication.log import ask_members, quorum_reads, selectors
+from cluster.rpc import call_many
+from replication.log import quorum_reads, selectors
 from replication.log.core.applied import AppliedRanges
 from replication.log.errors import ReadRefused
-from replication.log.transport import FRONTIER_PATH
+from replication.log.member_endpoints import FRONTIER, FrontierQuery
 from replication.repair.core.catch_up import Applied, CatchUp, count, lack_of, still_lacking
 from rs3gw.common import clock, identity, shared_state
 from rs3gw.common.background_tasks import run_records
@@ -242,24 +242,11 @@ def _may_be_confirmed(holders: Collection[str], answers: Collection[str]) -> boo
 
 
 def _ask(
-    peers: Sequence[NodeInfo], own: Applied, *, is_enough: ask_members.Enough
+    peers: Sequence[NodeInfo], own: Applied, *, is_enough: quorum_reads.Enough
 ) -> dict[str, Applied]:
     """Return what members have applied, including members that failed a moment ago."""
-    path = f"{FRONTIER_PATH}?{urlencode({'ranges': digest_of(own)})}"
-    answers = ask_members.ask(
-        peers,
-        lambda client: client.request("GET", path, timeout_seconds=ASK_SECONDS).body,
-        is_enough=is_enough,
-        timeout_seconds=ASK_SECONDS,
-        skips_failed=False,
-    )
-    found = {}
-    for node_id, data in answers.items():
-        try:
-            found[node_id] = _applied_in(json.loads(data))
-        except (ValueError, TypeError, AttributeError) as error:
-            logger.warning("%s did not report which changes it has applied: %r", node_id, error)
-    return found
+    endpoint, query = FRONTIER.parsed_by(_applied_in), FrontierQuery(ranges=digest_of(own))
+    return call_many(peers, endpoint, query, until=is_enough, timeout_seconds=ASK_SECONDS).answers
 
 
 def answer(known_digest: str) -> dict[str, object]:

@@ -18,9 +18,11 @@ from django.conf import settings
 from django.db import DatabaseError
 
 from cluster import selectors as cluster_selectors
-from replication.log import ask_members, backfill
-from replication.log.core.envelope import Batch, MalformedBatch, decode_batch
-from replication.log.quorum_reads import KEY_PATH
+from cluster.rpc import call_many
+from replication.log import backfill, links
+from replication.log.core.envelope import Batch, decode_batch
+from replication.log.member_endpoints import ENTRIES_BY_DOT, Dots, KeyRequest
+from replication.log.quorum_reads import DIFFERING_VERSIONS
 from replication.models import DamagedBody
 from rs3gw.common import clock, database, process_state
 from rs3gw.storage import clock_shards, commit, damaged_rows, rows, versions
@@ -29,7 +31,6 @@ from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import Bucket, ObjectVersion
 
 logger = logging.getLogger(__name__)
-ENTRIES_PATH = "/_cluster/entries"
 RETRY_SECONDS = 30.0
 ROWS_AT_ONCE = 20
 _KEY_ROWS = (
@@ -156,29 +157,15 @@ def is_text(value: object) -> bool:
 
 def _fetch_replacements(damaged: Sequence[database.Row]) -> list[Batch]:
     """Return what members hold under the dots of damaged rows, and of their key."""
-    members = [node for node in cluster_selectors.routable() if not node.is_self]
-    questions = [(ENTRIES_PATH, {"dots": [[row[4], row[5]] for row in damaged]})]
+    members = links.not_skipped(node for node in cluster_selectors.routable() if not node.is_self)
+    dots = Dots(dots=[(row[4], row[5]) for row in damaged])
+    by_dot = call_many(members, ENTRIES_BY_DOT.parsed_by(decode_batch), dots)
+    batches: list[Batch | None] = [*by_dot.answers.values()]
     bucket = Bucket.objects.filter(pk=damaged[0][1]).first()
     if bucket is not None and is_text(damaged[0][2]):
-        asked = {"bucket": bucket.name, "key": damaged[0][2], "digest": ""}
-        questions.append((KEY_PATH, asked))
-    batches = []
-    for path, question in questions if members else ():
-        answers = ask_members.ask(
-            members,
-            ask_members.request("POST", path, body=json.dumps(question).encode()),
-            is_enough=lambda answers: len(answers) >= len(members),
-        )
-        batches += [_decoded(data) for data in answers.values() if data]
+        request = KeyRequest(bucket=bucket.name, key=damaged[0][2], digest="")
+        batches += call_many(members, DIFFERING_VERSIONS, request).answers.values()
     return [batch for batch in batches if batch is not None and batch.events]
-
-
-def _decoded(data: bytes) -> Batch | None:
-    try:
-        return decode_batch(data)
-    except MalformedBatch as error:
-        logger.warning("a member sent an unreadable replacement for a damaged entry: %s", error)
-        return None
 
 
 def _has_replacements(damaged: Sequence[database.Row], batches: Iterable[Batch]) -> bool:

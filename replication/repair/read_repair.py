@@ -5,20 +5,21 @@ behind, it asks the reachable members first. That state is kept in memory, so an
 makes no extra query. The members answer from their own index and do not forward the request.
 """
 
-import json
 import logging
 import threading
 from collections.abc import Mapping
-from urllib.parse import urlencode
 
 from prometheus_client import Counter
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, NodeInfo
-from replication.log import ask_members, backfill, consistency, quorum_reads
+from cluster.rpc import call_many
+from cluster.rpc.formats import PARSE_ERRORS
+from replication.log import backfill, consistency, links, quorum_reads
 from replication.log.core.consistency import ReadMode
-from replication.log.core.envelope import MalformedBatch, decode_batch
+from replication.log.core.envelope import Batch
 from replication.log.errors import ReadRefused
+from replication.log.member_endpoints import READ_REGISTERS, ControlSnapshot, RegisterQuery
 from replication.log.selectors import frontiers
 from replication.repair import catch_up
 from replication.repair.core.missing_changes import Shortfall
@@ -27,7 +28,6 @@ from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
 ASK_SECONDS = 0.4
-BUCKET_PATH = "/_cluster/registers"
 _ON_THE_WAY = frozenset({Lifecycle.STARTING, Lifecycle.JOINING})
 _asked = Counter(
     "rs3gw_missing_asked_total",
@@ -82,17 +82,13 @@ def seek_missing_key(bucket: Bucket, key: str) -> bool:
     peers = _members_to_ask()
     if not peers:
         return False
-    question = quorum_reads.question_about(bucket, key)
-    taken = [_take_key(data) for data in _ask(peers, "POST", quorum_reads.KEY_PATH, question)]
+    request, endpoint = quorum_reads.question_about(bucket, key), quorum_reads.DIFFERING_VERSIONS
+    replies = call_many(links.not_skipped(peers), endpoint, request, timeout_seconds=ASK_SECONDS)
+    taken = [_take_key(batch) for batch in replies.answers.values() if batch is not None]
     return _count("key", is_found=any(taken))
 
 
-def _take_key(data: bytes) -> bool:
-    try:
-        batch = decode_batch(data)
-    except MalformedBatch as error:
-        logger.warning("a member sent an unreadable answer about a key: %s", error)
-        return False
+def _take_key(batch: Batch) -> bool:
     if batch.events:
         backfill.join(batch)
     return bool(batch.events)
@@ -106,32 +102,23 @@ def seek_missing_bucket(name: str) -> bool:
     peers = _members_to_ask()
     if not peers:
         return False
-    path = f"{BUCKET_PATH}?{urlencode({'bucket': name})}"
-    taken = [_take_bucket(data) for data in _ask(peers, "GET", path, b"")]
+    query = RegisterQuery(bucket=name)
+    replies = call_many(
+        links.not_skipped(peers), READ_REGISTERS, query, timeout_seconds=ASK_SECONDS
+    )
+    taken = [_take_bucket(snapshot) for snapshot in replies.answers.values()]
     return _count("bucket", is_found=any(taken))
 
 
-def _take_bucket(data: bytes) -> bool:
+def _take_bucket(snapshot: ControlSnapshot) -> bool:
     """Merge what a member knows of a bucket; return whether it knows any."""
     try:
-        snapshot = json.loads(data)
         if snapshot["buckets"]:
             backfill.join_control(snapshot)
         return bool(snapshot["buckets"])
-    except (ValueError, KeyError, TypeError, AttributeError) as error:
+    except PARSE_ERRORS as error:
         logger.warning("a member sent an unreadable answer about a bucket: %r", error)
         return False
-
-
-def _ask(peers: list[NodeInfo], method: str, path: str, body: bytes) -> list[bytes]:
-    """Return the non-empty answers that arrive in time."""
-    answers = ask_members.ask(
-        peers,
-        lambda client: client.request(method, path, body=body, timeout_seconds=ASK_SECONDS).body,
-        is_enough=lambda answers: len(answers) >= len(peers),
-        timeout_seconds=ASK_SECONDS,
-    )
-    return [data for data in answers.values() if data]
 
 
 def _count(what: str, *, is_found: bool) -> bool:

@@ -7,7 +7,6 @@ knows waits in quarantine for an operator. Changes that waited in its log are dr
 they could bring back objects whose deletes the others have forgotten.
 """
 
-import json
 import logging
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -18,14 +17,11 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
+from cluster.rpc import call
 from replication.log import bucket_state, entries, event_log, progress, selectors
 from replication.log.core.applied import AppliedRanges
-from replication.models import (
-    Eviction,
-    MemberFrontier,
-    QuarantinedVersion,
-    ReplicationEventRecord,
-)
+from replication.log.member_endpoints import KNOWN_VERSIONS, Versions
+from replication.models import Eviction, MemberFrontier, QuarantinedVersion, ReplicationEventRecord
 from replication.repair.core.returned_members import (
     Answer,
     Fate,
@@ -42,10 +38,8 @@ from rs3gw.storage.core.siblings import Sibling, winner
 from rs3gw.storage.models import Bucket, KeptBody, ObjectState, ObjectVersion
 
 logger = logging.getLogger(__name__)
-KNOWN_PATH = "/_cluster/entries/known"
 PAGE_ROWS = 300
 KEYS_MAX = 500
-TIMEOUT_SECONDS = 30.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,8 +53,8 @@ class _ReviewContext:
         shared: The last one of these that every member had taken.
     """
 
-    source: transport.PeerClient
-    others: Sequence[transport.PeerClient]
+    source: NodeInfo
+    others: Sequence[NodeInfo]
     old: Mapping[int, int]
     shared: Mapping[int, int]
 
@@ -93,8 +87,8 @@ def _review_context(node: NodeInfo, old: Mapping[int, int]) -> _ReviewContext:
     reported = {row.node_id: row.frontiers for row in MemberFrontier.objects.all()}
     reachable = [n for n in cluster_selectors.routable() if not n.is_self]
     return _ReviewContext(
-        source=transport.client(node),
-        others=[transport.client(n) for n in reachable if n.node_id != node.node_id],
+        source=node,
+        others=[n for n in reachable if n.node_id != node.node_id],
         old=old,
         shared={
             actor: min(
@@ -138,9 +132,9 @@ def _ask_all(context: _ReviewContext, page: Sequence[Entry]) -> list[Known]:
         if not first[index].has_row or entry.seq > context.shared.get(entry.actor, entry.seq)
     ]
     more: dict[int, tuple[Answer, ...]] = {}
-    for client in context.others if unclear else ():
+    for member in context.others if unclear else ():
         try:
-            answers = _ask(client, [page[index] for index in unclear])
+            answers = _ask(member, [page[index] for index in unclear])
         except transport.PeerError as error:
             logger.info("a member did not answer; the review continues without it: %s", error)
             continue
@@ -149,13 +143,11 @@ def _ask_all(context: _ReviewContext, page: Sequence[Entry]) -> list[Known]:
     return [Known(answer, more.get(index, ())) for index, answer in enumerate(first)]
 
 
-def _ask(client: transport.PeerClient, page: Sequence[Entry]) -> list[Answer]:
+def _ask(member: NodeInfo, page: Sequence[Entry]) -> list[Answer]:
     buckets = Bucket.objects.in_bulk({entry.bucket_id for entry in page})
     keys = [
-        [str(buckets[e.bucket_id].incarnation), e.key, e.version_id, e.actor, e.seq] for e in page
+        (str(buckets[e.bucket_id].incarnation), e.key, e.version_id, e.actor, e.seq) for e in page
     ]
-    body = json.dumps({"keys": keys}).encode()
-    response = client.request("POST", KNOWN_PATH, body=body, timeout_seconds=TIMEOUT_SECONDS)
     return [
         Answer(
             has_row="row" in facts,
@@ -164,7 +156,7 @@ def _ask(client: transport.PeerClient, page: Sequence[Entry]) -> list[Answer]:
             will_send="sends" in facts,
             refuses="refuses" in facts,
         )
-        for facts in json.loads(response.body)["known"]
+        for facts in call(member, KNOWN_VERSIONS, Versions(keys=keys))["known"]
     ]
 
 

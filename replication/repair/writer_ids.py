@@ -6,25 +6,23 @@ have, and which frontiers it last reported. If it has less than that, it takes a
 under the old id keep their dots and are sent as before.
 """
 
-import json
 import logging
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor, wait
+from typing import Any
 
-from cluster import transport as cluster_transport
 from cluster.core.node import NodeInfo
+from cluster.rpc import call_many
 from replication.log import selectors
-from replication.log.transport import FRONTIER_PATH
+from replication.log.member_endpoints import FRONTIER, FrontierQuery
+from replication.log.transport import parse_frontiers
 from replication.repair.eviction import close_gap
 from rs3gw.common import identity, ids
-from rs3gw.common.database import release_connections
 from rs3gw.common.identity import Identity
 from rs3gw.storage import clock_shards, commit
 from rs3gw.storage.models import ClockShard
 
 logger = logging.getLogger(__name__)
 ASK_SECONDS = 2.0
-ASKERS_MAX = 16
 
 
 def is_behind(highest: Mapping[int, int]) -> bool:
@@ -44,33 +42,20 @@ def is_old_copy(peers: Sequence[NodeInfo]) -> bool:
 
     Each has `ASK_SECONDS` at most; those that do not answer are left out.
     """
-    if not peers:
-        return False
-    pool = ThreadPoolExecutor(min(ASKERS_MAX, len(peers)), thread_name_prefix="compare")
-    asked = [pool.submit(_ask, peer) for peer in peers]
-    done, _ = wait(asked, timeout=2 * ASK_SECONDS)
-    pool.shutdown(wait=False, cancel_futures=True)
-    answers = [future.result() for future in done]
+    query = FrontierQuery(highest="1", told=identity.load().actor)
+    replies = call_many(
+        peers, FRONTIER.parsed_by(_parse_progress), query, timeout_seconds=ASK_SECONDS
+    )
+    for node_id, error in replies.errors.items():
+        logger.info("%s did not report its progress: %s", node_id, error)
+    answers = replies.answers.values()
     return any(is_behind(highest) or has_forgotten(reported) for highest, reported in answers)
 
 
-def _ask(peer: NodeInfo) -> tuple[dict[int, int], dict[int, int]]:
+def _parse_progress(answer: dict[str, Any]) -> tuple[dict[int, int], dict[int, int]]:
     """Return a peer's frontiers, and those that this node last reported to it."""
-    client = cluster_transport.client(peer)
-    path = f"{FRONTIER_PATH}?highest=1&told={identity.load().actor}"
-    try:
-        answer = json.loads(client.request("GET", path, timeout_seconds=ASK_SECONDS).body)
-        reported = answer.pop("told", {})
-        return _numbers(answer), _numbers(reported)
-    except (cluster_transport.PeerError, ValueError, TypeError, AttributeError) as error:
-        logger.info("%s did not report its progress: %s", peer.node_id, error)
-        return {}, {}
-    finally:
-        release_connections()
-
-
-def _numbers(frontiers: Mapping[str, object]) -> dict[int, int]:
-    return {int(actor): int(str(seq)) for actor, seq in frontiers.items()}
+    reported = answer.pop("told", {})
+    return parse_frontiers(answer), parse_frontiers(reported)
 
 
 def renew_actor() -> int:

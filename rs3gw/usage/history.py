@@ -4,21 +4,19 @@ Only its own node raises a traffic count, so the higher of two is the newer one.
 other's rows, and the history survives the loss of a node.
 """
 
-import json
 from collections import Counter, defaultdict
 from datetime import date, timedelta
 from functools import partial
-from typing import Any
+from typing import Any, TypedDict
 
 from django.db.models import Max
-from django.http import HttpRequest, JsonResponse
 
 from cluster import selectors as cluster
 from cluster import transport
 from cluster.core.node import NodeInfo
-from cluster.peer.auth import signed
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import Endpoint, call, json_of, query_of
 from rs3gw.common import clock, identity
-from rs3gw.common.units import parse_count
 from rs3gw.storage import commit, selectors
 from rs3gw.usage import spool
 from rs3gw.usage.models import KEY_FIELDS, SIZE_FIELDS, SIZES, TRAFFIC_FIELDS, PeerCursor, UsageDay
@@ -27,6 +25,25 @@ KEPT_DAYS = 800
 PAGE_ROWS = 1000
 FETCH_SECONDS_MAX = 5.0
 _FIELDS = (*KEY_FIELDS, *TRAFFIC_FIELDS, *SIZE_FIELDS)
+
+
+class UsageQuery(TypedDict, total=False):
+    source: str
+    after: int
+
+
+class UsagePage(TypedDict):
+    source: int
+    rows: list[dict[str, Any]]
+
+
+USAGE = Endpoint(
+    "GET",
+    "/_cluster/usage",
+    request=query_of(UsageQuery),
+    answer=json_of(UsagePage),
+    timeout_seconds=FETCH_SECONDS_MAX,
+)
 
 
 def update() -> None:
@@ -95,14 +112,13 @@ def _changed_sizes(today: date) -> list[dict[str, Any]]:
     return changed
 
 
-@signed(body="hash", scopes=("cluster",))
-def answer_peer(request: HttpRequest) -> JsonResponse:
+@serve(USAGE)
+def answer_peer(_: Caller, query: UsageQuery) -> UsagePage:
     """Return the rows after an id, or from the start if that id belongs to an earlier disk."""
     source = identity.load().actor
-    is_same = request.GET.get("source") == str(source)
-    after = (parse_count(request.GET.get("after", "")) or 0) if is_same else 0
+    after = query.get("after", 0) if query.get("source") == str(source) else 0
     rows = UsageDay.objects.filter(pk__gt=after).order_by("pk").values("id", *_FIELDS)
-    return JsonResponse({"source": source, "rows": list(rows[:PAGE_ROWS])})
+    return {"source": source, "rows": [dict(row) for row in rows[:PAGE_ROWS]]}
 
 
 def _fetch(peer: NodeInfo, today: date) -> None:
@@ -110,13 +126,11 @@ def _fetch(peer: NodeInfo, today: date) -> None:
     cursor = cursor or PeerCursor(node_id=peer.node_id)
     deadline = clock.monotonic() + FETCH_SECONDS_MAX
     while clock.monotonic() < deadline:
-        path = f"/_cluster/usage?source={cursor.source}&after={cursor.row_id}"
         try:
-            answer = transport.client(peer).request("GET", path, timeout_seconds=FETCH_SECONDS_MAX)
+            page = call(peer, USAGE, UsageQuery(source=str(cursor.source), after=cursor.row_id))
         except transport.PeerError:
             # It is down, or runs an older release. Its rows wait there.
             return
-        page = json.loads(answer.body)
         if not page["rows"]:
             return
         for row in page["rows"]:

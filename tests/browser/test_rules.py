@@ -8,7 +8,7 @@ from replication.core.rules import Left
 from replication.log import object_writes
 from replication.models import BucketReplicationConfig
 from replication.regions import region_writes
-from replication.regions.insight import preview
+from replication.regions.region_endpoints import SPACE
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import ClockShard
@@ -24,7 +24,7 @@ EVIL = "important/<img src=x onerror=alert(1)>\u202egpj.exe"
 @pytest.fixture
 def rule(busy_node, monkeypatch):
     """A rule for a bucket that holds objects of all sorts."""
-    peers_answer(monkeypatch, preview.SPACE_PATH, lambda _: 5 * 2**40)
+    peers_answer(monkeypatch, SPACE.path, lambda _: 5 * 2**40)
     # The log of this node was written by hand; what comes now stands behind it.
     ClockShard.objects.update(seq=1000, position=1000)
     bucket = get_bucket("photos")

@@ -3,7 +3,6 @@
 An rs3gw region is compared by sums and dots, an S3 endpoint by listing its keys.
 """
 
-import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, cast
@@ -11,6 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 from django.conf import settings
 
 from cluster.errors import PeerError
+from cluster.rpc import call
 from replication.core.digest import Item
 from replication.log.senders import Original, Sender
 from replication.log.transport import PeerSender
@@ -24,12 +24,11 @@ from replication.regions.core.copies import (
     sum_of,
 )
 from replication.regions.delete_guard import GuardedSender
+from replication.regions.region_endpoints import COPIES
 
 if TYPE_CHECKING:
     from replication.regions.s3_endpoints.sender import S3Sender
 
-COPIES_PATH = "/_cluster/copies"
-ASK_SECONDS = 60.0
 PROBE_PAGES_MAX = 20
 _NO_SUCH_CHANGE = change_detail("place", (0, 0, 0))
 
@@ -136,7 +135,4 @@ def _misplaced(
 
 
 def _ask(sender: PeerSender, question: Mapping[str, object]) -> dict[str, Any]:
-    body = json.dumps(question).encode()
-    response = sender.client.request("POST", COPIES_PATH, body=body, timeout_seconds=ASK_SECONDS)
-    reply = json.loads(response.body)
-    return reply if isinstance(reply, dict) else {}
+    return call(sender.client, COPIES, dict(question))

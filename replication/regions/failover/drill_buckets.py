@@ -20,8 +20,6 @@ from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BucketNotEmpty
 from rs3gw.storage.models import Bucket
 
-PATH = "/_cluster/failover/drill"
-
 
 def answer(region: str, name: str, action: str) -> dict[str, Any]:
     """Do one step of another region's drill, in the bucket that it has copied here."""

@@ -23,6 +23,7 @@ from replication.regions.failover import (
     reports,
 )
 from replication.regions.failover.drills import Drill, DrillSchedule
+from replication.regions.region_endpoints import DRILL, FAILOVER, DrillStep
 from rs3gw.common import clock, stopping
 from rs3gw.common.errors import Rs3gwError
 
@@ -59,7 +60,7 @@ class DrillRun:
 
     def _prepare(self) -> None:
         self._begin(f"Create a bucket and copy it to {self._region}")
-        exchange.ask(self._region, exchange.PATH, {"decisions": []})
+        exchange.ask(self._region, FAILOVER, {"decisions": []})
         region = ReplicationRegion.objects.get(name=self._region)
         if not region.is_enabled:
             raise ControlError(f"Replication to {region.name} is paused.")
@@ -156,8 +157,8 @@ class DrillRun:
         return decision.phase if decision else None
 
     def _ask_partner(self, action: str) -> Any:
-        message = {"bucket": self._name, "action": action}
-        return exchange.ask(self._region, drill_buckets.PATH, message, ASK_SECONDS)
+        message = DrillStep(bucket=self._name, action=action)
+        return exchange.ask(self._region, DRILL, message, ASK_SECONDS)
 
     def _write_here(self) -> bool:
         return self._record_write(drill_buckets.write(self._name))

@@ -3,12 +3,13 @@
 import json
 from collections.abc import Mapping
 from dataclasses import asdict, replace
-from typing import Any
+from typing import Any, TypeVar
 
 from django.conf import settings
 from django.db.models import Q
 
-from cluster.errors import PeerError, PeerRefused
+from cluster.errors import BrokenAnswer, PeerError, PeerRefused
+from cluster.rpc import Endpoint, call
 from replication.log import bucket_owners, links, transport
 from replication.log.core.bucket_owners import BucketStatus
 from replication.log.errors import ControlError
@@ -23,13 +24,13 @@ from replication.regions.core.failover import (
 )
 from replication.regions.core.shared_settings import Share
 from replication.regions.failover import decisions, reports
+from replication.regions.region_endpoints import FAILOVER
 from rs3gw.audit import services as audit
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
 from rs3gw.storage.models import Bucket, ObjectVersion
 
-PATH = "/_cluster/failover"
-ASK_SECONDS = 10.0
+Request = TypeVar("Request")
 AHEAD_MS_MAX = 86_400_000
 NOT_AGREED = (
     "{own} has not agreed on fail-over with {other}. "
@@ -52,27 +53,31 @@ def partner(name: str = "") -> str:
     return matching[0]
 
 
-def ask(region: str, path: str, message: object, seconds: float = ASK_SECONDS) -> Any:
+def ask(
+    region: str,
+    endpoint: Endpoint[Request, dict[str, Any]],
+    request: Request,
+    seconds: float | None = None,
+) -> dict[str, Any]:
     """Send a request to a paired region and return its answer; raises `PeerError`."""
     row = ReplicationRegion.objects.filter(name=region).first()
     if row is None:
         raise PeerError(f"The region {region} was removed.")
     client = transport.reachable_client(routing.destination_of(row))
-    body = json.dumps(message).encode()
     try:
         try:
-            return json.loads(client.request("POST", path, body=body, timeout_seconds=seconds).body)
+            return call(client, endpoint, request, timeout_seconds=seconds)
         except PeerRefused as error:
             raise PeerError(f"{region} refuses: {json.loads(error.body)['message']}") from None
-    except (KeyError, TypeError, ValueError):
-        raise PeerError(f"The answer of {region} is unreadable. Is it upgraded?") from None
+    except (BrokenAnswer, KeyError, TypeError, ValueError):
+        raise BrokenAnswer(f"The answer of {region} is unreadable. Is it upgraded?") from None
 
 
 def sync(region: str, *, compare: bool = False) -> None:
     """Exchange decisions with a region, and store its report or why there is none."""
     fields: dict[str, Any] = {"heard_at": clock.utcnow(), "error": ""}
     try:
-        reply = ask(region, PATH, {"decisions": _local_decisions(region), "compare": compare})
+        reply = ask(region, FAILOVER, {"decisions": _local_decisions(region), "compare": compare})
         fields["buckets"] = [asdict(parse(BucketReport, one)) for one in reply["buckets"]]
         _merge_decisions(region, reply)
     except PeerError as error:
@@ -123,7 +128,9 @@ def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
         decisions.record(region, newer)
     if changes and not all(decision.bucket.startswith(DRILL_PREFIX) for decision in newer):
         who = f"region {region}"
-        audit.record(audit.Action(who=who, via="api", action=f"POST {PATH}", changes=changes))
+        audit.record(
+            audit.Action(who=who, via="api", action=f"POST {FAILOVER.path}", changes=changes)
+        )
 
 
 def _may_decide(region: str, decision: Decision) -> bool:

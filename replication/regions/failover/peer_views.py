@@ -1,37 +1,33 @@
 """Answers other regions, and members, about fail-overs and drills."""
 
-import json
 from dataclasses import asdict
+from typing import Any
 
-from django.http import HttpRequest, HttpResponse, JsonResponse
-from django.views.decorators.http import require_POST
-
-from cluster.peer.auth import problem, signed
+from cluster.peer.serving import Caller, parsing_request, serve
 from replication.log.errors import ControlError
-from replication.log.peer_views import refuse, sender_of
 from replication.regions.failover import drill_buckets, exchange, reports
+from replication.regions.region_endpoints import (
+    DRILL,
+    FAILOVER,
+    NODE_REPORTS,
+    BucketReports,
+    DrillStep,
+)
 
 
-@signed(scopes=("pair",))
-@require_POST
-def region(request: HttpRequest, *, is_drill: bool = False) -> HttpResponse:
-    try:
-        asking = exchange.partner(sender_of(request).region)
-        message = json.loads(request.peer_body)  # type: ignore[attr-defined]
-        if is_drill:
-            return JsonResponse(
-                drill_buckets.answer(asking, str(message["bucket"]), message["action"])
-            )
-        return JsonResponse(exchange.answer(asking, message))
-    except ControlError as error:
-        return problem(409, error)
-    except (KeyError, RecursionError, TypeError, ValueError) as error:
-        return refuse(400, "MalformedRequest", f"The request is invalid: {error}.")
+@serve(FAILOVER, {ControlError: 409})
+def decisions(caller: Caller, message: dict[str, Any]) -> dict[str, Any]:
+    with parsing_request():
+        return exchange.answer(exchange.partner(caller.region), message)
 
 
-@signed()
-@require_POST
-def node(request: HttpRequest) -> HttpResponse:
-    name = request.peer_body.decode(errors="replace")  # type: ignore[attr-defined]
-    buckets = reports.of_node(name) if name in exchange.partners() else []
-    return JsonResponse({"buckets": [asdict(one) for one in buckets]})
+@serve(DRILL, {ControlError: 409})
+def drill_step(caller: Caller, step: DrillStep) -> dict[str, Any]:
+    with parsing_request():
+        return drill_buckets.answer(exchange.partner(caller.region), step["bucket"], step["action"])
+
+
+@serve(NODE_REPORTS)
+def node_reports(_: Caller, region: str) -> BucketReports:
+    buckets = reports.of_node(region) if region in exchange.partners() else []
+    return {"buckets": [asdict(one) for one in buckets]}

@@ -1,9 +1,7 @@
 """Counts, on all nodes of this region, what another region still lacks of each common bucket."""
 
-import json
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import timedelta
 
@@ -12,8 +10,8 @@ from django.db import transaction
 from django.db.models import Count, F, Min, Q, Sum
 
 from cluster import selectors as cluster
-from cluster import transport
 from cluster.core.node import NodeInfo, NodeState
+from cluster.rpc import call_many
 from replication.core.filters import ReplicationFilter
 from replication.core.jobs import Order
 from replication.core.rules import Rule
@@ -45,13 +43,10 @@ from replication.regions.copying.coverage import is_moving
 from replication.regions.core.failover import BucketReport, parse
 from replication.regions.core.rewriting import body_steps
 from replication.regions.failover import decisions
+from replication.regions.region_endpoints import NODE_REPORTS, BucketReports
 from rs3gw.common import clock, hlc
-from rs3gw.common.database import release_connections
 from rs3gw.storage import clock_shards, rows
 from rs3gw.storage import selectors as storage
-
-NODE_PATH = "/_cluster/failover/node"
-ASK_SECONDS = 5.0
 
 
 def of_node(region: str) -> list[BucketReport]:
@@ -132,32 +127,28 @@ def _arriving(region: str) -> Counter[str]:
     return Counter(dict(events.values_list("bucket").annotate(Count("pk"))))
 
 
-def _ask_member(node: NodeInfo, region: str) -> dict[str, BucketReport]:
-    if node.state == NodeState.FAILED:
-        return {}
-    try:
-        answer = transport.client(node).request(
-            "POST", NODE_PATH, body=region.encode(), timeout_seconds=ASK_SECONDS
-        )
-        reported = [parse(BucketReport, one) for one in json.loads(answer.body)["buckets"]]
-    except (transport.PeerError, KeyError, TypeError, ValueError):
-        return {}
-    finally:
-        release_connections()
-    return {one.bucket: one for one in reported}
+def _by_bucket(answer: BucketReports) -> dict[str, BucketReport]:
+    reports = [parse(BucketReport, one) for one in answer["buckets"]]
+    return {one.bucket: one for one in reports}
+
+
+def _reports_of(nodes: Sequence[NodeInfo], region: str) -> list[dict[str, BucketReport]]:
+    """Return each node's reports by bucket; none for a node that does not answer."""
+    running = [node for node in nodes if node.state != NodeState.FAILED]
+    answers = call_many(running, NODE_REPORTS.parsed_by(_by_bucket), region).answers
+    return [answers.get(node.node_id, {}) for node in nodes]
 
 
 def is_known_to_members(region: str, bucket: str) -> bool:
     """Return whether all other running nodes know that a bucket is copied to a region."""
-    others = (node for node in cluster.routable() if not node.is_self)
-    return all(bucket in _ask_member(node, region) for node in others)
+    others = [node for node in cluster.routable() if not node.is_self]
+    return all(bucket in reports for reports in _reports_of(others, region))
 
 
 def of_region(region: str) -> dict[str, BucketReport]:
     """Return the report of each common bucket, by its name here."""
     peers = cluster.peers()
-    with ThreadPoolExecutor(max_workers=8) as pool:
-        answers = list(pool.map(lambda node: _ask_member(node, region), peers))
+    answers = _reports_of(peers, region)
     reports = {}
     for local in of_node(region):
         parts = [local]

@@ -21,6 +21,7 @@ from replication.regions.copying.worker import is_ours
 from replication.regions.core.failover import DRILL_OWNER, DRILL_PREFIX, Decision, Phase, advance
 from replication.regions.failover import decisions, drill_buckets, drills, exchange, reports
 from replication.regions.failover.drill_run import INTERRUPTED, DrillRun
+from replication.regions.region_endpoints import DRILL, DrillStep
 from rs3gw.common import clock, identity, stopping
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import background_thread
@@ -170,5 +171,5 @@ def _remove_drill_buckets() -> None:
         if drill:
             # If the other region does not answer, it removes its copy later by itself.
             with suppress(PeerError):
-                message = {"bucket": bucket.name, "action": "remove"}
-                exchange.ask(drill.other_region, drill_buckets.PATH, message)
+                message = DrillStep(bucket=bucket.name, action="remove")
+                exchange.ask(drill.other_region, DRILL, message)

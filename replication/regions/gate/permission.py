@@ -1,25 +1,23 @@
 """Asks a paired region whether it would accept a bucket's changes, and answers that question."""
 
-import json
 from dataclasses import dataclass
+from typing import Any
 from uuid import UUID
 
 from django.conf import settings
-from django.http import HttpRequest, HttpResponse, JsonResponse
 
 from cluster.errors import PeerError
-from cluster.peer.auth import signed
+from cluster.peer.serving import Caller, parsing_request, serve
+from cluster.rpc import call
 from replication.log import bucket_state, transport
-from replication.log.peer_views import refuse, sender_of
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions import routing
 from replication.regions.core.rewriting import Passage
 from replication.regions.gate import buckets
 from replication.regions.gate.core.admission import Refused, Source
+from replication.regions.region_endpoints import PERMISSION, PermissionAnswer
 from rs3gw.storage.models import Bucket
 
-PATH = "/_cluster/permission"
-ASK_SECONDS = 3.0
 REASON_CHARS_MAX = 500
 WHAT_TO_DO = (
     "Choose another destination bucket, or have it opened: by an admin there, or by a bucket "
@@ -59,27 +57,21 @@ def ask(region: str, *, bucket: Bucket, destination_bucket: str) -> Permission |
     }
     try:
         client = transport.reachable_client(routing.destination_of(row))
-        body = json.dumps(question).encode()
-        reply = json.loads(
-            client.request("POST", PATH, body=body, timeout_seconds=ASK_SECONDS).body
-        )
-        refusal, is_copy = str(reply["refusal"])[:REASON_CHARS_MAX], reply["is_copy"] is True
-    except (PeerError, ValueError, KeyError, TypeError):
+        reply = call(client, PERMISSION, question)
+    except PeerError:
         return None
+    refusal = reply["refusal"][:REASON_CHARS_MAX]
     if refusal:
         return Permission(is_allowed=False, reason=f"{region} refuses: {refusal}. {WHAT_TO_DO}")
-    return Permission(is_allowed=True, takes_access_settings=is_copy)
+    return Permission(is_allowed=True, takes_access_settings=reply["is_copy"])
 
 
-@signed(body="hash", scopes=("pair",))
-def answer(request: HttpRequest) -> HttpResponse:
+@serve(PERMISSION)
+def answer(caller: Caller, question: dict[str, Any]) -> PermissionAnswer:
     """Answer what the gate would decide about a bucket of the region that asks."""
-    try:
-        question = json.loads(request.peer_body)  # type: ignore[attr-defined]
+    with parsing_request():
         source = Source.from_record(str(UUID(question["incarnation"])), question)
-        decision = buckets.admit(sender_of(request).region, source)
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
-        return refuse(400, "MalformedRequest", "Send name, incarnation, owner and region.")
+        decision = buckets.admit(caller.region, source)
     if isinstance(decision, Refused):
-        return JsonResponse({"refusal": decision.reason, "is_copy": False})
-    return JsonResponse({"refusal": "", "is_copy": decision.is_copy})
+        return {"refusal": decision.reason, "is_copy": False}
+    return {"refusal": "", "is_copy": decision.is_copy}

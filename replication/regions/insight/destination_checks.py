@@ -1,27 +1,29 @@
 """Asks paired regions about the destination buckets of rules, before anything is sent."""
 
+from cluster.rpc import recent_failures
 from replication.core.rules import Rule
 from replication.models import BucketReplicationConfig
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.gate import permission
-from rs3gw.common import clock, process_state
+from replication.regions.region_endpoints import PERMISSION
+from rs3gw.common import clock
 from rs3gw.storage.selectors import find_bucket
 
 BUCKETS_MAX = 200
 SECONDS_MAX = 20.0
 # The preview is repeated while somebody types, and must not wait for a silent region each time.
 SILENT_SECONDS = 30.0
-_silent_at: dict[str, float] = process_state.resettable({})
 
 
 def warnings_of(rule: Rule) -> list[str]:
     """Return what the writer of a rule should know of its destination; nothing if it is silent."""
-    if clock.monotonic() - _silent_at.get(rule.region, float("-inf")) < SILENT_SECONDS:
+    peer = f"region {rule.region}"
+    if recent_failures.is_failing(peer, within_seconds=SILENT_SECONDS):
         return []
     started = clock.monotonic()
     check = _check(rule)
-    if clock.monotonic() - started >= permission.ASK_SECONDS:
-        _silent_at[rule.region] = clock.monotonic()
+    if clock.monotonic() - started >= PERMISSION.timeout_seconds:
+        recent_failures.record_failure(peer)
     return [] if check is None else [f"{check.meaning} {check.advice}".strip()]
 
 

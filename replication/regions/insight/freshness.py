@@ -4,33 +4,26 @@ Only the sender knows what waits, so it is asked, but only while somebody checks
 age of its last answer counts as lag: during a cut, nothing arrives and copies become stale.
 """
 
-import json
-import logging
-import threading
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from functools import partial
+from typing import Any
 
 from django.conf import settings
-from django.db import connection
-from django.http import HttpRequest, HttpResponse, JsonResponse
 
 from cluster import selectors as cluster_selectors
-from cluster.errors import PeerError
-from cluster.peer.auth import signed
-from replication.log import ask_members
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import call_many
+from replication.log import links
 from replication.models import BucketReplicationConfig, Lane, LaneState, ReplicationRegion
 from replication.regions.insight import rule_states
+from replication.regions.region_endpoints import NODE_LAG, REGION_LAG, LagQuery, RuleLag
 from replication.regions.serving import region_requests
 from replication.regions.serving.source import is_being_copied
 from rs3gw.common import clock, process_state, shared_state
 
-logger = logging.getLogger(__name__)
-PATH = "/_cluster/lag"
-MEMBER_PATH = "/_cluster/lag/node"
 ASK_EVERY_SECONDS = 2.0
 WAIT_SECONDS = 0.5
-# A rule's bucket at the destination, its lag in seconds (None if unknown), and its target.
-RuleLag = tuple[str, float | None, float]
 # By bucket: the monotonic time up to which all writes have arrived (or None), and the target.
 Report = Mapping[str, tuple[float | None, float]]
 _reports: dict[str, Report] = process_state.resettable(shared_state.in_supervisor(__name__, {}))
@@ -74,29 +67,18 @@ def _refresh(regions: Iterable[str]) -> None:
     if now - _asked_at_ms[0] / 1000 < ASK_EVERY_SECONDS:
         return
     _asked_at_ms[0] = int(now * 1000)
-    threads = [threading.Thread(target=_ask, args=(name,), daemon=True) for name in regions]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join(max(0, now + WAIT_SECONDS - clock.monotonic()))
+    calls = [region_requests.start(name, REGION_LAG, {}, partial(_store, now)) for name in regions]
+    for pending in calls:
+        pending.wait(seconds_max=now + WAIT_SECONDS - clock.monotonic())
 
 
-def _ask(region: str) -> None:
-    asked_at = clock.monotonic()
-    try:
-        lags = json.loads(region_requests.ask(region, PATH, {}))
-        former, report = _reports.get(region, {}), {}
-        # Of several rules and nodes, the one that is furthest over its target comes last.
-        for name, lag, target in sorted(
-            lags, key=lambda one: (one[1] is None, (one[1] or 0) - one[2])
-        ):
-            known_at = former.get(name, (None,))[0]
-            report[name] = (known_at if lag is None else asked_at - lag, float(target))
-        _reports.update({region: report})
-    except (PeerError, ValueError, TypeError, LookupError) as error:
-        logger.debug("%s does not report its lag: %s", region, error)
-    finally:
-        connection.close()
+def _store(asked_at: float, region: str, lags: list[RuleLag]) -> None:
+    former, report = _reports.get(region, {}), {}
+    # Of several rules and nodes, the one that is furthest over its target comes last.
+    for name, lag, target in sorted(lags, key=lambda one: (one[1] is None, (one[1] or 0) - one[2])):
+        known_at = former.get(name, (None,))[0]
+        report[name] = (known_at if lag is None else asked_at - lag, float(target))
+    _reports.update({region: report})
 
 
 def _own_lags(region: str) -> list[RuleLag]:
@@ -119,22 +101,18 @@ def _own_lags(region: str) -> list[RuleLag]:
     ]
 
 
-@signed()
-def for_member(request: HttpRequest) -> HttpResponse:
-    return JsonResponse(_own_lags(request.GET.get("region", "")), safe=False)
+@serve(NODE_LAG)
+def for_member(_: Caller, query: LagQuery) -> list[RuleLag]:
+    return _own_lags(query.get("region", ""))
 
 
-@region_requests.answering
-def for_region(region: str, _: region_requests.Question) -> bytes:
+@region_requests.answering(REGION_LAG)
+def for_region(region: str, _: dict[str, Any]) -> list[RuleLag]:
     lags, peers = _own_lags(region), cluster_selectors.registered_peers()
-    path = f"{MEMBER_PATH}?region={region}"
-    answers = ask_members.ask(
-        [node for node in peers if node.is_routable],
-        lambda client: client.request("GET", path).body,
-        is_enough=lambda received: len(received) == len(peers),
-    )
-    lags += [lag for answer in answers.values() for lag in json.loads(answer)]
+    members = links.not_skipped(node for node in peers if node.is_routable)
+    answers = call_many(members, NODE_LAG, LagQuery(region=region)).answers
+    lags += [lag for answer in answers.values() for lag in answer]
     if len(answers) < len(peers):
         # A node that is down may have writes that it has not sent.
         lags = [(name, None, target) for name, _lag, target in lags]
-    return json.dumps(lags).encode()
+    return lags

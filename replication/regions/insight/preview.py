@@ -7,6 +7,7 @@ import zstandard
 from django.conf import settings
 
 from cluster import transport as cluster_transport
+from cluster.rpc import call
 from replication.core.filters import Facts
 from replication.core.rules import Rule, by_rank
 from replication.log import bodies, entries, transport
@@ -16,6 +17,7 @@ from replication.models import BucketReplicationConfig, Lane, RegionKind, Replic
 from replication.regions import copy_policies, routing
 from replication.regions.core.preview import Leaving, Sample, Tally, time_left_seconds, winning_rule
 from replication.regions.core.rewriting import choose_former, may_leave
+from replication.regions.region_endpoints import SPACE
 from rs3gw.common import clock, database, process_state
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import Entry
@@ -25,8 +27,6 @@ PAGE_ROWS = 2000
 SECONDS_MAX = 2.0
 COMPRESSED_OBJECTS_MAX = 8
 COMPRESSED_BYTES_MAX = 256 * 1024
-SPACE_PATH = "/_cluster/space"
-SPACE_SECONDS = 2.0
 # The preview is repeated while somebody types, so the free space is remembered.
 SPACE_KEPT_SECONDS = 30.0
 _spaces: dict[str, tuple[float, int | None]] = process_state.resettable({})
@@ -208,9 +208,8 @@ def _ask_for_space(region_name: str) -> int | None:
         return None
     try:
         client = transport.reachable_client(routing.destination_of(region))
-        answer = client.request("GET", SPACE_PATH, timeout_seconds=SPACE_SECONDS)
-        return int(answer.body)
-    except (cluster_transport.PeerError, ValueError):
+        return call(client, SPACE, None)
+    except cluster_transport.PeerError:
         return None
 
 

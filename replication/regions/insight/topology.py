@@ -1,17 +1,14 @@
 """The rules and links of this region, and those that paired regions report."""
 
-import json
 import logging
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
-from cluster import transport as cluster_transport
 from cluster.core.node import NodeState
+from cluster.rpc import PeerGroup, call_many
 from replication.core.rules import Rule
 from replication.log import link_reports, transport
 from replication.log.core.link_reports import ReportedLink, links_from_json, of_region
@@ -25,15 +22,12 @@ from replication.regions import routing
 from replication.regions.core import topology as core
 from replication.regions.core.rewriting import body_steps
 from replication.regions.core.topology import Edge, Place, shared_with
+from replication.regions.region_endpoints import LINKS, RULES, LinkList, RuleList
 from replication.regions.serving import allowed_buckets
-from rs3gw.common.database import release_connections
 
 logger = logging.getLogger(__name__)
-T = TypeVar("T")
-LINKS_PATH = "/_cluster/links"
-RULES_PATH = "/_cluster/rules"
-ASK_SECONDS = 2.0
-ASKED_MAX = 8
+# How long one node of a region may be silent before the next one is asked.
+NODE_SECONDS = 2.0
 EDGES_MAX = 10_000
 
 
@@ -61,28 +55,37 @@ def own_edges() -> list[Edge]:
     return [edge_of(row.to_rule()) for row in rules]
 
 
-def _ask_paired(ask: Callable[[transport.Destination], T]) -> dict[str, T]:
-    """Ask all paired regions at once; return the answers by region."""
+def _paired_regions() -> list[transport.Destination]:
     paired = ReplicationRegion.objects.filter(is_enabled=True, kind=RegionKind.RS3GW)
-    regions = [routing.destination_of(row) for row in paired.exclude(sealed_pairing_key="")]
-    with ThreadPoolExecutor(max_workers=ASKED_MAX) as pool:
-        return dict(zip((r.name for r in regions), pool.map(ask, regions), strict=True))
+    return [routing.destination_of(row) for row in paired.exclude(sealed_pairing_key="")]
+
+
+def _group(region: transport.Destination) -> PeerGroup:
+    return transport.peer_group(region, node_timeout_seconds=NODE_SECONDS)
+
+
+def _parse_rules(answer: RuleList) -> list[Edge]:
+    return [Edge.from_json(rule) for rule in answer["rules"][:EDGES_MAX]]
+
+
+def _rules_of(regions: Sequence[transport.Destination]) -> dict[str, list[Edge] | None]:
+    """Ask paired regions at once for their rules; None for one that does not answer."""
+    answers = call_many(map(_group, regions), RULES.parsed_by(_parse_rules), None).answers
+    silent: dict[str, list[Edge] | None] = dict.fromkeys(region.name for region in regions)
+    # A region may name only its own rules.
+    return silent | {
+        name: [edge for edge in edges if edge.source.region == name]
+        for name, edges in answers.items()
+    }
 
 
 def ask_rules(region: transport.Destination) -> list[Edge] | None:
     """Return the rules of a paired region, None when it does not answer."""
-    try:
-        client = transport.reachable_client(region)
-        answer = client.request("GET", RULES_PATH, timeout_seconds=ASK_SECONDS)
-        reported = json.loads(answer.body)["rules"][:EDGES_MAX]
-        # A region may name only its own rules.
-        return [e for e in map(Edge.from_json, reported) if e.source.region == region.name]
-    except (cluster_transport.PeerError, ValueError, KeyError, TypeError):
-        return None
+    return _rules_of([region])[region.name]
 
 
 def overview() -> Topology:
-    reported = _ask_paired(ask_rules)
+    reported = _rules_of(_paired_regions())
     edges = own_edges() + [edge for rules in reported.values() for edge in rules or []]
     return Topology(
         edges=tuple(edges),
@@ -91,7 +94,7 @@ def overview() -> Topology:
     )
 
 
-def links_answer(asking: str) -> dict[str, object]:
+def links_answer(asking: str) -> LinkList:
     """Return what a paired region may know: links to regions that it has buckets in common with."""
     edges = shared_with(asking, own_edges())
     visible = frozenset(place.region for edge in edges for place in (edge.source, edge.target))
@@ -103,31 +106,21 @@ def links_answer(asking: str) -> dict[str, object]:
     links = of_region([link_reports.own_links(), *members], visible)
     return {
         "links": [report.to_json() for report in links],
-        "nodes": [up, len(nodes)],
+        "nodes": (up, len(nodes)),
         "read_through": allowed_buckets.made_to(asking),
     }
 
 
 def ask_links() -> None:
     """Ask every paired region for its links, and store the answers."""
-    for name, answer in _ask_paired(_fetch_links).items():
-        if answer is not None:
-            links, nodes, offered = answer
-            link_reports.save(DestinationKind.REGION, name, links, nodes)
-            allowed_buckets.save(name, offered)
+    replies = call_many(map(_group, _paired_regions()), LINKS.parsed_by(_parse_links), None)
+    for name, error in replies.errors.items():
+        logger.info("%s does not report its links: %s", name, error)
+    for name, (links, nodes, offered) in replies.answers.items():
+        link_reports.save(DestinationKind.REGION, name, links, nodes)
+        allowed_buckets.save(name, offered)
 
 
-def _fetch_links(
-    region: transport.Destination,
-) -> tuple[list[ReportedLink], tuple[int, int], list[str]] | None:
-    try:
-        client = transport.reachable_client(region)
-        answer = json.loads(client.request("GET", LINKS_PATH, timeout_seconds=ASK_SECONDS).body)
-        up, nodes = (min(10_000, max(0, int(count))) for count in answer["nodes"])
-        offered = [str(name) for name in answer.get("read_through", [])[:EDGES_MAX]]
-        return links_from_json(answer["links"]), (up, nodes), offered
-    except (cluster_transport.PeerError, ValueError, KeyError, TypeError) as error:
-        logger.info("%s does not report its links: %s", region.name, error)
-        return None
-    finally:
-        release_connections()
+def _parse_links(answer: LinkList) -> tuple[list[ReportedLink], tuple[int, int], list[str]]:
+    up, nodes = (min(10_000, max(0, count)) for count in answer["nodes"])
+    return links_from_json(answer["links"]), (up, nodes), answer.get("read_through", [])[:EDGES_MAX]

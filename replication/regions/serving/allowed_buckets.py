@@ -6,28 +6,25 @@ grants nothing: the source checks its rules at each read.
 An offer lists each bucket as `NAME`, and as `NAME/OWNER`, which earlier releases leave out.
 """
 
-import json
 from collections.abc import Collection, Iterable
 from http import HTTPStatus
 
 from django.db.models import F
-from django.http import HttpRequest, HttpResponse
 
 from cluster import selectors as cluster_selectors
 from cluster.errors import PeerError, PeerRefused
-from cluster.peer.auth import signed
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import start_calls
 from replication.core.rules import Rule
-from replication.log import ask_members
+from replication.log import links
 from replication.log.errors import ControlError
-from replication.log.peer_views import refuse
 from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.regions.region_endpoints import FORWARD_OFFER, OFFER, ForwardedOffer, Offer
 from replication.regions.serving import region_requests
 from rs3gw.storage import commit
 from rs3gw.storage.core.names import check_bucket_name
 from rs3gw.storage.models import Bucket
 
-PATH = "/_cluster/read/offer"
-MEMBER_PATH = "/_cluster/read/offered"
 ENTRY_CHARS_MAX = 160
 
 
@@ -50,7 +47,7 @@ def send(rule: Rule) -> None:
     older = cluster_selectors.nodes_without("read-through")
     try:
         region_requests.ask(
-            rule.region, PATH, {"buckets": [*made_to(rule.region), *_entries(rule)]}
+            rule.region, OFFER, Offer(buckets=[*made_to(rule.region), *_entries(rule)])
         )
     except PeerError as error:
         if isinstance(error, PeerRefused) and error.status == HTTPStatus.NOT_FOUND:
@@ -96,22 +93,14 @@ def save(region: str, buckets: Iterable[str]) -> None:
         commit.run(write)
 
 
-@region_requests.answering
-def from_region(region: str, question: region_requests.Question) -> bytes:
-    save(region, question["buckets"])
-    body = json.dumps({"region": region, "buckets": question["buckets"]}).encode()
-    ask_members.notify(
-        cluster_selectors.registered_peers(),
-        lambda client: client.request("POST", MEMBER_PATH, body=body).body,
-    )
-    return b""
+@region_requests.answering(OFFER)
+def from_region(region: str, offer: Offer) -> None:
+    save(region, offer["buckets"])
+    forwarded = ForwardedOffer(region=region, buckets=offer["buckets"])
+    members = links.not_skipped(cluster_selectors.registered_peers())
+    start_calls(FORWARD_OFFER, [(node, forwarded) for node in members])
 
 
-@signed()
-def from_member(request: HttpRequest) -> HttpResponse:
-    try:
-        offer = json.loads(request.peer_body)  # type: ignore[attr-defined]
-        save(offer["region"], offer["buckets"])
-    except (ValueError, KeyError, TypeError):
-        return refuse(HTTPStatus.BAD_REQUEST, "MalformedRequest", "Send region and buckets.")
-    return HttpResponse()
+@serve(FORWARD_OFFER)
+def from_member(_: Caller, offer: ForwardedOffer) -> None:
+    save(offer["region"], offer["buckets"])

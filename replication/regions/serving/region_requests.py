@@ -1,79 +1,103 @@
 """Requests to a paired region while a client waits: short, and encrypted in both directions."""
 
-import json
 import secrets
 from collections.abc import Callable, Mapping
-from http import HTTPStatus
-from typing import Any
+from dataclasses import replace
+from typing import Any, TypeVar
 
-from django.http import HttpRequest, HttpResponse
-
-from cluster.errors import PeerError, PeerRefused, PeerUnreachable
-from cluster.peer.auth import PeerView, signed
+from cluster.errors import PeerUnreachable
+from cluster.peer.serving import Caller, Handler, parsing_request, serve
+from cluster.rpc import JSON_OBJECT, Endpoint, Format, PeerGroup, bytes_of, call, start_calls
+from cluster.rpc.calls import PendingCalls
 from replication.log import transport
 from replication.log.core import frames
-from replication.log.peer_views import refuse, sender_of
 from replication.models import ReplicationRegion
 from replication.regions import pairing_keys, routing
-from rs3gw.common import clock, process_state
 
-WAIT_SECONDS = 3.0
 # An address that did not answer is skipped for so long, so that not every client waits for it.
 SKIP_SECONDS = 5.0
 PLAIN_BYTES_MAX = 16 * 2**20
-Question = Mapping[str, Any]
-_skipped_until: dict[str, float] = process_state.resettable({})
+Request = TypeVar("Request", bound=Mapping[str, Any])
+Answer = TypeVar("Answer")
+_ENCRYPTED = bytes_of(transport.CONTENT_TYPE)
 
 
-def ask(region: str, path: str, question: Question, wait_seconds: float = WAIT_SECONDS) -> bytes:
+def ask(
+    region: str,
+    endpoint: Endpoint[Request, Answer],
+    request: Request,
+    timeout_seconds: float | None = None,
+) -> Answer:
     """Return the answer of the first node of a region that gives one; else raise `PeerError`."""
-    failure: PeerError = PeerUnreachable(f"{region} does not answer.")
+    group = _nodes_of(region)
+    if not group.clients:
+        raise PeerUnreachable(f"{region} does not answer.")
+    return call(group, _encrypted(region, endpoint), request, timeout_seconds=timeout_seconds)
+
+
+def start(
+    region: str,
+    endpoint: Endpoint[Request, Answer],
+    request: Request,
+    on_answer: Callable[[str, Answer], None],
+) -> PendingCalls[Answer]:
+    """Like `ask`, but in the background."""
+    requests = [(_nodes_of(region), request)]
+    return start_calls(_encrypted(region, endpoint), requests, on_answer=on_answer)
+
+
+def _nodes_of(region: str) -> PeerGroup:
     row = ReplicationRegion.objects.filter(name=region).exclude(sealed_pairing_key="").first()
     if row is None:
-        raise failure
-    nonce, deadline = secrets.token_hex(), clock.monotonic() + wait_seconds
-    body = _encrypt(region, json.dumps({**question, "nonce": nonce}).encode(), path)
-    for client in transport.peer_clients(routing.destination_of(row)):
-        now = clock.monotonic()
-        if not _skipped_until.get(client.address, 0) <= now < deadline:
-            continue
-        if client.address in _skipped_until:
-            # Only this request tests whether the address answers again.
-            _skipped_until[client.address] = deadline
-        try:
-            answer = client.request(
-                "POST",
-                path,
-                body=body,
-                content_type=transport.CONTENT_TYPE,
-                timeout_seconds=deadline - now,
-            )
-            _skipped_until.pop(client.address, None)
-            return _decrypt(region, answer.body, nonce)
-        except PeerRefused as error:
-            _skipped_until.pop(client.address, None)
-            failure = error
-        except (PeerError, frames.BrokenStream):
-            _skipped_until[client.address] = clock.monotonic() + SKIP_SECONDS
-    raise failure
+        return PeerGroup(region, ())
+    return transport.peer_group(routing.destination_of(row), skip_seconds=SKIP_SECONDS)
 
 
-def answering(answer: Callable[[str, Question], bytes]) -> PeerView:
-    """Return the view for `ask`; `answer` gets the region that asks, and its question."""
+def _encrypted(region: str, endpoint: Endpoint[Request, Answer]) -> Endpoint[Request, Answer]:
+    """Return an endpoint for one call: the answer is bound to a nonce in the request."""
+    nonce, plain = secrets.token_hex(), endpoint.answer
 
-    @signed(scopes=("pair",))
-    def view(request: HttpRequest) -> HttpResponse:
-        region = sender_of(request).region
-        try:
-            question = json.loads(_decrypt(region, request.peer_body, request.path))  # type: ignore[attr-defined]
-            data = _encrypt(region, answer(region, question), str(question["nonce"]))
-        except (frames.BrokenStream, ValueError, KeyError, TypeError, RecursionError):
-            return refuse(
-                HTTPStatus.BAD_REQUEST, "MalformedRequest", "Send an encrypted JSON object."
-            )
-        return HttpResponse(data, content_type=transport.CONTENT_TYPE)
+    def encode(request: Request) -> bytes:
+        return _encrypt(region, JSON_OBJECT.encode({**request, "nonce": nonce}), endpoint.path)
 
-    return view
+    return replace(
+        endpoint,
+        request=replace(
+            _request_format(endpoint), encode=encode, content_type=transport.CONTENT_TYPE
+        ),
+        answer=replace(plain, decode=lambda data: plain.decode(_decrypt(region, data, nonce))),
+    )
+
+
+def _request_format(endpoint: Endpoint[Request, Any]) -> Format[Request]:
+    assert isinstance(endpoint.request, Format), "A query string cannot be encrypted."
+    return endpoint.request
+
+
+def answering(
+    endpoint: Endpoint[Request, Answer],
+) -> Callable[[Callable[[str, Request], Answer]], Handler[bytes, bytes]]:
+    """Declare the function that answers `ask`; it gets the calling region and the request."""
+    on_wire = Endpoint(
+        endpoint.method,
+        endpoint.path,
+        request=_ENCRYPTED,
+        answer=_ENCRYPTED,
+        scopes=endpoint.scopes,
+    )
+
+    def decorate(function: Callable[[str, Request], Answer]) -> Handler[bytes, bytes]:
+        @serve(on_wire)
+        def answer(caller: Caller, data: bytes) -> bytes:
+            with parsing_request():
+                plain = _decrypt(caller.region, data, endpoint.path)
+                request = _request_format(endpoint).decode(plain)
+                body = endpoint.answer.encode(function(caller.region, request))
+                return _encrypt(caller.region, body, str(request["nonce"]))
+
+        return answer
+
+    return decorate
 
 
 def _encrypt(region: str, data: bytes, about: str) -> bytes:

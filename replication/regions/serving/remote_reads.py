@@ -1,11 +1,9 @@
 """Reads an object that has not arrived yet from the region that has it. Nothing is stored here."""
 
-import json
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import chain
-from typing import Any
 
 from prometheus_client import Counter
 
@@ -17,6 +15,13 @@ from replication.log.selectors import applied
 from replication.regions import pairing_keys
 from replication.regions.gate import buckets, rights
 from replication.regions.gate.core.admission import Refused, Source
+from replication.regions.region_endpoints import (
+    READ_ENTRY,
+    READ_PIECE,
+    EntryAnswer,
+    EntryRequest,
+    PieceRequest,
+)
 from replication.regions.secrets_between_regions import from_region
 from replication.regions.serving import region_requests
 from replication.regions.serving.source import PIECE_BYTES
@@ -25,9 +30,6 @@ from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.models import Bucket
 
-ENTRY_PATH = "/_cluster/read/entry"
-PIECE_PATH = "/_cluster/read/piece"
-PIECE_SECONDS = 15.0
 # The other region needs most threads of its cluster port for its own nodes.
 _lookups = threading.BoundedSemaphore(6)
 _pieces = threading.BoundedSemaphore(3)
@@ -43,13 +45,13 @@ def find(
 ) -> tuple[Entry | None, str, str]:
     """Return a version, the other region that has it, and a region that did not answer, or ""."""
     unreachable = ""
-    question = {"bucket": bucket.name, "key": key, "version_id": version_id}
-    with _acquired(_lookups, region_requests.WAIT_SECONDS + 1):
-        deadline = clock.monotonic() + region_requests.WAIT_SECONDS
+    question: EntryRequest = {"bucket": bucket.name, "key": key, "version_id": version_id}
+    with _acquired(_lookups, READ_ENTRY.timeout_seconds + 1):
+        deadline = clock.monotonic() + READ_ENTRY.timeout_seconds
         for region in regions:
             try:
                 answer = region_requests.ask(
-                    region, ENTRY_PATH, question, deadline - clock.monotonic()
+                    region, READ_ENTRY, question, deadline - clock.monotonic()
                 )
             except PeerError:
                 _lookups_total.labels(region, "unreachable").inc()
@@ -64,9 +66,8 @@ def find(
     return selectors.find_version(bucket, key, version_id), "", unreachable
 
 
-def _pending_entry(region: str, bucket: Bucket, answer: bytes) -> Entry | None:
+def _pending_entry(region: str, bucket: Bucket, reply: EntryAnswer) -> Entry | None:
     """Return the version in an answer, if replication has yet to bring it to this bucket."""
-    reply = json.loads(answer)
     event = _admitted(region, bucket, reply)
     if event is None:
         return None
@@ -77,7 +78,7 @@ def _pending_entry(region: str, bucket: Bucket, answer: bytes) -> Entry | None:
     return entries.event_entry(from_region(event, pairing_keys.accepted_secrets(region)), bucket)
 
 
-def _admitted(region: str, bucket: Bucket, reply: Mapping[str, Any]) -> ReplicationEvent | None:
+def _admitted(region: str, bucket: Bucket, reply: EntryAnswer) -> ReplicationEvent | None:
     """Return the event of an answer as it would arrive; None unless it is of the bucket's owner."""
     event = ReplicationEvent.from_wire(reply["event"])
     record = reply.get("bucket")
@@ -111,18 +112,18 @@ def open_body(
     end = sum(span)
 
     def read(start: int) -> bytes:
-        question = {
+        question: PieceRequest = {
             "bucket": bucket.name,
             "key": entry.key,
             "version_id": entry.version_id,
-            "dot": [entry.actor, entry.seq],
+            "dot": (entry.actor, entry.seq),
             "data_key": (data_key or b"").hex(),
             "start": start,
             "length": min(PIECE_BYTES, end - start),
         }
         try:
-            with _acquired(_pieces, PIECE_SECONDS):
-                data = region_requests.ask(region, PIECE_PATH, question, PIECE_SECONDS)
+            with _acquired(_pieces, READ_PIECE.timeout_seconds):
+                data = region_requests.ask(region, READ_PIECE, question)
         except PeerError:
             raise ReadRefused(
                 f"The object is in {region}, which cannot deliver it right now. Retry."

@@ -3,7 +3,6 @@
 The answer comes from this region's own index and no further region is asked, so reads cannot loop.
 """
 
-import json
 from collections.abc import Iterator
 
 from django.conf import settings
@@ -14,8 +13,15 @@ from replication.log import bodies, entries
 from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, CopyKind
 from replication.regions import pairing_keys
 from replication.regions.core import rewriting
+from replication.regions.region_endpoints import (
+    READ_ENTRY,
+    READ_PIECE,
+    EntryAnswer,
+    EntryRequest,
+    PieceRequest,
+)
 from replication.regions.secrets_between_regions import for_region
-from replication.regions.serving.region_requests import Question, answering
+from replication.regions.serving.region_requests import answering
 from replication.repair import read_repair
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
@@ -35,46 +41,45 @@ def is_being_copied(rule: Rule) -> bool:
     ).exists()
 
 
-@answering
-def entry(region: str, question: Question) -> bytes:
+@answering(READ_ENTRY)
+def entry(region: str, question: EntryRequest) -> EntryAnswer | None:
     offered = list(_offered(region, question, asks_members=True))
     if not offered:
-        return b""
+        return None
     rule, _, event = max(offered, key=lambda one: one[1].hlc)
     event = for_region(event, pairing_keys.signing_secret(region))
     bucket = selectors.find_bucket(rule.bucket)
     if bucket is None:
-        return b""
-    reply = {
+        return None
+    return {
         "event": event.to_wire(),
         "bucket": {"owner": bucket.owner, "region": bucket.region},
         "is_being_copied": is_being_copied(rule),
     }
-    return json.dumps(reply).encode()
 
 
-@answering
-def piece(region: str, question: Question) -> bytes:
-    start, length = int(question["start"]), int(question["length"])
+@answering(READ_PIECE)
+def piece(region: str, question: PieceRequest) -> bytes:
+    start, length = question["start"], question["length"]
     if start < 0 or not 0 < length <= PIECE_BYTES:
         raise ValueError("invalid range")
     for _, version, _ in _offered(region, question, asks_members=False):
-        if [version.actor, version.seq] == question["dot"]:
+        if (version.actor, version.seq) == question["dot"]:
             key = bytes.fromhex(question["data_key"]) or None
             return b"".join(bodies.open_body(version, start, length, key=key))
     return b""
 
 
 def _offered(
-    region: str, question: Question, *, asks_members: bool
+    region: str, question: EntryRequest, *, asks_members: bool
 ) -> Iterator[tuple[Rule, Entry, ReplicationEvent]]:
     """Yield each object that a rule would copy to the requested key, with its rule and event."""
     rows = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
-    name, local = str(question["bucket"]), settings.RS3GW_REGION
+    name, local = question["bucket"], settings.RS3GW_REGION
     rows = rows.filter(destination_bucket=name) | rows.filter(destination_bucket="", bucket=name)
     ranked = by_rank(row.to_rule() for row in rows.select_related("region"))
     for rule in ranked:
-        key = rewriting.old_key(str(question["key"]), rule)
+        key = rewriting.old_key(question["key"], rule)
         bucket = selectors.find_bucket(rule.bucket)
         if not rule.read_through or not key or bucket is None:
             continue

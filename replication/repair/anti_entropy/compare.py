@@ -4,20 +4,28 @@ The search narrows from sections to spans to keys. Changes may be in transit, so
 ignored and each difference is checked twice. Repairs resolve conflicts as events do.
 """
 
-import json
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, TypeVar
 
 from django.conf import settings
 
-from cluster import transport
 from cluster.core.node import NodeInfo
+from cluster.rpc import Endpoint, call
 from replication.core import digest
 from replication.core.digest import Cause, Difference, Item
 from replication.log import backfill
 from replication.log.core.envelope import decode_batch
 from replication.log.errors import ControlError
+from replication.log.member_endpoints import (
+    DIGEST,
+    ENTRIES_BY_DOT,
+    MERGE_ENTRIES,
+    MERGE_REGISTERS,
+    READ_REGISTERS,
+    Dots,
+    RegisterQuery,
+)
 from replication.log.selectors import frontiers
 from replication.log.transport import read_frontiers
 from replication.models import Comparison
@@ -25,12 +33,10 @@ from replication.repair import index_repair
 from replication.repair.anti_entropy import index_queries
 from replication.repair.anti_entropy.index_queries import CONTROL, KEYS_MAX, RANGES_MAX, Question
 from replication.repair.core.index_sums import SPAN_ENTRIES, Range, differing
-from replication.repair.index_repair import ENTRIES_PATH
 from rs3gw.common import clock, hlc
 
 T = TypeVar("T")
-DIGEST_PATH = "/_cluster/digest"
-CONTROL_PATH = "/_cluster/registers"
+Answer = TypeVar("Answer")
 TIMEOUT_SECONDS = 120.0
 DOTS_AT_ONCE = 200
 SUSPECTS_AT_ONCE = 10_000
@@ -50,18 +56,18 @@ def compare_with(
         PeerError: The node stopped answering; what was repaired stays repaired.
         ControlError: One of the nodes is still computing its sums.
     """
-    _Comparer(transport.client(node), job, repairs_max, progress).run()
+    _Comparer(node, job, repairs_max, progress).run()
 
 
 class _Comparer:
     def __init__(
         self,
-        client: transport.PeerClient,
+        node: NodeInfo,
         job: Comparison,
         repairs_max: int,
         progress: Callable[[], None],
     ) -> None:
-        self._client, self._job = client, job
+        self._node, self._job = node, job
         self._repairs_max, self._progress = repairs_max, progress
         self._through = hlc.pack(clock.now_ms() - int(settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000))
         self._done_spans: set[Range] = set()
@@ -78,14 +84,14 @@ class _Comparer:
             self._compare_sections(sections)
         job.done = job.total
 
-    def _request(self, method: str, path: str, body: bytes = b"") -> bytes:
-        return self._client.request(method, path, body=body, timeout_seconds=TIMEOUT_SECONDS).body
+    def _call(self, endpoint: Endpoint[T, Answer], request: T) -> Answer:
+        return call(self._node, endpoint, request, timeout_seconds=TIMEOUT_SECONDS)
 
     def _ask_both(self, **fields: Any) -> tuple[Any, Any]:
         """Return this node's answer to a question, and the other node's."""
         self._progress()
         fields["through"] = self._through
-        there = json.loads(self._request("POST", DIGEST_PATH, json.dumps(fields).encode()))
+        there = self._call(DIGEST, fields)
         return index_queries.answer(Question(**fields)), there
 
     def _compare_control(self) -> bool:
@@ -95,8 +101,9 @@ class _Comparer:
             clock.sleep(SECOND_LOOK_SECONDS)
             here, there = self._ask_both(bucket=CONTROL)
         if here != there and self._repairs_max:
-            backfill.join_control(json.loads(self._request("GET", CONTROL_PATH)))
-            self._request("PUT", CONTROL_PATH, json.dumps(backfill.control_snapshot()).encode())
+            snapshot = self._call(READ_REGISTERS, RegisterQuery())
+            backfill.join_control(snapshot)
+            self._call(MERGE_REGISTERS, backfill.control_snapshot())
             here, there = self._ask_both(bucket=CONTROL)
         return bool(here == there)
 
@@ -184,7 +191,7 @@ class _Comparer:
 
     def _differences(self, question: Mapping[str, Any]) -> set[Difference]:
         """Return differing keys, except forgotten deletes and keys that an earlier span showed."""
-        applied_there, applied_here = read_frontiers(self._client), frontiers()
+        applied_there, applied_here = read_frontiers(self._node), frontiers()
         here, there = ([Item(*row) for row in one["items"]] for one in self._ask_both(**question))
         unequal = digest.compare(
             here, there, applied_here=applied_here, applied_there=applied_there
@@ -203,11 +210,11 @@ class _Comparer:
         # This node may have the entry in a damaged row, under another key.
         index_repair.repair_dots(wanted)
         for dots in _chunks(wanted, DOTS_AT_ONCE):
-            batch = self._request("POST", ENTRIES_PATH, json.dumps({"dots": dots}).encode())
-            index_repair.join(decode_batch(batch))
+            endpoint = ENTRIES_BY_DOT.parsed_by(decode_batch)
+            index_repair.join(self._call(endpoint, Dots(dots=list(dots))))
         lacking = sorted({(item.actor, item.seq) for one in differences for item in one.only_here})
         for dots in _chunks(lacking, DOTS_AT_ONCE):
-            self._request("PUT", ENTRIES_PATH, backfill.encode_dots(dots))
+            self._call(MERGE_ENTRIES, backfill.encode_dots(dots))
 
 
 def _chunks(values: Sequence[T], size: int) -> Iterator[Sequence[T]]:

@@ -12,7 +12,6 @@ applied everything that any of them had when the membership changed. A leaving n
 """
 
 import contextlib
-import json
 import logging
 import threading
 from collections.abc import Mapping
@@ -24,22 +23,26 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.electorate import Electorate, majority
 from cluster.core.node import Liveness, NodeInfo
+from cluster.rpc import call
 from cluster.services import LeaveProgress
 from replication.log import backfill, progress
 from replication.log import transport as replication_transport
 from replication.log.core.envelope import decode_batch
 from replication.log.errors import ControlError
+from replication.log.member_endpoints import (
+    ENTRIES_BY_WRITER,
+    READ_REGISTERS,
+    RegisterQuery,
+    WriterQuery,
+)
 from replication.log.selectors import frontiers
 from replication.models import AppliedActor
 from replication.repair import index_repair
-from replication.repair.anti_entropy.compare import CONTROL_PATH
 from replication.repair.core.missing_changes import have_applied, highest_applied
 from rs3gw.common import clock, identity, ids, process_state
 
 logger = logging.getLogger(__name__)
-WRITTEN_PATH = "/_cluster/written"
 
-PAGE_TIMEOUT_SECONDS = 30.0
 Frontiers = Mapping[int, int]
 LEAVE_SECONDS_MAX = 600.0
 LOOK_SECONDS = 1.0
@@ -96,7 +99,7 @@ def close_gaps() -> int:
     known: dict[str, Mapping[int, int]] = {}
     for node in peers:
         try:
-            known[node.node_id] = replication_transport.read_frontiers(transport.client(node))
+            known[node.node_id] = replication_transport.read_frontiers(node)
         except transport.PeerError as error:
             logger.info("%s did not report which changes it has applied: %s", node.node_id, error)
     _check_hand_over(known)
@@ -121,9 +124,8 @@ def fetch_missing(node: NodeInfo) -> int:
     Raises:
         PeerError: The member stopped answering; asking again is safe.
     """
-    client = transport.client(node)
-    highest = replication_transport.read_frontiers(client, is_highest=True)
-    known = replication_transport.read_frontiers(client)
+    highest = replication_transport.read_frontiers(node, is_highest=True)
+    known = replication_transport.read_frontiers(node)
     _join_control(node)
     own = frontiers()
     lacking = sorted(actor for actor, seq in highest.items() if seq > own.get(actor, 0))
@@ -141,20 +143,17 @@ def _is_writer_up(
 
 
 def _join_control(node: NodeInfo) -> None:
-    client = transport.client(node)
-    response = client.request("GET", CONTROL_PATH, timeout_seconds=PAGE_TIMEOUT_SECONDS)
-    backfill.join_control(json.loads(response.body))
+    snapshot = call(node, READ_REGISTERS, RegisterQuery())
+    backfill.join_control(snapshot)
 
 
 def _pull(actor: int, node: NodeInfo, frontier: int) -> int:
     """Merge what a member has of a writer's changes: all up to `frontier`, and maybe later ones."""
-    client = transport.client(node)
     after_seq = frontiers().get(actor, 0)
     after, count = 0, 0
     while True:
-        path = f"{WRITTEN_PATH}?actor={actor}&after_seq={after_seq}&after={after}"
-        response = client.request("GET", path, timeout_seconds=PAGE_TIMEOUT_SECONDS)
-        batch = decode_batch(response.body)
+        query = WriterQuery(actor=actor, after_seq=after_seq, after=after)
+        batch = call(node, ENTRIES_BY_WRITER.parsed_by(decode_batch), query)
         if not batch.through:
             break
         index_repair.join(batch)
@@ -251,7 +250,7 @@ def _frontiers_of(node: NodeInfo) -> Frontiers:
     """Return a member's frontiers; if it does not answer, the ones it last reported."""
     if node.is_routable:
         with contextlib.suppress(transport.PeerError):
-            return replication_transport.read_frontiers(transport.client(node))
+            return replication_transport.read_frontiers(node)
     reported = progress.last_reported(node.node_id, node.actor)
     return {int(actor): seq for actor, seq in reported.items()}
 

@@ -1,7 +1,6 @@
 """Asks other nodes which bodies they have, and sends and fetches bodies."""
 
 import contextlib
-import json
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
@@ -10,15 +9,15 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
+from cluster.rpc import call, recent_failures
 from replication.jobs.pace import Pace
-from replication.log.bodies import BLOB_PATH, blob_path, peer_memory
+from replication.log.bodies import BLOB_PATH, blob_path
+from replication.log.member_endpoints import HELD_BODIES, OfferedBodies
 from rs3gw.common import clock
 from rs3gw.storage import blobs
 from rs3gw.storage.blobs import open_held
 
-HELD_PATH = "/_cluster/blobs/held"
 HELD_MAX = 500
-ASK_SECONDS = 10.0
 SILENCE_SECONDS_MAX = 10.0
 # The hash of a body and its size in bytes.
 Body = tuple[str, int]
@@ -56,17 +55,12 @@ def ask(node: NodeInfo, bodies: Iterable[Body]) -> Holding:
     held: set[str] = set()
     present: set[str] = set()
     for start in range(0, len(wanted), HELD_MAX):
-        body = json.dumps({"bodies": wanted[start : start + HELD_MAX]}).encode()
         try:
-            answer = transport.client(node).request(
-                "POST", HELD_PATH, body=body, timeout_seconds=ASK_SECONDS
-            )
-            reply = json.loads(answer.body)
-            held |= set(map(str, reply["held"]))
-            present |= set(map(str, reply["present"]))
-        except (transport.PeerError, ValueError, KeyError, TypeError):
-            peer_memory.failed(node.node_id)
+            answer = call(node, HELD_BODIES, OfferedBodies(bodies=wanted[start : start + HELD_MAX]))
+        except transport.PeerError:
             return NOTHING
+        held.update(answer["held"])
+        present.update(answer["present"])
     return Holding(frozenset(held), frozenset(present))
 
 
@@ -88,7 +82,7 @@ def fetch(
     with transport.client(node).open_stream(
         blob_path(sha256, size_bytes), timeout_seconds=SILENCE_SECONDS_MAX
     ) as chunks:
-        peer_memory.answered(node.node_id, clock.monotonic() - asked_at)
+        recent_failures.record_answer(node.node_id, clock.monotonic() - asked_at)
         staged = blobs.stage_stored(pace.paced(chunks, is_halted))
     if staged.sha256_hex == sha256:
         return staged

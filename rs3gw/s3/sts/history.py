@@ -3,23 +3,17 @@
 No request depends on this list: a session that is missing here works, and can be ended.
 """
 
-import json
 import logging
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
-from functools import partial
-from typing import Any
-from urllib.parse import urlencode
+from typing import Any, TypedDict
 
-from django.db import DatabaseError, connections
+from django.db import DatabaseError
 from django.db.models import Q
-from django.http import HttpRequest, JsonResponse
 
 from cluster import selectors as cluster
-from cluster import transport
-from cluster.core.node import NodeInfo
-from cluster.peer.auth import signed
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import Endpoint, call_many, json_of, query_of
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import log_lines
@@ -32,7 +26,23 @@ from rs3gw.storage import commit
 logger = logging.getLogger(__name__)
 STORED_MAX = 100_000
 SHOWN_MAX = 200
-ASK_SECONDS = 3.0
+
+
+class SessionQuery(TypedDict, total=False):
+    find: str
+
+
+class SessionRows(TypedDict):
+    rows: list[dict[str, Any]]
+
+
+SESSIONS = Endpoint(
+    "GET",
+    "/_cluster/sessions",
+    request=query_of(SessionQuery),
+    answer=json_of(SessionRows),
+    timeout_seconds=3.0,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,11 +96,10 @@ def list_sessions(find: str = "") -> SessionList:
     """Ask all nodes for their sessions; `find` is a part of a user, or an access key id."""
     find = find.replace("\0", "").strip()[:255]
     peers = cluster.registered_peers()
-    with ThreadPoolExecutor(16) as pool:
-        answers = list(pool.map(partial(_ask, find=find), peers))
-    rows = _stored(find) + [row for answer in answers for row in answer or ()]
+    answers = call_many(peers, SESSIONS, SessionQuery(find=find)).answers
+    rows = _stored(find) + [row for answer in answers.values() for row in answer["rows"]]
     rows.sort(key=lambda row: -row["content"]["created_at_ms"])
-    down = [peer.node_id for peer, answer in zip(peers, answers, strict=True) if answer is None]
+    down = [peer.node_id for peer in peers if peer.node_id not in answers]
     return SessionList([_listed(row) for row in rows[:SHOWN_MAX]], len(rows) > SHOWN_MAX, down)
 
 
@@ -100,20 +109,9 @@ def _stored(find: str) -> list[Any]:
     return list(rows.values("display_name", "content")[: SHOWN_MAX + 1])
 
 
-@signed(body="hash", scopes=("cluster",))
-def answer_peer(request: HttpRequest) -> JsonResponse:
-    return JsonResponse({"rows": _stored(request.GET.get("find", ""))})
-
-
-def _ask(peer: NodeInfo, find: str) -> list[Any] | None:
-    path = f"/_cluster/sessions?{urlencode({'find': find})}"
-    try:
-        answer = transport.client(peer).request("GET", path, timeout_seconds=ASK_SECONDS)
-    except transport.PeerError:
-        return None
-    finally:
-        connections.close_all()
-    return list(json.loads(answer.body)["rows"])
+@serve(SESSIONS)
+def answer_peer(_: Caller, query: SessionQuery) -> SessionRows:
+    return {"rows": _stored(query.get("find", ""))}
 
 
 def _listed(row: dict[str, Any]) -> ListedSession:

@@ -5,8 +5,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from replication.log import ask_members, registers
+from replication.log import registers
 from replication.log.errors import ControlError
+from replication.log.member_endpoints import QUICK_SECONDS
 from replication.log.register_writes import delete_register, put_register
 from replication.models import RegionKind, ReplicationRegion, StorageClass
 from replication.regions import destinations
@@ -124,7 +125,7 @@ class Cost:
 
 
 def cost(tier: StorageClass) -> Cost:
-    answers = members.ask(tier.uid, seconds=ask_members.ASK_TIMEOUT_SECONDS)
+    answers = members.ask(tier.uid, seconds=QUICK_SECONDS)
     reports = [one for one in answers.by_node.values() if one]
     counts = [(one["counted_ms"], one["stored_bytes"]) for one in reports]
     problems = sorted({one["problem"] for one in reports} - {""})

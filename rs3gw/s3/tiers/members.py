@@ -1,18 +1,14 @@
 """Asks the nodes of the region about a storage class, and answers them."""
 
-import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
 
-from django.http import HttpRequest, HttpResponse, JsonResponse
-
 from cluster import selectors as cluster
-from cluster.peer.auth import signed
-from cluster.transport import PeerClient, PeerRefused
-from replication.log import ask_members, bodies, moved_bodies, selectors
-from replication.log.peer_views import refuse
+from cluster.peer.serving import Caller, parsing_request, serve
+from cluster.rpc import JSON_OBJECT, Endpoint, call_many
+from replication.log import bodies, moved_bodies, selectors
 from replication.log.placement import holder_ids
 from replication.models import AppliedActor, StorageClass
 from rs3gw.common import database, identity
@@ -21,9 +17,9 @@ from rs3gw.s3.tiers.core import copies
 from rs3gw.s3.tiers.core.copies import Copy, Use
 from rs3gw.storage import blobs, rows
 
-PATH = "/_cluster/storage-class"
 ASK_SECONDS = 15.0
 COUNTERS = ("moved_bytes", "read_bytes", "freed_bytes")
+STORAGE_CLASS = Endpoint("POST", "/_cluster/storage-class", request=JSON_OBJECT, answer=JSON_OBJECT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,38 +41,20 @@ class Answers:
 def ask(uid: str, *, seconds: float = ASK_SECONDS, **more: object) -> Answers:
     """Ask all nodes; `more` is `copies` with names to judge, or `is_leaving` before a removal."""
     question = {"uid": uid, **more}
-
-    def send(client: PeerClient) -> bytes:
-        try:
-            body = json.dumps(question).encode()
-            return client.request("POST", PATH, body=body, timeout_seconds=seconds).body
-        except PeerRefused as error:
-            if error.status != HTTPStatus.NOT_FOUND:
-                raise
-            return b""
-
     peers = cluster.registered_peers()
-    bodies_by_node = ask_members.ask(
-        peers,
-        send,
-        is_enough=lambda so_far: len(so_far) == len(peers),
-        timeout_seconds=seconds,
-        skips_failed=False,
-    )
-    by_node = {node: json.loads(text) for node, text in bodies_by_node.items() if text}
+    replies = call_many(peers, STORAGE_CLASS, question, timeout_seconds=seconds)
+    old = sorted(replies.refused_with(HTTPStatus.NOT_FOUND))
     return Answers(
-        by_node={**by_node, identity.load().node_id: _answer(question)},
-        unreachable=[node.node_id for node in peers if node.node_id not in bodies_by_node],
-        old=sorted(bodies_by_node.keys() - by_node.keys()),
+        by_node={**replies.answers, identity.load().node_id: _answer(question)},
+        unreachable=[n.node_id for n in peers if n.node_id not in {*replies.answers, *old}],
+        old=old,
     )
 
 
-@signed(body="hash", scopes=("cluster",))
-def answer_peer(request: HttpRequest) -> HttpResponse:
-    try:
-        return JsonResponse(_answer(json.loads(request.peer_body)))  # type: ignore[attr-defined]
-    except (ValueError, KeyError, TypeError):
-        return refuse(400, "MalformedRequest", "Send {'uid': ..., 'copies': [name, ...]}.")
+@serve(STORAGE_CLASS)
+def answer_peer(_: Caller, question: dict[str, Any]) -> dict[str, Any]:
+    with parsing_request():
+        return _answer(question)
 
 
 def _answer(question: Mapping[str, Any]) -> dict[str, Any]:

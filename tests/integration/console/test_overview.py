@@ -1,6 +1,5 @@
 """The overview, running work and the last hour: what they say, who may act, and what that costs."""
 
-import json
 import re
 from dataclasses import replace
 from datetime import timedelta
@@ -24,7 +23,6 @@ from replication.log import (
     link_history,
     link_reports,
     throttling,
-    transport,
 )
 from replication.log.core.link_reports import ReportedLink
 from replication.log.lanes import ensure_lanes
@@ -40,9 +38,11 @@ from replication.models import (
 )
 from replication.regions import region_writes
 from replication.regions.insight import topology
+from replication.regions.region_endpoints import LINKS
 from rs3gw.common import clock, process_state
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.tasks import measure_buckets
+from tests.answers import peers_answer
 
 BACK = {"HTTP_REFERER": "http://testserver/admin/?links=all"}
 
@@ -256,8 +256,7 @@ def test_what_waits_on_another_node_or_comes_from_another_region_is_shown(
     assert 'href="https://node-2.example/admin/">Open node-2' in parts["verdict"]
     assert "<bdi>node-2</bdi>" in parts["links"]
     answer = {"links": [replace(late, destination="us-east-1").to_json()], "nodes": [2, 3]}
-    client = SimpleNamespace(request=lambda *_, **__: SimpleNamespace(body=json.dumps(answer)))
-    monkeypatch.setattr(transport, "reachable_client", lambda _: client)
+    peers_answer(monkeypatch, LINKS.path, lambda _: answer)
     topology.ask_links()
     picture = live(console)["map"]
     assert "2 of 3 nodes up" in picture

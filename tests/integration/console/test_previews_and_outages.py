@@ -2,23 +2,24 @@
 
 import json
 from datetime import timedelta
-from types import SimpleNamespace
 
 import pytest
 from django.core.management import CommandError, call_command
 from django.urls import reverse
 
 from replication.core.filters import ReplicationFilter
-from replication.log import link_history, object_writes, rpo_targets, transport
+from replication.log import link_history, object_writes, rpo_targets
 from replication.log.errors import ControlError
 from replication.log.lanes import ensure_lanes
 from replication.models import BucketReplicationConfig, CopyJob, Lane, ReplicationEventRecord
 from replication.regions import region_writes
 from replication.regions.core.topology import Edge, Place
 from replication.regions.insight import preview
+from replication.regions.region_endpoints import RULES
 from rs3gw.common import clock
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
+from tests.answers import peers_answer
 
 
 def ask(console, path, data):
@@ -123,11 +124,7 @@ def other_region_tells(monkeypatch):
     """Let the other region answer what it is given here."""
 
     def tell(rules):
-        class Client:
-            def request(self, method, path, **_):
-                return SimpleNamespace(body=json.dumps(rules).encode())
-
-        monkeypatch.setattr(transport, "reachable_client", lambda destination: Client())
+        peers_answer(monkeypatch, RULES.path, lambda _: rules)
 
     return tell
 

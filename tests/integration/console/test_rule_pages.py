@@ -14,7 +14,7 @@ from replication.core.filters import ReplicationFilter
 from replication.log.lanes import ensure_lanes
 from replication.models import BucketReplicationConfig, RegisterRevision
 from replication.regions import region_writes, rule_history
-from replication.regions.insight import preview
+from replication.regions.region_endpoints import SPACE
 from rs3gw.s3.replication_rules.core.documents import parse_replication
 from tests.answers import peers_answer
 
@@ -30,7 +30,7 @@ LINES = {
 
 @pytest.fixture
 def rule(bucket, region, monkeypatch):
-    peers_answer(monkeypatch, preview.SPACE_PATH, lambda _: None)
+    peers_answer(monkeypatch, SPACE.path, lambda _: None)
     return region_writes.save_rule(
         name="out",
         bucket="photos",

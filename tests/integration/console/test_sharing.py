@@ -5,7 +5,7 @@ from django.urls import reverse
 
 from replication.log.register_writes import put_register
 from replication.models import BucketReplicationConfig, RegionPairing
-from replication.regions import share_agreements
+from replication.regions import region_endpoints
 from replication.regions.region_writes import S3Options, save_s3_region
 from tests.answers import peers_answer
 
@@ -21,7 +21,7 @@ def asked(region, monkeypatch):
         told.append(sorted(request["shares"]))
         return {"shares": request["shares"]}
 
-    peers_answer(monkeypatch, share_agreements.SHARES_PATH, ask)
+    peers_answer(monkeypatch, region_endpoints.SHARES.path, ask)
     return told
 
 

@@ -1,18 +1,17 @@
 """Health checks by bucket, and which rules may read through."""
 
-import json
-from types import SimpleNamespace
-
 import pytest
 
-from replication.log import bucket_writes, entries, transport, write_holds
+from replication.log import bucket_writes, entries, write_holds
 from replication.log.errors import ControlError
 from replication.models import AppliedActor
 from replication.regions import region_writes
 from replication.regions.insight import topology
+from replication.regions.region_endpoints import LINKS
 from replication.regions.serving import allowed_buckets, region_requests, remote_reads
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
+from tests.answers import peers_answer
 
 
 def test_a_check_needs_no_login_and_gives_no_reasons(client, api, bucket):
@@ -43,8 +42,7 @@ def test_a_rule_that_changes_bytes_cannot_read_through(bucket, region):
 def test_a_missed_offer_comes_with_the_report_of_links(bucket, region, monkeypatch):
     region_writes.save_rule(name="r", bucket="photos", region=region, read_through=True)
     report = topology.links_answer("eu-west-1")
-    peer = SimpleNamespace(request=lambda *_, **__: SimpleNamespace(body=json.dumps(report)))
-    monkeypatch.setattr(transport, "reachable_client", lambda _: peer)
+    peers_answer(monkeypatch, LINKS.path, lambda _: report)
     topology.ask_links()
     assert allowed_buckets.sources_of("photos", "root") == ("eu-west-1",)
     del report["read_through"]
@@ -58,7 +56,7 @@ def test_neither_a_forgotten_delete_nor_a_namesake_bucket_is_read_through(
     def found_in(source):
         entry = Entry(bucket_id=0, key="a", actor=7 << 20, seq=5, hlc=1)
         event = entries.entry_event(entry, source, origin_region="eu-west-1")
-        answer = json.dumps({"event": event.to_wire(), "is_being_copied": False})
+        answer = {"event": event.to_wire(), "is_being_copied": False}
         monkeypatch.setattr(region_requests, "ask", lambda *_: answer)
         return remote_reads.find(["eu-west-1"], bucket, "a", None)[0] is not None
 

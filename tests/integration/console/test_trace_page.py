@@ -7,7 +7,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from replication.models import CopyJob, Delivery, Lane, ReplicationEventRecord
-from replication.regions import tracing
+from replication.regions.region_endpoints import TRACE
 from rs3gw.common.logs import request_ids
 from rs3gw.common.web.admin import trace_url
 from tests.answers import peers_answer
@@ -19,7 +19,7 @@ KEY = 'a/"<b>\u202e'
 def traced(bucket, region, put_object, monkeypatch):
     from replication.regions import region_writes
 
-    peers_answer(monkeypatch, tracing.TRACE_PATH, lambda *_: {"served": None})
+    peers_answer(monkeypatch, TRACE.path, lambda *_: {"served": None})
     region_writes.save_rule(name="out", bucket="photos", region=region, is_enabled=False)
     put_object(bucket, KEY)
     return trace_url("photos", KEY)

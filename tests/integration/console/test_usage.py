@@ -9,6 +9,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from cluster import selectors, transport
+from cluster.core.node import NodeInfo, NodeState
 from replication.log import bucket_writes, object_writes
 from rs3gw.common import clock
 from rs3gw.s3 import traffic
@@ -152,7 +153,10 @@ def test_counts_of_other_nodes_are_taken_once_and_never_lowered(api, s3, monkeyp
     def answer(*_, **__):
         return SimpleNamespace(body=json.dumps({"source": 7, "rows": pages.pop(0)}, default=str))
 
-    monkeypatch.setattr(selectors, "routable", lambda: [SimpleNamespace(node_id="node-2")])
+    other = NodeInfo(
+        node_id="node-2", address="127.0.0.1:9", state=NodeState.ACTIVE, last_seen=clock.utcnow()
+    )
+    monkeypatch.setattr(selectors, "routable", lambda: [other])
     monkeypatch.setattr(transport, "client", lambda _: SimpleNamespace(request=answer))
     history.update()
     assert report(api, "requests") == [(6,)]

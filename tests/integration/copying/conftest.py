@@ -21,6 +21,7 @@ def regions(db, one_shard, settings, monkeypatch, tmp_path):
     monkeypatch.setattr(walk, "SECOND_LOOK_SECONDS", 0)
     made = Regions(tmp_path)
     monkeypatch.setattr(transport, "reachable_client", lambda to: made.client(to.name))
+    monkeypatch.setattr(transport, "peer_clients", lambda to: [made.client(to.name)])
     for here, there in ((WEST, EAST), (EAST, WEST)):
         with made.at(here):
             region_writes.save_region(name=there, endpoints=["127.0.0.2:9"], pairing_key="k" * 32)

@@ -1,39 +1,23 @@
 """Two regions of one node each in one database: the rows of one are in the tables at a time."""
 
 import contextlib
-from inspect import unwrap
 from itertools import chain
-from types import SimpleNamespace
 
 from django.conf import settings
 from django.db import connection
 
 from cluster import conf, selectors
 from cluster import transport as cluster_transport
+from cluster.rpc.membership_endpoints import PING
 from replication import models as rows
-from replication.log import (
-    event_log,
-    lanes,
-    links,
-    object_writes,
-    peer_views,
-    transport,
-)
-from replication.regions.failover import peer_views as failover
-from replication.regions.gate import permission
-from replication.regions.peer_views import copies, shares
+from replication.log import event_log, lanes, links, object_writes
 from replication.regions.routing import region_route
 from rs3gw.common import identity
 from rs3gw.storage import blobs, clock_shards
 from rs3gw.storage import selectors as stored
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.models import (
-    Bucket,
-    ClockShard,
-    InlineBody,
-    ObjectVersion,
-    VersionAttribute,
-)
+from rs3gw.storage.models import Bucket, ClockShard, InlineBody, ObjectVersion, VersionAttribute
+from tests.answers import own_response
 
 TABLES = (
     ClockShard,
@@ -60,14 +44,6 @@ TABLES = (
     rows.Refusal,
     rows.RefusedBucket,
 )
-VIEWS = {
-    "/_cluster/events": peer_views.events,
-    "/_cluster/blobs/wanted": peer_views.blobs_wanted,
-    "/_cluster/copies": copies,
-    permission.PATH: permission.answer,
-    "/_cluster/pair/shares": shares,
-    "/_cluster/failover": failover.region,
-}
 EAST, WEST = "us-east-1", "eu-west-1"
 
 
@@ -129,7 +105,7 @@ class Regions:
 class Client:
     """Asks the views of the other region, as a signed request would."""
 
-    address = "there:1"
+    name = address = "there:1"
 
     def __init__(self, regions, region):
         self._regions, self._region = regions, region
@@ -138,14 +114,13 @@ class Client:
         if self._regions.is_down:
             raise cluster_transport.PeerUnreachable("The region is down.")
         self._regions.requests.append(path)
-        if path == transport.PING_PATH:
-            return None
-        peer = SimpleNamespace(node_id="there", scope=f"pair:{settings.RS3GW_REGION}")
-        request = SimpleNamespace(
-            method=method, peer_body=body, peer=peer, GET={}, content_type=content_type
-        )
+        if path == PING.path:
+            return cluster_transport.PeerResponse(200, {}, b"{}")
+        scope = f"pair:{settings.RS3GW_REGION}"
         with self._regions.at(self._region):
-            answer = unwrap(VIEWS[path])(request)
+            answer = own_response(
+                method, path, body, sender="there", scope=scope, content_type=content_type
+            )
         if answer.status_code >= 400:
             raise cluster_transport.PeerRefused(self.address, answer.status_code, answer.content)
         return cluster_transport.PeerResponse(answer.status_code, answer.headers, answer.content)

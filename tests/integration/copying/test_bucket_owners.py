@@ -1,6 +1,6 @@
 """What was set up for one account's bucket never serves another account's bucket of that name."""
 
-from inspect import getclosurevars, unwrap
+from inspect import getclosurevars
 
 import pytest
 from django.apps import apps
@@ -191,7 +191,7 @@ def test_read_through_serves_only_a_bucket_of_the_same_owner(
 ):
     def ask(region, path, question, *_):
         with regions.at(region):
-            return getclosurevars(unwrap(source.entry)).nonlocals["answer"](WEST, question)
+            return getclosurevars(source.entry.function).nonlocals["function"](WEST, question)
 
     save_rule("first", read_through=True, sends_offer=False)
     monkeypatch.setattr(region_requests, "ask", ask)

@@ -30,6 +30,7 @@ from replication.regions.failover import (
     worker,
 )
 from replication.regions.failover.drill_run import DrillRun
+from replication.regions.region_endpoints import FAILOVER
 from rs3gw.alerts import measuring
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
@@ -316,7 +317,7 @@ def test_a_hold_returns_with_its_owners_bucket_and_spares_another_owners(sites, 
 def test_a_decision_that_pairs_a_bucket_with_another_than_its_copy_is_ignored(sites, name_there):
     wrong = Decision(bucket=name_there, other_bucket="photos", main=WEST, at_ms=1, phase=Phase.DONE)
     with sites.at(WEST):
-        exchange.ask(EAST, exchange.PATH, {"decisions": [asdict(wrong)]})
+        exchange.ask(EAST, FAILOVER, {"decisions": [asdict(wrong)]})
     assert sites.writable() == [EAST, WEST]
 
 
@@ -326,7 +327,7 @@ def test_a_region_has_a_say_only_about_common_buckets_and_only_by_agreement(site
 
     def tell(**fields):
         with sites.at(WEST):
-            exchange.ask(EAST, exchange.PATH, {"decisions": [asdict(valid) | fields]})
+            exchange.ask(EAST, FAILOVER, {"decisions": [asdict(valid) | fields]})
 
     tell(other_bucket="private")
     for wrong in ({"at_ms": "1"}, {"at_ms": 2**52}, {"main": "ap-1"}, {"phase": "x"}):

@@ -21,7 +21,7 @@ from replication.log import (
     rule_backlog,
     selectors,
 )
-from replication.log.transport import WANTED_PATH
+from replication.log.member_endpoints import WANTED_BODIES
 from replication.models import (
     BucketReplicationConfig,
     CopyJob,
@@ -32,10 +32,10 @@ from replication.models import (
 )
 from replication.regions import region_writes, replication_status, resending
 from replication.regions.failover import reports
-from replication.regions.gate import permission
 from replication.regions.insight import canaries, destination_checks, rule_states
 from replication.regions.openings import selectors as incoming
 from replication.regions.openings import services as openings
+from replication.regions.region_endpoints import PERMISSION
 from replication.repair import garbage_collection
 from rs3gw.common import clock, process_state
 from rs3gw.storage.models import ObjectVersion
@@ -165,7 +165,7 @@ def test_changes_that_a_policy_still_refuses_are_not_sent_at_every_round(regions
 
     work()
 
-    assert regions.requests == [permission.PATH]
+    assert regions.requests == [PERMISSION.path]
     assert in_west(regions, "archive") == {"in/a": "x"}
     assert (status_of(archive, "in/a"), status_of(archive, "out/a")) == ("COMPLETED", "FAILED")
 
@@ -200,7 +200,7 @@ def test_large_objects_of_a_refused_bucket_are_not_sent(regions, archive, settin
     put(archive, "large", "x" * (settings.RS3GW_INLINE_BODY_MAX_BYTES + 1))
     send()
 
-    assert WANTED_PATH not in regions.requests
+    assert WANTED_BODIES.path not in regions.requests
     assert failures.parked()[0].cause == "not_allowed"
 
 

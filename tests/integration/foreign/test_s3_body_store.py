@@ -10,6 +10,7 @@ import uuid
 import pytest
 from django.core.management import CommandError, call_command
 
+from cluster.rpc import recent_failures
 from replication.log import bodies, bucket_writes, object_writes
 from replication.log.core.body_placement import Verdict
 from replication.models import DamagedBody, HealingItem
@@ -284,7 +285,7 @@ def test_a_body_that_breaks_off_is_read_on(at_endpoint, put, monkeypatch):
 
 def test_a_damaged_body_is_set_aside_and_asked_for(at_endpoint, put, place):
     entry = put()
-    bodies.peer_memory.clear()
+    recent_failures.forget()
     client_of(place.url).put_object(**at_endpoint._location(SHA256), Body=b"something else")
     with pytest.raises(BodyMissing):
         read(entry)

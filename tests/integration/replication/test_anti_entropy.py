@@ -4,12 +4,12 @@ The peer is a copy of the tables that is put in place while the peer is asked.
 """
 
 import json
-from inspect import unwrap
 from types import SimpleNamespace
 
 import pytest
 from django.core.management import CommandError, call_command
 from django.db import connection
+from django.http import JsonResponse
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
@@ -18,7 +18,6 @@ from cluster.core.node import NodeInfo, NodeState
 from replication.jobs import controls
 from replication.jobs.turns import Turn
 from replication.log import backfill, bodies, bucket_writes, entries, object_writes, progress
-from replication.log import transport as replication_transport
 from replication.log.core.envelope import decode_batch
 from replication.log.errors import ControlError
 from replication.log.selectors import frontiers
@@ -32,7 +31,6 @@ from replication.models import (
     RegisterRevision,
 )
 from replication.regions.core.rewriting import withdrawal
-from replication.repair import peer_views
 from replication.repair.anti_entropy import compare, comparisons, gaps, index_queries, index_sums
 from replication.repair.healing import scrub
 from replication.repair.healing.worker import start_scrub
@@ -43,6 +41,7 @@ from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.core.placing import placed
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion, VersionAttribute
 from rs3gw.storage.versions import merge_copy
+from tests.answers import own_response
 
 pytestmark = pytest.mark.long
 
@@ -90,28 +89,9 @@ class PeerState:
         return cluster_transport.PeerResponse(answer.status_code, answer.headers, answer.content)
 
     def _answer(self, method, path, body):
-        request = Request(method, path, body)
-        path = path.partition("?")[0]
-        if path.endswith("/frontier"):
-            known = self.highest if "highest" in request.GET else {}
-            return peer_views.JsonResponse({**self.frontiers, **known})
-        view = {
-            "/_cluster/digest": peer_views.digest,
-            "/_cluster/written": peer_views.written,
-            "/_cluster/entries": peer_views.entries,
-            "/_cluster/registers": peer_views.registers,
-        }[path]
-        return unwrap(view)(request)
-
-
-class Request:
-    """As much of a signed request as the views read."""
-
-    def __init__(self, method, path, body):
-        self.method, self.peer_body = method, body
-        self.peer = SimpleNamespace(node_id="east-2", scope="cluster")
-        query = path.partition("?")[2]
-        self.GET = dict(pair.split("=") for pair in query.split("&") if pair)
+        if path.startswith("/_cluster/frontier"):
+            return JsonResponse({**self.frontiers, **(self.highest if "highest" in path else {})})
+        return own_response(method, path, body)
 
 
 def capture(tables=TABLES):
@@ -450,18 +430,17 @@ def test_a_writer_that_is_there_brings_its_changes_itself(bucket, peer, settings
 
 
 def test_questions_that_are_none_are_refused(node):
-    def is_refused(view, method, path, body=b""):
-        with pytest.raises(peer_views.MalformedQuestion):
-            unwrap(view)(Request(method, path, body))
+    def is_refused(name, method, query, body=b""):
+        assert own_response(method, f"/_cluster/{name}{query}", body).status_code == 400
 
     for body in (b"", b"[]", b"{}", b'{"through": "x"}', b'{"through": 1, "items": ["y"]}'):
-        is_refused(peer_views.digest, "POST", "", body)
+        is_refused("digest", "POST", "", body)
     for more in ({"spans": [[1, 2**60]]}, {"sections": [[1, 1]] * 33}, {"keys": [1]}, {"spans": 1}):
-        is_refused(peer_views.digest, "POST", "", json.dumps({"through": 1, **more}))
+        is_refused("digest", "POST", "", json.dumps({"through": 1, **more}))
     for body in (b"", b"{}", b'{"dots": [1]}', b'{"dots": [["a", 1]]}'):
-        is_refused(peer_views.entries, "POST", "", body)
-    is_refused(peer_views.entries, "PUT", "", b"x")
-    is_refused(peer_views.written, "GET", "?actor=x")
+        is_refused("entries", "POST", "", body)
+    is_refused("entries", "PUT", "", b"x")
+    is_refused("written", "GET", "?actor=x")
 
 
 def test_entries_are_given_with_their_small_bodies(bucket):
@@ -472,7 +451,6 @@ def test_entries_are_given_with_their_small_bodies(bucket):
         InlineBody.objects.values_list("sha256", flat=True)
     )
     assert decode_batch(backfill.encode_dots([])).events == ()
-    assert replication_transport.FRONTIER_PATH == "/_cluster/frontier"
 
 
 def test_no_delete_is_forgotten_while_indexes_are_compared(bucket, peer):

@@ -19,10 +19,12 @@ from tests.integration.cluster.test_peer_views import PeerCaller
 class Peer:
     """A peer that answers the hash of what it was sent, or of something else."""
 
+    name = "there"
+
     def __init__(self, spoils=b""):
         self.spoils = spoils
 
-    def request(self, method, path, *, body=b""):
+    def request(self, method, path, *, body=b"", **_):
         digest = hashlib.sha256(body + self.spoils).hexdigest().encode()
         return cluster_transport.PeerResponse(status=200, headers=None, body=digest)
 

@@ -4,11 +4,12 @@ import json
 
 import pytest
 
-from replication.log import ask_members, bucket_writes
+from replication.log import bucket_writes
 from replication.log.core.consistency import make
 from replication.log.errors import ReadRefused
 from replication.repair import catch_up, read_repair
 from rs3gw.common import clock
+from tests.answers import members_answer
 
 WRITER = 77 << 8
 
@@ -20,11 +21,10 @@ def others(region, monkeypatch):
     region.add("east-3", 78 << 8)
     told = {}
 
-    def ask(members, question, *, is_enough, **_):
-        assert {node.node_id for node in members} == {"east-2", "east-3"}
-        return {node_id: json.dumps(applied).encode() for node_id, applied in told.items()}
+    def answer(node_id, *_):
+        return json.dumps(told[node_id]).encode() if node_id in told else None
 
-    monkeypatch.setattr(ask_members, "ask", ask)
+    members_answer(monkeypatch, answer)
     return told
 
 

@@ -12,6 +12,7 @@ from cluster.models import Node, NodeTransition
 from cluster.services.member_table import REMOVED_WHILE_AWAY
 from replication.log import bucket_writes, lanes, operator_actions, progress
 from replication.log.errors import ControlError
+from replication.log.member_endpoints import KNOWN_VERSIONS
 from replication.models import (
     CopyJob,
     Delivery,
@@ -243,7 +244,7 @@ class Member:
         monkeypatch.setattr(transport.PeerClient, "request", self._request)
 
     def _request(self, method, path, *, body=b"", **_):
-        assert (method, path) == ("POST", returned_members.KNOWN_PATH)
+        assert (method, path) == ("POST", KNOWN_VERSIONS.path)
         keys = [key for _, key, *_ in json.loads(body)["keys"]]
         answers = [self.known.get(key, []) for key in keys]
         return transport.PeerResponse(200, {}, json.dumps({"known": answers}).encode())

@@ -2,7 +2,6 @@
 
 import json
 from io import StringIO
-from types import SimpleNamespace
 
 import pytest
 from django.conf import settings as django_settings
@@ -10,14 +9,8 @@ from django.core.management import call_command
 from django.db import connection
 
 from replication.jobs.turns import work_on
-from replication.log import (
-    ask_members,
-    backfill,
-    bodies,
-    bucket_writes,
-    object_writes,
-    quorum_reads,
-)
+from replication.log import backfill, bodies, bucket_writes, object_writes, quorum_reads
+from replication.log.member_endpoints import ENTRIES_BY_DOT
 from replication.models import DamagedBody, HealingJob
 from replication.repair import index_repair
 from replication.repair.healing import report, worker
@@ -26,6 +19,7 @@ from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.attributes import TAGGING
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import ObjectVersion
+from tests.answers import members_answer
 from tests.integration.storage.test_damaged_rows import COLUMNS, rot
 
 FOREIGN = 77 << 8
@@ -43,25 +37,21 @@ class Member:
             self.entries[dot] = backfill.encode_dots([dot])
             self.keys[version.key] = quorum_reads.answer(bucket, version.key, "")
 
-    def ask(self, members, question, **_):
-        assert [node.node_id for node in members] == ["east-2"]
-        return {"east-2": question(self)}
-
-    def request(self, method, path, *, body, timeout_seconds):
+    def answer(self, node_id, path, body):
         asked = json.loads(body)
-        if path == index_repair.ENTRIES_PATH:
+        if path == ENTRIES_BY_DOT.path:
             (dot,) = asked["dots"][:1]
             found = self.entries.get(tuple(dot), backfill.encode_dots([]))
         else:
             found = self.keys.get(asked["key"], quorum_reads.answer(None, "", ""))
-        return SimpleNamespace(body=found)
+        return found
 
 
 @pytest.fixture
 def member(region, monkeypatch):
     region.add("east-2", FOREIGN)
     played = Member()
-    monkeypatch.setattr(ask_members, "ask", played.ask)
+    members_answer(monkeypatch, played.answer)
     return played
 
 

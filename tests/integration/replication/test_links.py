@@ -10,7 +10,6 @@ from cluster import transport as cluster_transport
 from cluster.services import hooks
 from replication.log import deliveries, drain, lanes, large_transfers, links, operator_actions
 from replication.log.core.circuit_breaker import BreakerState, Outcome, Permission
-from replication.log.direct_push import PeerPusher
 from replication.log.doorbell import Doorbell
 from replication.log.errors import ControlError
 from replication.models import Lane, LinkTraffic, PeerLink
@@ -106,7 +105,7 @@ def test_a_failed_member_is_left_alone_at_once():
         "data": "open",
         "control": "open",
     }
-    assert PeerPusher("node-2").is_skipped()
+    assert links.is_skipped("node-2")
 
 
 def test_a_lane_rests_while_its_link_is_open(monkeypatch):

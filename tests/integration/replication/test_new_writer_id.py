@@ -1,8 +1,8 @@
 """A new writer id: numbers begin again, the log goes on, and nothing that was written is lost."""
 
 import json
-from inspect import unwrap
 from types import SimpleNamespace
+from urllib.parse import urlencode
 
 import pytest
 from django.db import transaction
@@ -15,11 +15,12 @@ from cluster.services import joining
 from replication.log import bucket_writes, register_writes, selectors
 from replication.log.errors import WriteRefused
 from replication.models import AppliedActor, MemberFrontier, ReplicationEventRecord
-from replication.repair import garbage_collection, peer_views, writer_ids
+from replication.repair import garbage_collection, writer_ids
 from rs3gw.common import clock, identity
 from rs3gw.common.identity import IdentityError
 from rs3gw.storage import clock_shards
 from rs3gw.storage.models import ClockShard
+from tests.answers import own_response
 
 
 @pytest.fixture
@@ -81,10 +82,9 @@ def test_a_member_is_told_how_far_it_had_said_to_be(node):
     MemberFrontier.objects.create(
         node_id="b", actor=512, incarnation=3, frontiers={"768": 7}, told_at=clock.utcnow()
     )
-    sender = SimpleNamespace(node_id="b", scope="cluster")
 
     def told(**query):
-        answer = unwrap(peer_views.frontier)(SimpleNamespace(GET=query, peer=sender))
+        answer = own_response("GET", f"/_cluster/frontier?{urlencode(query)}", sender="b")
         return json.loads(answer.content).get("told")
 
     assert told(highest="1") is None

@@ -20,6 +20,7 @@ from replication.regions import (
     share_agreements,
 )
 from replication.regions.core.pairing import PairingToken
+from replication.regions.region_endpoints import SHARES
 from rs3gw.common import clock
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.models import AccessKey
@@ -37,7 +38,7 @@ def wire(settings, monkeypatch):
 
     class Client:
         def __init__(self, address, *, scope, secret, **_):
-            self.scope, self.secret = scope, secret
+            self.name, self.scope, self.secret = address, scope, secret
 
         def request(self, method, path, *, body=b"", **_):
             settings.RS3GW_REGION = HERE
@@ -108,7 +109,7 @@ def test_users_are_shared_when_both_regions_say_so(wire, settings, monkeypatch):
     there = ReplicationRegion.objects.get(name=THERE)
     key, secret = access_keys.create_access_key(name="app")
     position = read_after(0, 0, 1000)[-1].position
-    peers_answer(monkeypatch, share_agreements.SHARES_PATH, lambda *_: {"shares": {"users": 1}})
+    peers_answer(monkeypatch, SHARES.path, lambda *_: {"shares": {"users": 1}})
     share_agreements.share_with_region(there, ["users"])
     select = routing._region_selector([], THERE, pairing_keys.agreed(THERE))
     sent = [parcel for parcel in map(select, read_after(0, position, 100)) if parcel is not None]

@@ -6,12 +6,13 @@ import pytest
 from prometheus_client import REGISTRY
 
 from cluster.models import Node
-from replication.log import ask_members, backfill, bodies, bucket_writes, quorum_reads
+from replication.log import backfill, bodies, bucket_writes, quorum_reads
 from replication.repair import read_repair
 from replication.repair.core.missing_changes import MOMENT_SECONDS
 from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectVersion
+from tests.answers import members_answer
 
 FOREIGN = 77 << 8
 
@@ -21,7 +22,7 @@ def others(region, monkeypatch):
     """A member that answers what the test says; what it was asked is noted."""
     region.add("east-2", FOREIGN)
     played = Others()
-    monkeypatch.setattr(ask_members, "ask", played.ask)
+    members_answer(monkeypatch, played.ask)
     return played
 
 
@@ -29,11 +30,10 @@ class Others:
     def __init__(self):
         self.answer, self.asked = b"", 0
 
-    def ask(self, members, question, *, is_enough, timeout_seconds):
-        assert [node.node_id for node in members] == ["east-2"]
-        assert timeout_seconds <= 0.5
+    def ask(self, node_id, *_):
+        assert node_id == "east-2"
         self.asked += 1
-        return {"east-2": self.answer}
+        return self.answer
 
 
 def is_up_to_date():

@@ -37,6 +37,8 @@ class Stream:
 class Wire:
     """Brings requests to the peer views of this process, as a connection would."""
 
+    name = "there"
+
     def __init__(self, secret):
         self.caller = PeerCaller("node-2", secret)
         self.sent = []

@@ -12,6 +12,7 @@ from replication.log import object_writes, transport
 from replication.log.applier import Sender, apply_batch
 from replication.log.core.envelope import decode_batch, encode_results
 from replication.log.event_log import read_after
+from replication.log.member_endpoints import WANTED_BODIES
 from replication.models import ReplicationRegion
 from replication.regions import region_writes, routing
 from replication.regions.region_sender import RegionSender
@@ -40,14 +41,14 @@ class Answer:
 class OtherRegion:
     """A client whose requests are answered by this node as if it stood in the other region."""
 
-    address = "there:1"
+    name = address = "there:1"
 
     def __init__(self, settings):
         self.settings = settings
         self.batches = []
 
     def request(self, method, path, *, body=b"", **_):
-        if path == transport.WANTED_PATH:
+        if path == WANTED_BODIES.path:
             return Answer(json.dumps({"wanted": []}).encode(), {})
         batch = decode_batch(body)
         self.batches.append(batch)

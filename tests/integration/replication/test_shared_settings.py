@@ -33,6 +33,8 @@ KEYS = ("AK", "secret of the archive")
 class West:
     """The other region: what it shares, and what it heard and hears now."""
 
+    name = "there"
+
     def __init__(self, settings):
         self.settings = settings
         self.shares = {}

@@ -13,7 +13,8 @@ from cluster import conf
 from cluster.request_signing import PeerRequest, body_sha256, sign
 from replication.log import bucket_writes, lanes
 from replication.models import Lane
-from replication.regions import region_writes, tracing
+from replication.regions import region_writes
+from replication.regions.region_endpoints import TRACE
 from replication.regions.tracing import TraceQuery, entry_of, served_of
 from rs3gw.common import clock, process_state
 from rs3gw.storage.models import ClockShard
@@ -55,7 +56,7 @@ def west(monkeypatch):
             return {"served": self.served}
 
     made = West()
-    peers_answer(monkeypatch, tracing.TRACE_PATH, made.answer, address="127.0.0.1:1")
+    peers_answer(monkeypatch, TRACE.path, made.answer, address="127.0.0.1:1")
     return made
 
 
@@ -136,7 +137,7 @@ class Peer:
         body = json.dumps(question).encode()
         request = PeerRequest(
             method="POST",
-            target=tracing.TRACE_PATH,
+            target=TRACE.path,
             body_sha256=body_sha256(body),
             node_id="node-9",
             scope=self.scope,
@@ -145,7 +146,7 @@ class Peer:
         )
         headers = sign(request, self.secret)
         return Client().generic(
-            "POST", tracing.TRACE_PATH, body, content_type="application/json", headers=headers
+            "POST", TRACE.path, body, content_type="application/json", headers=headers
         )
 
 

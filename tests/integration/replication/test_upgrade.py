@@ -123,6 +123,8 @@ def test_a_page_of_unknown_entries_does_not_end_a_copy(region):
     asked = []
 
     class Member:
+        name = "there"
+
         def request(self, method, path, **_):
             asked.append(path)
             body = (

@@ -25,7 +25,7 @@ SECRET = "p" * 43
 class Link:
     """A client whose requests this node answers, as if they came from the other region."""
 
-    address = "here:1"
+    name = address = "here:1"
 
     def __init__(self):
         self.caller = PeerCaller("far-1", SECRET)

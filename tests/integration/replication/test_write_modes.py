@@ -13,7 +13,6 @@ from cluster.core.config import ReplicationMode
 from cluster.core.electorate import Electorate
 from cluster.core.node import NodeInfo, NodeState
 from replication.log import (
-    ask_members,
     bodies,
     bucket_writes,
     consistency,
@@ -25,6 +24,7 @@ from replication.log import (
 )
 from replication.log.core.consistency import make as make_consistency
 from replication.log.errors import KeyClaimed, ReadRefused, WriteIndeterminate, WriteRefused
+from replication.log.member_endpoints import CLAIM_KEY
 from replication.models import ReplicationEventRecord
 from replication.repair import read_repair
 from rs3gw.common import clock, hlc, identity
@@ -35,6 +35,7 @@ from rs3gw.storage.core.attributes import TAGGING
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.core.siblings import Newer
 from rs3gw.storage.errors import BucketNotEmpty, NoSuchBucket
+from tests.answers import members_answer
 
 PEERS = ("east-2", "east-3")
 
@@ -63,8 +64,7 @@ def region(db, monkeypatch, settings):
     monkeypatch.setattr(cluster_selectors, "electorate", lambda: everybody)
     played = Played()
     monkeypatch.setattr(engine.pusher, "push", played.push)
-    monkeypatch.setattr(ask_members, "ask", played.ask)
-    monkeypatch.setattr(ask_members, "notify", lambda *_: None)
+    members_answer(monkeypatch, played.ask)
     return played
 
 
@@ -81,14 +81,10 @@ class Played:
         for peer in peers:
             self.on_push(write, peer)
 
-    def ask(self, members, question, *, is_enough, **_):
-        heard = {}
-        for name, answer in self.answers.items():
-            if is_enough(heard):
-                break
-            if answer is not None:
-                heard[name] = answer
-        return heard
+    def ask(self, node_id, path, _):
+        answer = self.answers[node_id]
+        is_about_claims = answer in (b"granted", b"held")
+        return b"" if is_about_claims and path != CLAIM_KEY.path else answer
 
 
 @pytest.fixture

@@ -1,0 +1,252 @@
+"""The endpoints with which nodes exchange events, bodies, index entries and uploads.
+
+Batches are declared as bytes: a caller adds `parsed_by(decode_batch)`.
+"""
+
+from dataclasses import replace
+from typing import Any, NotRequired, TypedDict
+
+from cluster.rpc import (
+    ACKNOWLEDGED,
+    EMPTY,
+    JSON_OBJECT,
+    Endpoint,
+    Format,
+    bytes_of,
+    constant,
+    json_of,
+    query_of,
+    text_of,
+)
+from replication.log.core.envelope import decode_results, encode_results
+
+BATCH_CONTENT_TYPE = "application/x-rs3gw-batch"
+FRAMES_CONTENT_TYPE = "application/x-rs3gw-frames"
+# For requests that a client waits for.
+QUICK_SECONDS = 2.0
+PAGE_SECONDS = 30.0
+_ANY_NODE = ("cluster", "pair")
+_BATCH = bytes_of(BATCH_CONTENT_TYPE)
+_MERGED = constant(b"joined")
+
+
+class OfferedBodies(TypedDict):
+    """The SHA-256 and size of bodies; the receiver must keep those in `take`."""
+
+    bodies: list[tuple[str, int]]
+    take: NotRequired[list[str]]
+
+
+class WantedBodies(TypedDict):
+    """`begun` has the bytes that arrived before a transfer was interrupted."""
+
+    wanted: list[str]
+    begun: NotRequired[dict[str, int]]
+
+
+class HeldBodies(TypedDict):
+    held: list[str]
+    present: list[str]
+
+
+EVENTS = Endpoint(
+    "POST",
+    "/_cluster/events",
+    request=_BATCH,
+    answer=Format(encode_results, decode_results),
+    timeout_seconds=30.0,
+    scopes=_ANY_NODE,
+)
+CODED_EVENTS = replace(EVENTS, request=bytes_of(FRAMES_CONTENT_TYPE))
+WANTED_BODIES = Endpoint(
+    "POST",
+    "/_cluster/blobs/wanted",
+    request=json_of(OfferedBodies),
+    answer=json_of(WantedBodies),
+    scopes=_ANY_NODE,
+)
+HELD_BODIES = Endpoint(
+    "POST",
+    "/_cluster/blobs/held",
+    request=json_of(OfferedBodies),
+    answer=json_of(HeldBodies),
+    timeout_seconds=10.0,
+)
+CANARY = Endpoint(
+    "POST",
+    "/_cluster/canary",
+    request=bytes_of("application/octet-stream"),
+    answer=text_of(),
+    scopes=_ANY_NODE,
+)
+
+
+class FrontierQuery(TypedDict, total=False):
+    highest: str
+    ranges: str
+    told: int
+
+
+class RegisterQuery(TypedDict, total=False):
+    bucket: str
+
+
+class PageQuery(TypedDict, total=False):
+    after: int
+
+
+class WriterQuery(TypedDict):
+    actor: int
+    after_seq: int
+    after: int
+
+
+class Dots(TypedDict):
+    dots: list[tuple[int, int]]
+
+
+class Versions(TypedDict):
+    """Incarnation, key, version id, actor and sequence number of each."""
+
+    keys: list[tuple[str, str, str, int, int]]
+
+
+class KnownVersions(TypedDict):
+    known: list[list[str]]
+
+
+class ControlSnapshot(TypedDict):
+    """A node's buckets and registers, and the changes that they include."""
+
+    remote: NotRequired[dict[str, str]]
+    frontiers: NotRequired[dict[str, int]]
+    buckets: NotRequired[list[dict[str, Any]]]
+    registers: list[dict[str, Any]]
+
+
+FRONTIER = Endpoint(
+    "GET",
+    "/_cluster/frontier",
+    request=query_of(FrontierQuery),
+    answer=JSON_OBJECT,
+    scopes=_ANY_NODE,
+)
+READ_REGISTERS = Endpoint(
+    "GET",
+    "/_cluster/registers",
+    request=query_of(RegisterQuery),
+    answer=json_of(ControlSnapshot),
+    timeout_seconds=PAGE_SECONDS,
+)
+MERGE_REGISTERS = Endpoint(
+    "PUT", "/_cluster/registers", request=json_of(ControlSnapshot), answer=ACKNOWLEDGED
+)
+ENTRY_PAGE = Endpoint(
+    "GET",
+    "/_cluster/entries",
+    request=query_of(PageQuery),
+    answer=bytes_of("application/octet-stream"),
+    timeout_seconds=PAGE_SECONDS,
+)
+ENTRIES_BY_DOT = Endpoint(
+    "POST", "/_cluster/entries", request=json_of(Dots), answer=_BATCH, timeout_seconds=QUICK_SECONDS
+)
+MERGE_ENTRIES = Endpoint("PUT", "/_cluster/entries", request=_BATCH, answer=_MERGED)
+ENTRIES_BY_WRITER = Endpoint(
+    "GET",
+    "/_cluster/written",
+    request=query_of(WriterQuery),
+    answer=_BATCH,
+    timeout_seconds=PAGE_SECONDS,
+)
+KNOWN_VERSIONS = Endpoint(
+    "POST",
+    "/_cluster/entries/known",
+    request=json_of(Versions),
+    answer=json_of(KnownVersions),
+    timeout_seconds=PAGE_SECONDS,
+)
+DIGEST = Endpoint("POST", "/_cluster/digest", request=JSON_OBJECT, answer=JSON_OBJECT)
+
+
+class KeyRequest(TypedDict):
+    """The answer is empty if the key's versions have this digest there too."""
+
+    bucket: str
+    key: str
+    digest: str
+
+
+class ClaimRequest(TypedDict):
+    bucket: str
+    key: str
+    token: str
+
+
+_IS_GRANTED: Format[bool] = text_of().converted(
+    lambda text: text == "granted", lambda is_granted: "granted" if is_granted else "held"
+)
+READ_KEY = Endpoint(
+    "POST",
+    "/_cluster/key",
+    request=json_of(KeyRequest),
+    answer=_BATCH,
+    timeout_seconds=QUICK_SECONDS,
+)
+MERGE_KEY = Endpoint(
+    "PUT", "/_cluster/key", request=_BATCH, answer=_MERGED, timeout_seconds=QUICK_SECONDS
+)
+CLAIM_KEY = Endpoint(
+    "POST",
+    "/_cluster/claim",
+    request=json_of(ClaimRequest),
+    answer=_IS_GRANTED,
+    timeout_seconds=QUICK_SECONDS,
+)
+RELEASE_KEY = Endpoint(
+    "DELETE",
+    "/_cluster/claim",
+    request=json_of(ClaimRequest),
+    answer=constant(b"released"),
+    timeout_seconds=QUICK_SECONDS,
+)
+
+
+class UploadOutcomeReport(TypedDict):
+    outcome: str
+    result: dict[str, Any]
+    is_confirmed: NotRequired[bool]
+
+
+class UploadDescription(TypedDict, total=False):
+    """Either how an upload has ended, or its row and each part with its time."""
+
+    ended: UploadOutcomeReport
+    upload: dict[str, Any]
+    parts: list[Any]
+
+
+class UploadQuery(TypedDict, total=False):
+    incarnation: str
+    prefix: str
+    key_marker: str
+    id_marker: str
+    limit: int
+
+
+class UploadPage(TypedDict, total=False):
+    uploads: list[dict[str, Any]]
+
+
+READ_UPLOAD = Endpoint(
+    "GET", "/_cluster/uploads/<upload_id>", request=EMPTY, answer=json_of(UploadDescription)
+)
+END_UPLOAD = Endpoint(
+    "POST",
+    "/_cluster/uploads/<upload_id>",
+    request=json_of(UploadOutcomeReport),
+    answer=ACKNOWLEDGED,
+)
+LIST_UPLOADS = Endpoint(
+    "GET", "/_cluster/uploads", request=query_of(UploadQuery), answer=json_of(UploadPage)
+)
