@@ -46,6 +46,18 @@ class StorageClass(models.Model):
         ],
         help_text="A folder in that bucket, such as rs3gw/.",
     )
+    endpoint_class = models.CharField(
+        "class at the endpoint",
+        max_length=32,
+        blank=True,
+        default="",
+        db_default="",
+        validators=[
+            RegexValidator(r"^[A-Z][A-Z0-9_-]*\Z", "Use capital letters, digits, _ and -.")
+        ],
+        help_text="The endpoint's own class for objects that move from now on, such as "
+        "STANDARD_IA or GLACIER_IR at Amazon. Empty for its default.",
+    )
     brings_back = models.BooleanField(
         "bring objects back",
         default=False,

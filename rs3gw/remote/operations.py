@@ -191,10 +191,12 @@ OPERATIONS: Sequence[Operation] = (
     Operation(
         "storage-classes create", "POST", _CLASSES, "Map a storage class to an S3 endpoint.",
         needs="name endpoint bucket",
-        takes="prefix",
+        takes="prefix endpoint_class",
     ),
     Operation(
-        "storage-classes change", "PATCH", _CLASS, "Start or stop bringing objects back.",
+        "storage-classes change", "PATCH", _CLASS,
+        "Choose the class at the endpoint, or bring objects back.",
+        takes="endpoint_class",
         switches="brings_back",
     ),
     Operation("storage-classes delete", "DELETE", _CLASS, "Remove an empty storage class."),

@@ -1,15 +1,18 @@
 """Storage classes at S3 endpoints."""
 
 from replication.models import StorageClass
-from rs3gw.config.core.document import Fields, Kind
+from rs3gw.config.core.document import BadField, Fields, Kind
 from rs3gw.config.core.plan import Action, Change
 from rs3gw.config.sections.section import Section, check_fields, rest_defaults
 from rs3gw.s3.tiers import classes
 from rs3gw.s3.tiers.api import StorageClassSerializer
+from rs3gw.s3.tiers.core import endpoint_classes
 
 
 def _check(name: str, fields: Fields) -> Fields:
     check_fields(StorageClass(name=name, **fields), set(classes.FIELDS))
+    if why := endpoint_classes.why_unreadable(fields["endpoint_class"]):
+        raise BadField(why, "endpoint_class")
     return fields
 
 
@@ -22,7 +25,12 @@ def _save(change: Change, author: str) -> None:
     if change.action == Action.CREATE:
         classes.create({"name": name, **after}, author=author)
     else:
-        classes.change(classes.get(name), brings_back=after["brings_back"], author=author)
+        classes.change(
+            classes.get(name),
+            brings_back=after["brings_back"],
+            endpoint_class=after["endpoint_class"],
+            author=author,
+        )
 
 
 STORAGE_CLASSES = Section(

@@ -13,6 +13,7 @@ from rs3gw.common.units import format_bytes
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text
 from rs3gw.s3.tiers import classes, job
 
+NEW_FIELDS = (*classes.PLACE, "endpoint_class")
 COST = ("stored", "moved", "read_back", "freed")
 
 
@@ -65,10 +66,10 @@ class StorageClassAdmin(ServiceModelAdmin):
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> list[Any]:
         if obj is None:
-            return list(classes.PLACE)
+            return list(NEW_FIELDS)
         is_restored = obj.problem == job.RESTORED and self.has_change_permission(request)
-        editable = "is_confirmed" if is_restored else "brings_back"
-        return [*self.get_readonly_fields(request, obj), editable]
+        editable = ["is_confirmed"] if is_restored else ["endpoint_class", "brings_back"]
+        return [*self.get_readonly_fields(request, obj), *editable]
 
     def state(self, tier: StorageClass) -> str:
         if problems := " ".join(_cost(tier).problems):
@@ -80,12 +81,14 @@ class StorageClassAdmin(ServiceModelAdmin):
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         author = request.user.get_username()
         if not change:
-            values = {name: getattr(obj, name) for name in classes.PLACE}
+            values = {name: getattr(obj, name) for name in NEW_FIELDS}
             self.adopt(obj, classes.create(values, author=author))
         elif form.cleaned_data["is_confirmed"]:
             classes.confirm_restore(obj)
         else:
-            classes.change(obj, brings_back=obj.brings_back, author=author)
+            classes.change(
+                obj, brings_back=obj.brings_back, endpoint_class=obj.endpoint_class, author=author
+            )
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         classes.remove(obj, author=request.user.get_username())

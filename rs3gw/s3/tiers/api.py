@@ -1,5 +1,7 @@
 """`/api/storage-classes/`."""
 
+from typing import Any
+
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -50,10 +52,16 @@ class StorageClassesSerializer(Serializer):
     results = StorageClassSerializer(many=True)
 
 
-class StorageClassChangeSerializer(Serializer):
-    """The field of a storage class that can be changed."""
+class StorageClassChangeSerializer(ModelSerializer):
+    """The fields of a storage class that can be changed; those that are left out stay."""
 
-    brings_back = serializers.BooleanField(help_text="Whether all objects return to the nodes.")
+    class Meta:
+        model = StorageClass
+        fields = ["endpoint_class", "brings_back"]
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        # Otherwise a form without `brings_back` would turn it off.
+        super().__init__(*args, **kwargs | {"partial": True})
 
 
 class ClassesView(APIView):
@@ -87,7 +95,7 @@ class ClassView(APIView):
         "storage_classes_change", body=StorageClassChangeSerializer, answer=StorageClassSerializer
     )
     def patch(self, request: Request, data: Data, name: str) -> object:
-        """Start or stop bringing the objects back."""
+        """Choose the class at the endpoint, or start or stop bringing the objects back."""
         return classes.change(classes.get(name), **data, author=request.user.get_username())
 
     @operation("storage_classes_delete", status=204)

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import QUICK_SECONDS
@@ -14,6 +15,7 @@ from replication.regions import destinations
 from rs3gw.common import cache, clock, confirmation, identity
 from rs3gw.common.logs import audit_trail
 from rs3gw.s3.tiers import members, moved_versions
+from rs3gw.s3.tiers.core import endpoint_classes
 from rs3gw.s3.tiers.errors import EndpointFailed, NoSuchStorageClass
 
 if TYPE_CHECKING:
@@ -21,7 +23,8 @@ if TYPE_CHECKING:
 
 SCOPE = "storage_class"
 PLACE = ("name", "endpoint", "bucket", "prefix")
-FIELDS = (*PLACE, "brings_back")
+FIELDS = (*PLACE, "brings_back", "endpoint_class")
+FEATURE = "endpoint-class"
 AGREE_SECONDS = 10.0
 # The other region can remove an endpoint that it shares.
 ENDPOINTS = ReplicationRegion.objects.filter(kind=RegionKind.S3, home="")
@@ -33,6 +36,8 @@ def apply_register(name: str, value: registers.Value) -> None:
         StorageClass.objects.filter(uid=uid).delete()
         moved_versions.forget_class(uid)
     else:
+        # Older members write registers without this field.
+        value = {"endpoint_class": "", **value}
         fields = {field: value[field] for field in FIELDS}
         of_new_row = {**fields, "actor": identity.load().actor}
         StorageClass.objects.update_or_create(uid=uid, defaults=fields, create_defaults=of_new_row)
@@ -65,15 +70,54 @@ def create(values: Mapping[str, Any], *, author: str) -> StorageClass:
     destinations.check_unused(tier.endpoint, tier.bucket)
     if why := members.ask(tier.uid).why_incomplete():
         raise ControlError(f"Every node must be able to read moved objects, but {why}.")
+    _try_endpoint(tier)
+    return _save(tier, author)
+
+
+def change(
+    tier: StorageClass,
+    *,
+    author: str,
+    brings_back: bool | None = None,
+    endpoint_class: str | None = None,
+) -> StorageClass:
+    """Change the given fields. Another `endpoint_class` is tried first, and moves no object."""
+    # The caller's row may be old, or already hold the new values.
+    tier = _stored(tier)
+    if brings_back is not None:
+        tier.brings_back = brings_back
+    if endpoint_class is not None and endpoint_class != tier.endpoint_class:
+        tier.endpoint_class = endpoint_class
+        _try_endpoint(tier)
+    return _save(tier, author)
+
+
+def _stored(tier: StorageClass) -> StorageClass:
+    try:
+        return StorageClass.objects.get(uid=tier.uid)
+    except StorageClass.DoesNotExist:
+        raise NoSuchStorageClass from None
+
+
+def _try_endpoint(tier: StorageClass) -> None:
+    if why := endpoint_classes.why_unreadable(tier.endpoint_class):
+        raise ControlError(why)
+    if tier.endpoint_class and (older := cluster.nodes_without(FEATURE)):
+        raise ControlError(
+            f"Upgrade {', '.join(older)} first, or objects would not be stored as "
+            f"{tier.endpoint_class}."
+        )
     try:
         open_store(tier).prepare()
     except EndpointFailed as error:
-        raise ControlError(f"The bucket {tier.bucket} cannot be used: {error.reason}") from None
-    return change(tier, brings_back=tier.brings_back, author=author)
+        purpose = f" with the class {tier.endpoint_class}" if tier.endpoint_class else ""
+        raise ControlError(
+            f"The bucket {tier.bucket} cannot be used{purpose}: {error.reason}"
+        ) from None
 
 
-def change(tier: StorageClass, *, brings_back: bool, author: str) -> StorageClass:
-    value = {**{name: getattr(tier, name) for name in PLACE}, "brings_back": brings_back}
+def _save(tier: StorageClass, author: str) -> StorageClass:
+    value = {name: getattr(tier, name) for name in FIELDS}
     put_register(scope=SCOPE, name=f"{tier}/{tier.uid}", value=value, author=author)
     return StorageClass.objects.get(uid=tier.uid)
 

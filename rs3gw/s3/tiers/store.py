@@ -22,13 +22,14 @@ from rs3gw.common.s3_client.multipart_upload import (
     checksum_argument,
     upload_in_parts,
 )
-from rs3gw.s3.tiers.core import blocks, copies
+from rs3gw.s3.tiers.core import blocks, copies, endpoint_classes
 from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage.core.checksums import multipart_etag
 
 PART_BYTES = 16 * 2**20
 READ_BYTES = 512 * 1024
+DEFAULT_CLASS = "STANDARD"
 
 
 class Store:
@@ -59,12 +60,49 @@ class Store:
             raise ControlError(
                 f"{name} keeps versions, so deletes would free nothing. Use another bucket."
             )
+        if self.tier.endpoint_class == endpoint_classes.INTELLIGENT_TIERING:
+            self._check_no_archive_tiers()
         copy = Copy(hashlib.sha256(data).hexdigest(), 0, 0, 0)
-        self.put(copy, len(data), [data])
-        is_working = self.is_intact(copy, len(data)) and copy in self.page()[0]
+        try:
+            self.put(copy, len(data), [data])
+            is_working = self.is_intact(copy, len(data)) and copy in self.page()[0]
+            if is_working:
+                self._check_class(copy)
+        except EndpointFailed:
+            with suppress(EndpointFailed):
+                self.delete(copy)
+            raise
         self.delete(copy)
         if not is_working:
             raise EndpointFailed(f"{self.tier.endpoint} does not return what was written.")
+
+    def _check_no_archive_tiers(self) -> None:
+        # Other servers do not know this request, and it needs a permission of its own.
+        with self._request(), suppress(ClientError):
+            answer = self._client.list_bucket_intelligent_tiering_configurations(
+                Bucket=self.tier.bucket
+            )
+            configurations = answer.get("IntelligentTieringConfigurationList", [])
+            if names := endpoint_classes.archiving_rules(configurations, self.tier.folder):
+                raise EndpointFailed(
+                    f"its Intelligent-Tiering configuration {names[0]} archives objects, which "
+                    "can then be read only after a restore. Disable it, or use another bucket."
+                )
+
+    def _check_class(self, copy: Copy) -> None:
+        """Refuse an endpoint that accepts the chosen class and ignores it."""
+        if self.tier.endpoint_class in {"", DEFAULT_CLASS}:
+            return
+        with self._request():
+            location = self._object(copy)
+            listing = self._client.list_objects_v2(Bucket=self.tier.bucket, Prefix=location["Key"])
+            reports = [self._client.head_object(**location), *listing.get("Contents", [])]
+        # Some endpoints report the class under a name of their own.
+        if all(one.get("StorageClass", DEFAULT_CLASS) == DEFAULT_CLASS for one in reports):
+            raise EndpointFailed(
+                f"{self.tier.endpoint} stored a test object as {DEFAULT_CLASS}. "
+                "Choose a class that it has, or none."
+            )
 
     def put(self, copy: Copy, size_bytes: int, body: Iterable[bytes], paced: Paced = iter) -> None:
         """Store a body, and check that the endpoint has it.
@@ -75,13 +113,16 @@ class Store:
         stored_bytes = blocks.stored_size(size_bytes)
         part_bytes = max(PART_BYTES, stored_bytes // PARTS_MAX)
         parts = blocks.pieces(blocks.encode(paced(body), copy.sha256), part_bytes)
+        chosen = {"StorageClass": self.tier.endpoint_class} if self.tier.endpoint_class else {}
         with self._request():
             if stored_bytes <= part_bytes:
                 data = b"".join(parts)
                 etag = hashlib.md5(data, usedforsecurity=False).hexdigest()
-                self._client.put_object(**self._object(copy), Body=data, **checksum_argument(etag))
+                self._client.put_object(
+                    **self._object(copy), Body=data, **checksum_argument(etag), **chosen
+                )
             else:
-                _, md5s = upload_in_parts(self._client, self._object(copy), parts)
+                _, md5s = upload_in_parts(self._client, self._object(copy), parts, **chosen)
                 etag = multipart_etag(md5s)
         # Entity tags are not MD5 everywhere.
         is_proved = self._head(copy) == (stored_bytes, etag)
@@ -134,6 +175,12 @@ class Store:
             except ClientError as error:
                 if is_absent(error) or code_of(error) == "InvalidRange":
                     raise blocks.Damaged("it is missing or too short") from None
+                if code_of(error) == "InvalidObjectState":
+                    raise EndpointFailed(
+                        f"{self.tier.endpoint} has archived {self.tier.folder}{copy}, and serves "
+                        "it only after a restore. Use a class that can be read at once, and no "
+                        f"rule that archives objects in {self.tier.bucket}."
+                    ) from None
                 raise
             with closing(answer["Body"]) as body:
                 try:

@@ -259,7 +259,10 @@ def test_a_replicated_bucket_keeps_its_versions_until_its_rules_are_gone(wanted,
     ("section", "released"),
     [
         ("bandwidth", "{bytes_per_second: 0, schedule: []}"),
-        ("storage_classes", "{endpoint: '', bucket: '', prefix: '', brings_back: false}"),
+        (
+            "storage_classes",
+            "{endpoint: '', bucket: '', prefix: '', brings_back: false, endpoint_class: ''}",
+        ),
         (
             "alert_rules",
             "{title: '', measure: '', threshold: 0, clears_at: -1, for_seconds: 300, "

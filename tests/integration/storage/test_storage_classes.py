@@ -6,27 +6,31 @@ from dataclasses import replace
 
 import pytest
 from aws_lambda_powertools.utilities.parser.models import S3RecordModel
+from botocore.exceptions import ClientError
 from django.contrib.auth import get_user_model
 
+from cluster import selectors as cluster
 from cluster.services import joining
 from replication.jobs import turns
 from replication.log import bodies, bucket_writes, object_writes
 from replication.log.doorbell import Doorbell
 from replication.log.errors import ControlError
-from replication.log.register_writes import delete_register
+from replication.log.register_writes import delete_register, put_register
 from replication.models import HealingItem, ReplicationRegion, StorageClass
 from replication.regions.core.shared_settings import REGION_SCOPE
 from replication.regions.region_writes import S3Options, delete_region, save_s3_region
+from replication.regions.s3_endpoints import buckets
 from replication.repair.healing import worker
 from rs3gw.alerts import measuring
 from rs3gw.backup import services as backup
 from rs3gw.backup.keys import BackupKey
 from rs3gw.common import identity
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as config
 from rs3gw.notifications import delivery, targets
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.setting_handlers import handlers
-from rs3gw.s3.tiers import classes, job, moved_versions
+from rs3gw.s3.tiers import classes, job, moved_versions, store
 from rs3gw.storage import blobs, clock_shards, commit, rows, selectors, versions
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyLost
@@ -397,3 +401,131 @@ def test_admin_rest_and_configuration_file(client, minio):
     put("old/a")
     run()
     assert "195.3 KiB" in client.get(page).text
+
+
+# The only class besides STANDARD that MinIO has.
+REDUCED = "REDUCED_REDUNDANCY"
+
+
+@pytest.fixture
+def far_client(tier):
+    """The client that the node uses for the endpoint."""
+    return buckets.connect(ReplicationRegion.objects.get(name="far"), "cold").client
+
+
+def classes_there(minio, tier):
+    heads = [minio.s3.head_object(Bucket="cold", Key=key) for key in there(tier)]
+    return sorted(head.get("StorageClass", "STANDARD") for head in heads)
+
+
+def test_endpoint_class_applies_to_later_single_and_multipart_uploads(tier, minio, monkeypatch):
+    monkeypatch.setattr(store, "PART_BYTES", 5 * 2**20)
+    large = secrets.token_bytes(6 * 2**20)
+    put("old/before")
+    run()
+
+    classes.change(tier, endpoint_class=REDUCED, author="")
+    put("old/small", DATA[::-1])
+    put("old/large", large)
+    run()
+
+    assert classes_there(minio, tier) == [REDUCED, REDUCED, "STANDARD"]
+    assert (read("old/small"), read("old/large")) == (DATA[::-1], large)
+
+
+def test_endpoint_class_is_set_in_admin_rest_and_configuration_file(client):
+    client.force_login(get_user_model().objects.create_superuser("admin"))
+    page = "/admin/replication/storageclass/"
+    place = {"endpoint": "far", "bucket": "cold", "endpoint_class": REDUCED}
+    client.post(f"{page}add/", {"name": "A", **place})
+    client.post("/api/storage-classes/", {"name": "B", **place}, "application/json")
+    config.apply(config.plan({"storage_classes": {"C": place}}), secret_of=str, author="")
+    assert [config.export()["storage_classes"][name] for name in "ABC"] == [place] * 3
+
+    form = "application/x-www-form-urlencoded"
+    changed = client.patch("/api/storage-classes/B/", {"brings_back": True}, "application/json")
+    assert changed.json()["endpoint_class"] == REDUCED
+    changed = client.patch("/api/storage-classes/B/", "endpoint_class=STANDARD", form)
+    assert changed.json()["brings_back"] is True
+    client.post(f"{page}{classes.get('A').pk}/change/", {"endpoint_class": "STANDARD"})
+    wanted = {"C": place | {"endpoint_class": "STANDARD"}}
+    config.apply(config.plan({"storage_classes": wanted}), secret_of=str, author="")
+    assert [classes.get(name).endpoint_class for name in "ABC"] == ["STANDARD"] * 3
+
+    refused = client.post(
+        f"{page}{classes.get('A').pk}/change/", {"endpoint_class": "GLACIER"}, follow=True
+    )
+    assert "only after a restore" in refused.text
+    with pytest.raises(Rs3gwError, match="only after a restore"):
+        config.plan({"storage_classes": {"D": place | {"endpoint_class": "DEEP_ARCHIVE"}}})
+
+
+@pytest.mark.parametrize(
+    ("name", "reason"),
+    [
+        ("GLACIER", "only after a restore"),
+        ("DEEP_ARCHIVE", "only after a restore"),
+        ("STANDARD_IA", "with the class STANDARD_IA: .*InvalidStorageClass"),
+    ],
+)
+def test_unusable_endpoint_class_is_refused_with_the_reason(tier, name, reason):
+    with pytest.raises(ControlError, match=reason):
+        classes.change(tier, endpoint_class=name, author="")
+    with pytest.raises(ControlError, match=reason):
+        classes.create(
+            {"name": "B", "endpoint": "far", "bucket": "cold", "endpoint_class": name}, author=""
+        )
+
+    assert list(StorageClass.objects.values_list("endpoint_class", flat=True)) == [""]
+
+
+def test_endpoint_that_ignores_the_class_is_refused(tier, far_client, monkeypatch):
+    put_object = far_client.put_object
+    monkeypatch.setattr(
+        far_client, "put_object", lambda **given: put_object(**given | {"StorageClass": "STANDARD"})
+    )
+
+    with pytest.raises(ControlError, match="stored a test object as STANDARD"):
+        classes.change(tier, endpoint_class="COLDLINE", author="")
+
+    assert there(tier) == []
+
+
+def test_class_that_the_endpoint_archives_is_refused(tier, far_client, monkeypatch):
+    def archived(**_):
+        raise ClientError({"Error": {"Code": "InvalidObjectState"}}, "GetObject")
+
+    monkeypatch.setattr(far_client, "get_object", archived)
+
+    with pytest.raises(ControlError, match="only after a restore"):
+        classes.change(tier, endpoint_class=REDUCED, author="")
+
+    assert there(tier) == []
+
+
+def test_intelligent_tiering_with_an_archive_tier_is_refused(tier, far_client, monkeypatch):
+    configurations = [
+        {"Id": "off", "Status": "Disabled"},
+        {"Id": "elsewhere", "Status": "Enabled", "Filter": {"Prefix": "other/"}},
+        {"Id": "tagged", "Status": "Enabled", "Filter": {"And": {"Tags": [{"Key": "a"}]}}},
+        {"Id": "all", "Status": "Enabled"},
+    ]
+    monkeypatch.setattr(
+        far_client,
+        "list_bucket_intelligent_tiering_configurations",
+        lambda **_: {"IntelligentTieringConfigurationList": configurations},
+    )
+
+    with pytest.raises(ControlError, match="configuration all archives objects"):
+        classes.change(tier, endpoint_class="INTELLIGENT_TIERING", author="")
+
+
+def test_older_member_blocks_an_endpoint_class_and_its_registers_apply(tier, monkeypatch):
+    monkeypatch.setattr(cluster, "nodes_without", lambda feature: ["node-2"])
+    with pytest.raises(ControlError, match="Upgrade node-2 first"):
+        classes.change(tier, endpoint_class=REDUCED, author="")
+
+    value = {"name": "COLD", "endpoint": "far", "bucket": "cold", "prefix": "", "brings_back": True}
+    put_register(scope=classes.SCOPE, name=f"COLD/{tier.uid}", value=value, author="")
+
+    assert classes.get("COLD").brings_back
