@@ -1,5 +1,6 @@
 """Lanes, events and deliveries in the admin: where each change is and why."""
 
+import json
 from collections.abc import Iterable
 from typing import Any
 
@@ -281,7 +282,7 @@ class ReplicationEventRecordAdmin(ReadOnlyModelAdmin):
         "dot",
         "place",
         "destinations",
-        "payload",
+        "details",
     ]
 
     def get_queryset(self, request: HttpRequest) -> Any:
@@ -321,6 +322,10 @@ class ReplicationEventRecordAdmin(ReadOnlyModelAdmin):
     @admin.display(description="Request id")
     def request(self, event: ReplicationEventRecord) -> str:
         return event.request_id
+
+    @admin.display(description="Payload")
+    def details(self, event: ReplicationEventRecord) -> str:
+        return json.dumps(event.public_payload, ensure_ascii=False)
 
     @admin.display(description="Dot")
     def dot(self, event: ReplicationEventRecord) -> str:

@@ -1,5 +1,7 @@
 """The event log, the lanes that send it, and which events of other nodes were applied here."""
 
+from typing import Any
+
 from django.db import models
 
 from replication.core.failures import explain
@@ -49,6 +51,15 @@ class ReplicationEventRecord(models.Model):
     @property
     def request_id(self) -> str:
         return request_of(self.event_id)
+
+    @property
+    def public_payload(self) -> dict[str, Any]:
+        """The payload without values of settings and without key material, for people to see."""
+        payload = {name: value for name, value in self.payload.items() if name != "value"}
+        headers = payload.get("headers")
+        if isinstance(headers, dict) and isinstance(headers.get("encryption"), dict):
+            payload["headers"] = headers | {"encryption": {"alg": headers["encryption"].get("alg")}}
+        return payload
 
 
 class DestinationKind(models.TextChoices):

@@ -95,8 +95,7 @@ class EventSerializer(ModelSerializer):
 
     @extend_schema_field(OpenApiTypes.OBJECT)
     def get_payload(self, event: ReplicationEventRecord) -> Any:
-        """Return the payload without values of settings, which may contain secrets."""
-        return {name: value for name, value in event.payload.items() if name != "value"}
+        return event.public_payload
 
 
 class DeliverySerializer(ModelSerializer):

@@ -154,3 +154,18 @@ def test_head_and_options_need_the_permission_to_read(callers):
     assert client.head("/api/buckets/").status_code == 200
     assert client.options("/api/trace/copy").status_code == 200
     assert client.get("/api/trace/copy").status_code == 405
+
+
+def test_event_log_hides_setting_values_and_key_material(callers, make_events):
+    [event] = make_events(1)
+    encryption = {"alg": "SSE-C", "key_md5": "hash-of-the-key"}
+    event.payload = {"value": {"secret": "sealed-text"}, "headers": {"encryption": encryption}}
+    event.save()
+    client = Client()
+    client.force_login(callers["viewer"])
+
+    for path in ("/api/events/", f"/admin/replication/replicationeventrecord/{event.pk}/change/"):
+        text = client.get(path).text
+        assert "SSE-C" in text
+        assert "sealed-text" not in text
+        assert "hash-of-the-key" not in text
