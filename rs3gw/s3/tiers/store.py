@@ -65,7 +65,9 @@ class Store:
         copy = Copy(hashlib.sha256(data).hexdigest(), 0, 0, 0)
         try:
             self.put(copy, len(data), [data])
-            is_working = self.is_intact(copy, len(data)) and copy in self.page()[0]
+            is_working = (
+                self.is_intact(copy, len(data)) and copy in self.page(sha256=copy.sha256)[0]
+            )
             if is_working:
                 self._check_class(copy)
         except EndpointFailed:
