@@ -12,7 +12,7 @@ def why_unreadable(endpoint_class: str) -> str:
     if endpoint_class not in _ARCHIVES:
         return ""
     return (
-        f"Objects in {endpoint_class} can be read only after a restore, which takes up to hours, "
+        f"Objects in {endpoint_class} can be read only after a restore, which can take hours, "
         "but clients read moved objects at once. Choose a class such as GLACIER_IR or STANDARD_IA."
     )
 
