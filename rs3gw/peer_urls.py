@@ -12,7 +12,6 @@ from rs3gw.usage import history
 urlpatterns = [
     path("_cluster/", include("cluster.peer.urls")),
     path("_cluster/", include("replication.peer_urls")),
-    path("_cluster/", include(routes(members.answer_peer, sessions.answer_peer))),
+    path("_cluster/", include(routes(peers.answer, members.answer_peer, sessions.answer_peer))),
     path("_cluster/", include(routes(history.answer_peer, task_list.answer_peer))),
-    path("_cluster/notifications", peers.answer),
 ]

@@ -64,7 +64,7 @@ from replication.repair.anti_entropy import comparisons, gaps
 from replication.repair.healing import leaving, scrub, walk
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.console import shared_people
-from rs3gw.notifications import capture, delivery, peers, status, targets
+from rs3gw.notifications import capture, delivery, peers, recovery, status, targets
 from rs3gw.s3 import arriving_changes, quotas
 from rs3gw.s3.accounts import access_keys, last_use, policies, sessions, users
 from rs3gw.s3.objects import emptying, jobs, moving, restoring
@@ -152,6 +152,7 @@ def _connect_s3() -> None:
 def _connect_notifications() -> None:
     notification_hooks.attach.connect(capture.attach)
     notification_hooks.receive.connect(capture.receive)
+    notification_hooks.rules_saved.connect(recovery.on_rules_saved)
     notification_hooks.wake.connect(delivery.wake)
     measuring.notification_measures.connect(status.measures)
 

@@ -14,7 +14,15 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.setting_table import SETTINGS, Scope
-from replication.log import backlog, bucket_state, consistency, engine, event_log, registers
+from replication.log import (
+    backlog,
+    bucket_state,
+    consistency,
+    engine,
+    event_log,
+    notification_hooks,
+    registers,
+)
 from replication.log.core.backpressure import limits_from_json
 from replication.log.core.consistency import Consistency
 from replication.log.errors import BucketStillFilling, ControlError
@@ -206,12 +214,16 @@ def _change_setting(bucket: Bucket, name: str, value: registers.Value, author: s
         event_log.append(event, shard=shard, position=position)
         return event
 
+    event = commit.run(change)
     engine.complete(
-        commit.run(change),
+        event,
         shard=shard,
         mode=mode,
         restamp=lambda newer, _: commit.run(lambda: change(newer.hlc)),
     )
+    if name == notification_hooks.SETTING:
+        # The node that takes a write applies the rules, and the next write may go to any node.
+        engine.wait_for_members(event)
 
 
 def _bucket_event(

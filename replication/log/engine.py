@@ -24,6 +24,7 @@ from rs3gw.storage.core.siblings import Dot, Newer
 
 BODY_BYTES_PER_SECOND_MIN = 1024 * 1024
 RESTAMPS_MAX = 8
+MEMBERS_WAIT_SECONDS = 3.0
 MODES = {mode.value: mode for mode in ReplicationMode}
 
 Restamp = Callable[[Newer, Collection[Dot]], ReplicationEvent | None]
@@ -190,6 +191,21 @@ def push(
     write.consider([members for members, _ in cluster_selectors.electorate().sets()[1:]])
     pusher.push(write, peers)
     return write
+
+
+def wait_for_members(event: ReplicationEvent) -> None:
+    """Send a committed setting to each member that is up, and wait briefly until all have it.
+
+    A member that does not confirm it gets it from its lane.
+    """
+    writes = []
+    for node in cluster_selectors.routable():
+        if not node.is_self:
+            writes.append(PendingWrite(event, None, [AckTracker(needed=1, members=[node.node_id])]))
+            pusher.push(writes[-1], [node.node_id])
+    deadline = clock.monotonic() + MEMBERS_WAIT_SECONDS
+    for write in writes:
+        write.wait(max(0.0, deadline - clock.monotonic()))
 
 
 def _body_takers(event: ReplicationEvent) -> dict[str, list[str]]:

@@ -20,21 +20,25 @@ def delete_register(*, scope: str, name: str, author: str = "") -> None:
     put_register(scope=scope, name=name, value=None, author=author)
 
 
-def put_register(*, scope: str, name: str, value: registers.Value, author: str = "") -> None:
-    """Set a register here and on every node of the region; it holds here at once."""
+def put_register(
+    *, scope: str, name: str, value: registers.Value, author: str = ""
+) -> ReplicationEvent:
+    """Set a register here at once, and return the event that sets it on the other nodes."""
     engine.require_open()
     kind = EventKind.DELETE_REGISTER if value is None else EventKind.PUT_REGISTER
 
-    def change() -> None:
+    def change() -> ReplicationEvent:
         stamp, position = rows.take_stamp(CONTROL_SHARD, clock.now_ms())
         registers.write(scope, name, value, stamp=stamp, author=author)
         payload = {"scope": scope, "name": name, "value": value, "author": author}
         event = replace(local_event(kind, stamp, payload), key=f"{scope}/{name}")
         event_log.append(event, shard=CONTROL_SHARD, position=position)
+        return event
 
-    commit.run(change)
+    event = commit.run(change)
     # Settings never wait for a quorum: an operator must be able to act while nodes are down.
     doorbell.ring(CONTROL_SHARD)
+    return event
 
 
 def local_event(kind: EventKind, stamp: Stamp, payload: Mapping[str, object]) -> ReplicationEvent:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from django.db.models import QuerySet
 
 from replication.core.setting_table import SETTINGS, Scope
+from replication.log import notification_hooks
 from replication.models import Register, RegisterRevision
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
@@ -130,4 +131,7 @@ def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> 
     RegisterRevision.objects.create(
         register=register, is_winner=wins, created_at=clock.utcnow(), **fields
     )
+    if name == notification_hooks.SETTING and scope.startswith("bucket:") and value:
+        # Rules that were replaced since count too, for the time in which they held.
+        notification_hooks.rules_saved(scope.removeprefix("bucket:"), stamp)
     return wins

@@ -6,6 +6,8 @@ to the members, so a notification is on as many disks as its change.
 
 import json
 import logging
+import threading
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -18,7 +20,7 @@ from django.db import DatabaseError
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import entries
 from replication.log.notification_hooks import NOTIFY
-from rs3gw.common import clock, database, hlc, identity
+from rs3gw.common import clock, database, hlc, identity, process_state
 from rs3gw.common.logs import request_ids
 from rs3gw.notifications import queue
 from rs3gw.notifications.core.messages import Facts
@@ -62,6 +64,9 @@ class Match(NamedTuple):
 LIFECYCLE = Cause("Lifecycle", "rs3gw:lifecycle", user_agent="Internal: [ILM-Expiry]")
 REPLICATION = Cause("", "rs3gw:replication")
 _cause: ContextVar[Callable[[], Cause]] = ContextVar("cause", default=Cause)
+# Reads that could not be queued, by target. The next read that can be queued stores the counts.
+_dropped_reads: Counter[str] = process_state.resettable(Counter())
+_dropped_lock = threading.Lock()
 
 
 @contextmanager
@@ -107,10 +112,17 @@ def matching(rules: Iterable[Rule], name: str, key: str, account: str) -> dict[s
 
 
 def queue_event(
-    event: ReplicationEvent, bucket: Bucket, name: str, cause: Cause, matches: Mapping[str, Match]
+    event: ReplicationEvent,
+    bucket: Bucket,
+    name: str,
+    cause: Cause,
+    matches: Mapping[str, Match],
+    *,
+    is_late: bool = False,
 ) -> ReplicationEvent:
     """Queue an event for these targets, and return it with the notifications in its payload."""
-    stream, earliest, seq = f"{event.actor:016x}", event.hlc, event.seq
+    # A stream is sent in the order of its numbers, so events that are found late have their own.
+    stream, earliest, seq = f"{event.actor:016x}{'-late' * is_late}", event.hlc, event.seq
     if event.origin_region != settings.RS3GW_REGION:
         # A copy may be years old. It has waited only since it arrived.
         stream, seq = f"{identity.load().actor:016x}-copies", 0
@@ -171,16 +183,27 @@ def note_read(bucket: Bucket, entry: Entry, name: str, cause: Cause, request_id:
         *(max(now, entry.hlc + 1), own.actor, request_id, own.node_id),
     )
 
+    rules = rules_in(bucket.notification)
+    with _dropped_lock:
+        dropped = _dropped_reads.copy()
+        _dropped_reads.clear()
+
     def change() -> None:
-        matches = matching(rules_in(bucket.notification), name, entry.key, bucket.owner)
+        for target, count in dropped.items():
+            queue.count_dropped(target, count, "the database was too busy to queue reads")
+        matches = matching(rules, name, entry.key, bucket.owner)
         for target, one in sorted(matches.items()):
             text = _text(facts, one, cause, entry)
             queue.append(target, f"{own.actor:016x}{queue.READS}", facts.hlc, one.rule_id, text)
 
     try:
-        commit.run_soon(change)
+        if commit.run_soon(change):
+            return
     except DatabaseError as error:
         logger.warning("the notification of a read cannot be queued: %s", error)
+    dropped.update({rule.target for rule in rules if rule.matches(name, entry.key)})
+    with _dropped_lock:
+        _dropped_reads.update(dropped)
 
 
 def _changed_version(event: ReplicationEvent) -> Entry | None:

@@ -5,18 +5,22 @@ so at once, at least one sees the other's lease; the one with the greater name g
 """
 
 import logging
+from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 from itertools import takewhile
 
 from django.conf import settings
+from django.db.models import F
 
 from cluster import conf
 from cluster import selectors as cluster
-from rs3gw.common import clock, database, identity, stopping
+from rs3gw.common import clock, database, hlc, identity, process_state, stopping
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import background_thread
-from rs3gw.notifications import clients, peers, queue
+from rs3gw.notifications import clients, peers, queue, recovery
+from rs3gw.notifications.core.holding import Hold
 from rs3gw.notifications.core.messages import Facts, Message, event_message
 from rs3gw.notifications.core.minio_messages import minio_message
 from rs3gw.notifications.core.targets import S3
@@ -34,12 +38,17 @@ _WAITING = (
     "SELECT name, next_attempt_at FROM notifications_notificationtarget t "
     "WHERE EXISTS (SELECT 1 FROM notifications_notification n WHERE n.target = t.name)"
 )
+_ANY_SCAN = "SELECT 1 FROM notifications_logscan LIMIT 1"
 TURNS = background_thread(
     "rs3gw.notifications.threads.deliver", "Send waiting notifications to their targets."
 )
+RECOVERY = background_thread(
+    "rs3gw.notifications.threads.recover", "Queue the notifications of rules that arrived late."
+)
 # A thread for each target, so that a slow one delays neither another nor replication.
-_threads = ThreadPoolExecutor(TARGETS_MAX, thread_name_prefix="notify")
+_threads = ThreadPoolExecutor(TARGETS_MAX + 1, thread_name_prefix="notify")
 _turns: dict[str, Future[None]] = {}
+_holds: dict[str, Hold] = process_state.resettable({})
 
 
 def wake() -> bool:
@@ -48,16 +57,25 @@ def wake() -> bool:
     for name, next_attempt_at in waiting:
         # A longer wait means that the clock was set back.
         is_due = not 0 < next_attempt_at - clock.now() <= RETRY_SECONDS_MAX
-        if is_due and (name not in _turns or _turns[name].done()):
-            _turns[name] = _threads.submit(_run, name)
-    return bool(waiting)
+        if is_due:
+            turn = partial(run_records.run, TURNS, partial(take_turn, name), name)
+            _start(f"sending notifications to {name}", turn)
+    if has_scans := database.fetch_one(_ANY_SCAN, ()) is not None:
+        _start("recovering notifications", partial(run_records.run, RECOVERY, recovery.run))
+    return bool(waiting) or has_scans
 
 
-def _run(name: str) -> None:
+def _start(label: str, work: Callable[[], object]) -> None:
+    """Run work in a thread, unless it is still running."""
+    if label not in _turns or _turns[label].done():
+        _turns[label] = _threads.submit(_run, label, work)
+
+
+def _run(label: str, work: Callable[[], object]) -> None:
     try:
-        run_records.run(TURNS, lambda: take_turn(name), name)
+        work()
     except Exception:
-        logger.exception("sending notifications to %s failed", name)
+        logger.exception("%s failed", label)
     finally:
         database.release_connections()
 
@@ -96,23 +114,45 @@ def _send_rounds(target: NotificationTarget, seen: list[queue.Item]) -> None:
     ends_at, send = clock.monotonic() + TURN_SECONDS, None
     with ExitStack() as stack:
         while unchanged.update(sending_until=clock.now() + LEASE_SECONDS):
-            region = peers.exchange(target.name)
+            region = peers.exchange(target.name, waits_for_silent=False)
+            sendable = _sendable(target.name, region)
             is_over = clock.monotonic() > ends_at or stopping.is_stopping()
             must_yield = any(other < identity.load().node_id for other in region.senders)
             if is_over or must_yield or not region.head or not region.is_complete:
                 return
             # Nodes answer at different moments. Only if the previous round saw an item, this round
             # has seen everything that was written before it.
-            ready, seen = list(takewhile(set(seen).__contains__, region.head)), region.head
+            ready, seen = list(takewhile(set(seen).__contains__, sendable)), region.head
             database.release_connections()
             if ready and not region.senders:
                 send = send or stack.enter_context(clients.connect(target))
-                _send_batch(target, ready, send)
-            elif region.senders or len(seen) < queue.HEAD_ROWS:
+                _send_batch(target, ready, send, region)
+            elif region.senders or len(sendable) < queue.HEAD_ROWS:
                 clock.sleep(REST_SECONDS)
 
 
-def _send_batch(target: NotificationTarget, items: list[queue.Item], send: clients.Send) -> None:
+def _sendable(name: str, region: peers.RegionQueue) -> list[queue.Item]:
+    """Return the head of a queue, up to the first event that has to wait for a member."""
+    hold, now = _holds.setdefault(name, Hold()), clock.now()
+    is_whole_queue = len(region.head) < queue.HEAD_ROWS
+    hold.update(now, is_any_missing=bool(region.missing_on), is_whole_queue=is_whole_queue)
+
+    def may_go(item: queue.Item) -> bool:
+        if item not in region.missing_on:
+            return True
+        facts = Facts.from_text(item.facts)
+        size_bytes = facts.size_bytes if facts.name.startswith("ObjectCreated") else 0
+        return now >= hold.ends_at(hlc.physical_ms(item.hlc) / 1000, size_bytes or 0)
+
+    return list(takewhile(may_go, region.head))
+
+
+def _send_batch(
+    target: NotificationTarget,
+    items: list[queue.Item],
+    send: clients.Send,
+    region: peers.RegionQueue,
+) -> None:
     ends_at, sent = clock.monotonic() + BATCH_SECONDS, []
     try:
         for item in items:
@@ -122,6 +162,11 @@ def _send_batch(target: NotificationTarget, items: list[queue.Item], send: clien
                 return
     finally:
         queue.finish(target.name, sent)
+        if early := [region.missing_on[item] for item in sent if item in region.missing_on]:
+            nodes = ", ".join(sorted(set().union(*early)))
+            logger.warning("sent %d events to %s before %s had them", len(early), target, nodes)
+            row = NotificationTarget.objects.filter(pk=target.pk)
+            row.update(sent_early=F("sent_early") + len(early))
 
 
 def _message(target: NotificationTarget, item: queue.Item) -> Message:

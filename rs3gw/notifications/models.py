@@ -99,12 +99,14 @@ class LogScan(models.Model):
     """A part of this node's log that was written before a rule or a target arrived here.
 
     Attributes:
-        bucket: The name of the bucket whose rules arrived; "" for a target.
+        bucket: The incarnation of the bucket whose rules arrived, or "".
+        target: The name of the target that arrived, or "".
         since_hlc: When the rule or the target was saved.
         after_id, last_id: The rows of the log that are still to be read.
     """
 
     bucket = models.TextField()
+    target = models.TextField(default="", db_default="")
     since_hlc = models.BigIntegerField()
     after_id = models.BigIntegerField(default=0)
     last_id = models.BigIntegerField()

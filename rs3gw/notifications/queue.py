@@ -7,7 +7,7 @@ ranges only grow, and nodes merge them in any order.
 import logging
 from collections.abc import Iterable, Mapping
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypedDict
 
 from django.db.models import F, QuerySet
 
@@ -33,11 +33,17 @@ _NUMBER = database.Returning(
 )
 _ADD = (
     "INSERT INTO notifications_notification (target, hlc, stream, number, rule_id, facts) "
-    "SELECT name, %s, %s, %s, %s, %s FROM notifications_notificationtarget WHERE name = %s "
+    "SELECT %s, %s, %s, %s, %s, %s WHERE NOT EXISTS (SELECT 1 FROM replication_register "
+    "WHERE scope = 'notification_target' AND name = %s AND is_deleted) "
     "ON CONFLICT DO NOTHING"
 )
-# The numbers that are done, by stream, as `AppliedRanges.to_json` writes them.
-Done = Mapping[str, Mapping[str, Any]]
+
+
+class Ranges(TypedDict):
+    """The numbers of a stream that are done, as `AppliedRanges.to_json` writes them."""
+
+    frontier: int
+    islands: list[tuple[int, int]]
 
 
 class Item(NamedTuple):
@@ -60,9 +66,12 @@ def append(target: str, stream: str, earliest_hlc: int, rule_id: str, facts: str
 
 
 def add(target: str, items: Iterable[Item]) -> None:
-    """Queue notifications in the caller's transaction, unless their target was deleted."""
+    """Queue notifications in the caller's transaction, unless their target was deleted.
+
+    A target that is unknown here is still on its way.
+    """
     for item in items:
-        database.execute(_ADD, (*item, target))
+        database.execute(_ADD, (target, *item, target))
 
 
 def waiting(target: str) -> QuerySet[Notification]:
@@ -74,7 +83,7 @@ def head(target: str) -> list[Item]:
     return [Item(*row) for row in rows[:HEAD_ROWS]]
 
 
-def done(target: str) -> Done:
+def done(target: str) -> dict[str, Ranges]:
     streams = Stream.objects.filter(target=target, done__isnull=False)
     return {stream.name: stream.done for stream in streams if stream.done}
 
@@ -87,7 +96,9 @@ def finish(target: str, items: list[Item]) -> None:
     merge(target, [{name: AppliedRanges().add_all(numbers[name]).to_json() for name in numbers}])
 
 
-def merge(target: str, reports: Iterable[Done]) -> dict[str, AppliedRanges]:
+def merge(
+    target: str, reports: Iterable[Mapping[str, Mapping[str, Any]]]
+) -> dict[str, AppliedRanges]:
     """Add to what is done, delete that from the queue, and return all that is done."""
     known = {name: AppliedRanges.from_json(value) for name, value in done(target).items()}
     for report in reports:
@@ -127,10 +138,14 @@ def trim(target: NotificationTarget) -> None:
     too_old = hlc.pack(clock.now_ms() - target.retention_days * 86_400_000)
     too_many = rows.order_by("-hlc").values_list("hlc", flat=True)[limit : limit + 1]
     if count := _delete(rows.filter(hlc__lte=max([too_old, *too_many]))):
-        logger.error("dropped %d events that waited for the target %s", count, target.name)
-        NotificationTarget.objects.filter(pk=target.pk).update(
-            dropped=F("dropped") + count, dropped_at=clock.now()
-        )
+        count_dropped(target.name, count, "they waited too long, or too many waited")
+
+
+def count_dropped(target: str, count: int, reason: str) -> None:
+    logger.error("dropped %d events for the target %s: %s", count, target, reason)
+    NotificationTarget.objects.filter(name=target).update(
+        dropped=F("dropped") + count, dropped_at=clock.now()
+    )
 
 
 def _delete(rows: QuerySet[Notification]) -> int:

@@ -40,6 +40,8 @@ class TargetStatus:
     lag_seconds: float
     delivered: int
     dropped: int
+    recovered: int
+    sent_early: int
 
 
 def of(target: NotificationTarget) -> TargetStatus:
@@ -69,6 +71,8 @@ def of(target: NotificationTarget) -> TargetStatus:
             for done in queue.done(target.name).values()
         ),
         dropped=target.dropped,
+        recovered=target.recovered,
+        sent_early=target.sent_early,
     )
 
 
@@ -92,7 +96,13 @@ def metrics() -> Iterator[Metric]:
         ("rs3gw_notifications_lag_seconds", "lag_seconds", "Age of the oldest waiting event."),
         ("rs3gw_notifications_failing", "error", "1 while a target does not accept events."),
         ("rs3gw_notifications_delivered_total", "delivered", "Events that the region delivered."),
-        ("rs3gw_notifications_dropped_total", "dropped", "Events dropped at a queue's limits."),
+        ("rs3gw_notifications_dropped_total", "dropped", "Events that this node dropped."),
+        ("rs3gw_notifications_recovered_total", "recovered", "Events whose rule arrived late."),
+        (
+            "rs3gw_notifications_sent_early_total",
+            "sent_early",
+            "Events that a member lagged behind.",
+        ),
     ):
         family = CounterMetricFamily if name.endswith("_total") else GaugeMetricFamily
         metric = family(name, text, labels=["target"])

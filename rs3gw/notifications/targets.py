@@ -5,17 +5,18 @@ from collections.abc import Mapping
 from typing import Any
 
 from cluster import selectors as cluster
-from replication.log import register_writes, registers
+from replication.log import engine, register_writes, registers
 from replication.models import Register
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.notifications import clients, peers, queue, status
+from rs3gw.notifications import clients, peers, queue, recovery, status
 from rs3gw.notifications.core import targets as core
 from rs3gw.notifications.core.messages import test_message
 from rs3gw.notifications.core.minio_messages import minio_test_message
 from rs3gw.notifications.core.targets import BadTarget
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
+from rs3gw.storage.core.siblings import Stamp
 
 SCOPE = "notification_target"
 FORMATS = "notification_formats"
@@ -64,7 +65,8 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
         raise BadTarget(
             f"Upgrade {', '.join(older)} first: it would send S3's format, and no token."
         )
-    register_writes.put_register(scope=SCOPE, name=name, value=fields, author=author)
+    event = register_writes.put_register(scope=SCOPE, name=name, value=fields, author=author)
+    engine.wait_for_members(event)
     return generated
 
 
@@ -136,6 +138,10 @@ def apply(name: str, value: registers.Value) -> None:
     fields |= queue.HEALTHY
     fields["sealed_secret"] = _sealed_for_node(value["target_secret"])
     fields["sealed_token"] = _sealed_for_node(value[_TOKEN]) if _TOKEN in value else ""
+    accounts = NotificationTarget.objects.filter(name=name).values_list("accounts", flat=True)
+    if {*fields["accounts"]} - {*(accounts.first() or ())}:
+        saved = Register.objects.get(scope=SCOPE, name=name)
+        recovery.schedule(Stamp(saved.actor, saved.seq, saved.hlc), target=name)
     NotificationTarget.objects.update_or_create(name=name, defaults=fields)
 
 

@@ -82,13 +82,13 @@ def run(change: Callable[[], T], *, then: Then = None) -> T:
     return result
 
 
-def run_soon(change: Callable[[], Any]) -> None:
-    """Like `run`, for a small change that nobody waits for; it is dropped if too many wait."""
+def run_soon(change: Callable[[], Any]) -> bool:
+    """Like `run`, for a small change that nobody waits for; return False if too many wait."""
     database = own_connection()
     if database.vendor == "sqlite" and not database.in_atomic_block:
-        _enqueue(_Job(change))
-    else:
-        run(change)
+        return _enqueue(_Job(change))
+    run(change)
+    return True
 
 
 def _enqueue(job: _Job) -> bool:

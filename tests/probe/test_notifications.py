@@ -7,6 +7,7 @@ import sys
 
 import pytest
 import requests
+from aws_lambda_powertools.utilities.parser.models import S3RecordModel
 
 from tests.probe.cluster import wait_until
 from tests.programs import program
@@ -55,6 +56,7 @@ def test_mc_adds_lists_and_removes_rules(cluster, east, bucket, hook, tmp_path):
     wait_until(lambda: len(hook.records) == 2, 30, "both events arrive")
     found = [(one["eventName"], one["userIdentity"]["principalId"]) for one in hook.records]
     assert found == [("ObjectCreated:Post", "root"), ("ObjectAccessed:Get", "root")]
+    S3RecordModel.model_validate(hook.records[0])
     mc("rm", arn, "--event", "put,delete,get", "--suffix", ".jpg")
     assert arn not in mc("ls")
 
@@ -85,12 +87,13 @@ def test_each_region_reports_a_copied_object_once(cluster, east, west, bucket, h
     cluster.api(east[0], "DELETE", f"/api/rules/{bucket}/")
     found = sorted((one["awsRegion"], one["userIdentity"]["principalId"]) for one in hook.records)
     assert found == [("eu-west-1", "rs3gw:replication"), ("us-east-1", "root")]
+    for record in hook.records:
+        S3RecordModel.model_validate(record)
 
 
 def test_events_come_once_and_in_order_although_their_node_dies(cluster, east, bucket, hook):
     clients = [cluster.s3(node) for node in east]
     subscribe(clients[0], rule(bucket), bucket=bucket)
-    wait_for(cluster, east, bucket, buckets=[bucket])
 
     def write(numbers):
         for size in numbers:

@@ -1,0 +1,183 @@
+"""Finds the events of changes that this node made before a rule or a target had reached it.
+
+A member that is down or cut off learns of a rule late. It then reads its own log from the time of
+that rule, and queues what is missing. Each row records its notifications, so none is queued twice.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from functools import partial
+
+from django.db.models import F, Max
+
+from replication.core.events import EventKind, ReplicationEvent
+from replication.log import bucket_state, bucket_writes, entries, event_log, progress
+from replication.models import RegisterRevision, ReplicationEventRecord
+from rs3gw.common import clock, hlc, identity, stopping
+from rs3gw.notifications import capture, queue
+from rs3gw.notifications.core.messages import Facts
+from rs3gw.notifications.core.rules import Rule, rules_in
+from rs3gw.notifications.models import LogScan, NotificationTarget
+from rs3gw.notifications.queue import Item
+from rs3gw.storage import clock_shards, commit, rows, selectors
+from rs3gw.storage.core.attributes import Mark
+from rs3gw.storage.core.objects import MODIFIED_MS
+from rs3gw.storage.core.siblings import Stamp
+from rs3gw.storage.models import Bucket, ClockShard, ObjectVersion
+
+PAGE_ROWS = 100
+RUN_SECONDS_MAX = 10.0
+# Only after a longer delay can the log have lost rows that a scan needs.
+TRIM_CHECK_SECONDS = 60
+_CREATIONS = ("ObjectCreated:Put", "ObjectCreated:Post", "ObjectCreated:Copy")
+
+
+class _RuleHistory:
+    """The notification rules of a bucket at any time."""
+
+    def __init__(self, bucket: Bucket) -> None:
+        self.bucket = bucket
+        generations = [bucket, *bucket_state.undeleted_generations(bucket)]
+        revisions = RegisterRevision.objects.filter(
+            register__scope__in=list(map(bucket_writes.setting_scope, generations)),
+            register__name="notification",
+        )
+        self._newest_first = list(revisions.order_by("-hlc", "-actor").values_list("hlc", "value"))
+
+    def at(self, moment_hlc: int) -> Sequence[Rule]:
+        value = next((value for saved, value in self._newest_first if saved < moment_hlc), None)
+        return rules_in(value["text"]) if value else ()
+
+
+def on_rules_saved(incarnation: str, stamp: Stamp) -> None:
+    schedule(stamp, bucket=incarnation)
+
+
+def schedule(stamp: Stamp, *, bucket: str = "", target: str = "") -> None:
+    """Plan a scan, in the transaction that stores the rules of a bucket or a target."""
+    is_own = stamp.actor & ~progress.SHARD_MASK == identity.load().actor
+    if is_own or not ClockShard.objects.filter(position__gt=0).exists():
+        return
+    # Wait for running writes. All later ones see what this transaction stores.
+    for shard in range(clock_shards.shard_count()):
+        rows.observe_clock(shard, 0)
+    last_id = ReplicationEventRecord.objects.aggregate(last=Max("pk"))["last"] or 0
+    LogScan.objects.create(bucket=bucket, target=target, since_hlc=stamp.hlc, last_id=last_id)
+
+
+def run() -> None:
+    """Work on the planned scans for a while."""
+    ends_at = clock.monotonic() + RUN_SECONDS_MAX
+    while clock.monotonic() < ends_at and not stopping.is_stopping():
+        scan = LogScan.objects.order_by("pk").first()
+        if scan is None:
+            return
+        if scan.after_id:
+            commit.run(partial(_scan_page, scan.pk))
+        else:
+            _start(scan)
+
+
+def _start(scan: LogScan) -> None:
+    """Read the first page of a scan, and count the events that can no longer be found."""
+    since_ms = hlc.physical_ms(scan.since_hlc)
+    later = ReplicationEventRecord.objects.filter(created_at__gte=clock.from_ms(since_ms))
+    # With MIN, the database would read the whole log instead of the index of times.
+    first_id = min(later.values_list("pk", flat=True).iterator(), default=scan.last_id + 1)
+    is_late = clock.now_ms() - since_ms > TRIM_CHECK_SECONDS * 1000
+    lost = _count_trimmed(scan) if is_late else Counter()
+
+    def change() -> None:
+        if not LogScan.objects.filter(pk=scan.pk, after_id=0).update(after_id=first_id - 1):
+            return
+        for name, count in lost.items():
+            queue.count_dropped(name, count, "their rule arrived after they had left the log")
+        _scan_page(scan.pk)
+
+    commit.run(change)
+
+
+def _count_trimmed(scan: LogScan) -> Counter[str]:
+    """Count, by target, the versions that a scan should find but whose rows have left the log."""
+    lost: Counter[str] = Counter()
+    buckets = [selectors.find_incarnation(scan.bucket)] if scan.bucket else selectors.list_buckets()
+    for bucket in (one for one in buckets if one and one.notification):
+        history = _RuleHistory(bucket)
+        # The rules that this node had already have queued their events.
+        known = history.at(scan.since_hlc) if scan.bucket else ()
+        versions = ObjectVersion.objects.filter(bucket=bucket, hlc__gt=scan.since_hlc)
+        for actor, last_trimmed in progress.own_settled().items():
+            trimmed = versions.filter(actor=actor, seq__lte=last_trimmed)
+            for key, written_hlc in trimmed.values_list("key", "hlc").iterator():
+                wanted = _targets_of(history.at(written_hlc), key) - _targets_of(known, key)
+                lost.update(wanted & {scan.target} if scan.target else wanted)
+    return lost
+
+
+def _targets_of(rules: Sequence[Rule], key: str) -> set[str]:
+    return {r.target for r in rules if any(r.matches(name, key) for name in r.event_names)}
+
+
+def _scan_page(scan_id: int) -> None:
+    """Queue the missing events of the next rows, in the caller's transaction."""
+    scan = LogScan.objects.select_for_update().filter(pk=scan_id).first()
+    if scan is None:
+        return
+    log = ReplicationEventRecord.objects
+    rest = log.filter(pk__gt=scan.after_id, pk__lte=scan.last_id).order_by("pk")
+    ids = list(rest.values_list("pk", flat=True)[:PAGE_ROWS])
+    only = selectors.find_incarnation(scan.bucket) if scan.bucket else None
+    histories: dict[str, _RuleHistory | None] = {}
+    for row in event_log.read_rows(ids):
+        event, incarnation = row.event, row.event.bucket_incarnation
+        if event.hlc <= scan.since_hlc or not _is_reported(event):
+            continue
+        if incarnation not in histories:
+            bucket = selectors.find_incarnation(incarnation)
+            histories[incarnation] = _RuleHistory(bucket) if bucket else None
+        history = histories[incarnation]
+        if history and (scan.target or history.bucket == only):
+            rules = [r for r in history.at(event.hlc) if scan.target in ("", r.target)]
+            if (queued := _queue_missing(event, history.bucket, rules)) is not event:
+                log.filter(pk=row.row_id).update(payload=queued.payload)
+    if len(ids) < PAGE_ROWS:
+        scan.delete()
+    else:
+        LogScan.objects.filter(pk=scan_id).update(after_id=ids[-1])
+
+
+def _is_reported(event: ReplicationEvent) -> bool:
+    """Return whether a row of the log is a change that causes notifications."""
+    if event.kind == EventKind.PUT_OBJECT_TIER:
+        return bool(Mark.from_json(event.payload["value"]).uid)
+    is_exact_import = MODIFIED_MS in event.payload.get("headers", {}).get("imported", {})
+    is_import = is_exact_import and capture.cause_of(event, capture.Cause()) != capture.REPLICATION
+    return event.kind in entries.KEY_KINDS and not is_import
+
+
+def _queue_missing(
+    event: ReplicationEvent, bucket: Bucket, rules: Sequence[Rule]
+) -> ReplicationEvent:
+    for name, cause in _possible_names(event):
+        missing = [rule for rule in rules if rule.target not in capture.queued_for(event)]
+        if matches := capture.matching(missing, name, event.key, bucket.owner):
+            event = capture.queue_event(event, bucket, name, cause, matches, is_late=True)
+            NotificationTarget.objects.filter(name__in=matches).update(recovered=F("recovered") + 1)
+    return event
+
+
+def _possible_names(event: ReplicationEvent) -> list[tuple[str, capture.Cause]]:
+    """Return the names that an event may have, the likeliest first: the log lacks the request."""
+    for item in capture.queued_for(event).values():
+        facts = Facts.from_text(Item(*item).facts)
+        return [(facts.name, capture.Cause("", facts.principal, facts.address, facts.user_agent))]
+    cause = capture.cause_of(event, capture.Cause())
+    names = [capture.event_name(event, cause)]
+    if cause == capture.REPLICATION:
+        return [(names[0], cause)]
+    if event.kind == EventKind.PUT_OBJECT:
+        completed = ["ObjectCreated:CompleteMultipartUpload"] if "parts" in event.payload else []
+        names = [*completed, *_CREATIONS]
+    elif event.kind in entries.OBJECT_KINDS:
+        names.append(capture.event_name(event, capture.LIFECYCLE))
+    return [(name, cause) for name in names]
