@@ -142,3 +142,25 @@ def test_writes_that_were_not_copied_keep_their_order_and_outlive_a_leave(cluste
         wait_for(cluster, [first], "hook", delivered=501, waiting=0)
     clusters.end()
     assert sizes(hook) == [*range(500), 499]
+
+
+@pytest.mark.long
+def test_async_object_is_readable_on_every_node_when_its_event_arrives(pair):
+    nodes = pair.in_region("us-east-1")
+    clients = [pair.s3(node) for node in nodes]
+    clients[0].create_bucket(Bucket="announced")
+    clients[1].get_waiter("bucket_exists").wait(Bucket="announced", WaiterConfig={"Delay": 1})
+    with webhook() as hook:
+        pair.api(nodes[0], "PUT", f"{API}announced/", {"endpoint": hook.url})
+        pair.steer_lanes(nodes[0], "pause")
+        try:
+            # With the lanes paused, only the acknowledgement can carry the rule to the other node.
+            subscribe(clients[0], rule("announced"), bucket="announced")
+            clients[1].put_object(Bucket="announced", Key="copied")
+            clients[0].put_object(Bucket="announced", Key="held")
+            wait_for(pair, nodes[:1], "announced", delivered=1, waiting=1)
+        finally:
+            pair.steer_lanes(nodes[0], "resume")
+        wait_until(lambda: len(hook.records) == 2, 30, "the held event arrives")
+        clients[1].head_object(Bucket="announced", Key="held")
+        wait_for(pair, nodes, "announced", waiting=0, recovered=0, sent_early=0)
